@@ -80,7 +80,7 @@ libra:
     # Replication factor of results: the number of nodes that store each result, at most all nodes.
     replicas: 2
     # Enables the result cache: equal queries share a result until their tables change.
-    reuse: true
+    cache: true
     # Declares that only this cluster writes the tables, so that the result cache can answer without Spark.
     sole-writer: false
   history:
@@ -144,7 +144,7 @@ libra:
     # Access lists of pools, such as `{reports: {groups: [g]}}`; `libra admin pools set` takes precedence.
     pools: {}
     # Proxy users, with the users that each may impersonate: `{hue: {users: [u], groups: [g], hosts: [h]}}`.
-    proxies: {}
+    proxy-users: {}
     # Allows /actuator/prometheus and /actuator/metrics without authentication.
     open-metrics: false
     # Grace period in which an expired credential can still read and cancel the statements that it submitted.
@@ -211,7 +211,7 @@ libra:
         # Groups whose members have the role viewer.
         groups: []
   # Authorization on tables: off, report (only records missing privileges) or on (enforces privileges).
-  rights: "off"
+  authorization: "off"
   # Initial admin token, accepted until the first admin token is created in the cluster.
   # bootstrap-token:
   ranger:
@@ -297,9 +297,9 @@ spark:
     # Maximum resources that one session may request, such as {spark.executor.instances: 8}.
     limits: {}
     # Patterns of Spark keys that sessions may not set; all but the three defaults also apply to batches.
-    refuse: ["spark.*.extra*", "spark.yarn.*", "spark.kubernetes.*"]
+    denied-keys: ["spark.*.extra*", "spark.yarn.*", "spark.kubernetes.*"]
     # How long an idle launched server keeps running while no coordinator is reachable.
-    outlives-minutes: 5
+    orphan-timeout-minutes: 5
     hadoop:
       # Identity in Hadoop: one `service` account, or the `user` of each server and batch (impersonation).
       run-as: service

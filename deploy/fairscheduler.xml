@@ -5,7 +5,7 @@
   counts cores, here slots (coordinator/spark-plugin/README.md). Beyond Spark's form a pool may have
   <maxRunning>: the maximum number of its running statements in the whole cluster;
   <maxRunSeconds> and <maxReadBytes>: limits of each statement;
-  <reservedSlots>, <reservedCores> and <preemptAfterSeconds> (deploy/docs/reserves.md);
+  <reservedSlots>, <reservedCores> and <preemptAfterSeconds> (deploy/docs/reservations.md);
   <serverGroup>: `default`, or a group of spark.server-groups (deploy/docs/server-groups.md).
 
   The cluster keeps its pools: this file adds those that are missing, and a difference is one

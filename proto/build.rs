@@ -15,7 +15,7 @@ const PROTOS: &[&str] = &[
     "libra/raft/v1/transport.proto",
     "libra/peer/v1/peer.proto",
     "libra/peer/v1/lease.proto",
-    "libra/peer/v1/checkup.proto",
+    "libra/peer/v1/diagnostics.proto",
     "libra/events/v1/events.proto",
     "libra/admin/v1/admin.proto",
 ];
@@ -43,7 +43,7 @@ const IN_REST: &[(&str, &str)] = &[
     ("FailedStarts", "FailedStarts"),
     ("Grant", "Grant"),
     ("Group", "Group"),
-    ("HandOverResponse", "HandedOver"),
+    ("ReassignOwnedResponse", "Reassigned"),
     ("ListGrantsResponse", "GrantList"),
     ("ListGroupsResponse", "GroupList"),
     ("ListServerGroupsResponse", "ServerGroupList"),
@@ -295,17 +295,17 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".libra.registry.v1.SessionRecord.closed_by")
         .boxed(".libra.registry.v1.StatementRecord.cancelled_by")
         .boxed(".libra.registry.v1.StatementRecord.forwarded")
-        .boxed(".libra.registry.v1.StatementRecord.reuse")
+        .boxed(".libra.registry.v1.StatementRecord.cache")
         .boxed(".libra.registry.v1.StatementRecord.write")
-        .boxed(".libra.registry.v1.StatementRecord.shortcut")
-        .boxed(".libra.registry.v1.Submit.reuse")
-        .boxed(".libra.registry.v1.Finish.reuse")
+        .boxed(".libra.registry.v1.StatementRecord.cache_entry")
+        .boxed(".libra.registry.v1.Submit.cache")
+        .boxed(".libra.registry.v1.Finish.cache")
         .boxed(".libra.registry.v1.NoteRangerPoll.copy")
         .message_attribute(".libra.registry.v1.ServerGroupSettings", "#[derive(Eq)]")
         // The plug-in sends these messages as JSON.
         .message_attribute(".libra.registry.v1.StreamProgress", FROM_PLUGIN)
-        .message_attribute(".libra.registry.v1.ReuseReport", FROM_PLUGIN)
-        .message_attribute(".libra.registry.v1.ShortcutTerms", FROM_PLUGIN)
+        .message_attribute(".libra.registry.v1.CacheReport", FROM_PLUGIN)
+        .message_attribute(".libra.registry.v1.CacheEntryTerms", FROM_PLUGIN)
         .message_attribute(".libra.registry.v1.WriteRequest", FROM_PLUGIN)
         .message_attribute(".libra.registry.v1.Lock", FROM_PLUGIN)
         .field_attribute(".libra.registry.v1.Lock.job", "#[serde(skip)]")

@@ -6,7 +6,7 @@
 //! ends the process. `return(kill)` ends the process as `kill -9` would, without unwinding or flushing; `panic`
 //! panics.
 
-/// The fail points, in the order in which a statement passes them. A reused query passes `skipped-not-committed` too.
+/// The fail points, in the order in which a statement passes them. A cache hit in Spark passes `skipped-not-committed` too.
 pub const NAMES: &[&str] = &[
     "session-actor-panic",
     "pool-actor-panic",

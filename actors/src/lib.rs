@@ -4,7 +4,7 @@
 //!   entry point.
 //! - [`session`]: one actor per session; [`statement`]: one running statement.
 //! - [`lease`]: node leases, and the detection of failed nodes.
-//! - [`handover`]: moves a session to another node.
+//! - [`handoff`]: moves a session to another node.
 //! - [`scheduler`]: assigns slots to waiting statements, by the rules of [`fair`].
 //! - [`reaper`]: enforces timeouts and retention.
 //! - [`spark`]: the Spark Connect client.
@@ -20,7 +20,7 @@ mod dial;
 mod error;
 pub mod failpoint;
 pub mod fair;
-pub mod handover;
+pub mod handoff;
 mod leader;
 pub mod lease;
 pub mod panic_exit;

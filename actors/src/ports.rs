@@ -10,12 +10,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use libra_proto::registry::{
-    Applied, CleanupRecord, NodeRecord, Rejection, ResultManifest, SessionRecord,
+    Applied, OrphanedOperationRecord, NodeRecord, Rejection, ResultManifest, SessionRecord,
     SessionStateRecord, StatementRecord, command,
 };
 use libra_proto::trace::TraceContext;
 use libra_proto::types::{
-    Change, Epoch, JobId, NodeId, QueueEntry, QueueId, ReuseRequest, ServerDemand, SessionId,
+    Change, Epoch, JobId, NodeId, QueueEntry, QueueId, CacheRequest, ServerDemand, SessionId,
 };
 use thiserror::Error;
 use tokio::sync::watch;
@@ -32,7 +32,7 @@ pub enum Proposed {
     Unknown(String),
 }
 
-/// A session in the registry, with its unfinished statements and clean-ups.
+/// A session in the registry, with its unfinished statements and orphaned operations.
 #[derive(Debug, Clone)]
 pub struct SessionView {
     /// Log index at which the session was read.
@@ -43,7 +43,7 @@ pub struct SessionView {
     /// What the session has changed in Spark. `None` if nothing has changed, or if no plug-in in Spark reports changes.
     pub state: Option<Arc<SessionStateRecord>>,
     /// Operations that may still run in Spark although their statement has ended.
-    pub cleanups: Vec<CleanupRecord>,
+    pub orphaned_operations: Vec<OrphanedOperationRecord>,
     /// Settings with which the session's own Spark server was launched. They need not be set in the Spark
     /// session again. `None` if the session has no server of its own.
     pub launched_with: Option<BTreeMap<String, String>>,
@@ -113,13 +113,13 @@ pub trait RegistryPort: Send + Sync + 'static {
     /// no answer in time.
     async fn confirm_epoch(&self, id: &SessionId, epoch: Epoch) -> Option<bool>;
 
-    /// What the plug-in gets with a query. `None` if the statement takes no part in the reuse of results.
-    fn reuse_request(&self, _statement: &StatementRecord) -> Option<ReuseRequest> {
+    /// What the plug-in gets with a query. `None` if the statement is not cacheable.
+    fn cache_request(&self, _statement: &StatementRecord) -> Option<CacheRequest> {
         None
     }
 
     /// The stored result that the statement would get for this key, with the id of the statement that has stored it.
-    fn reusable_result(
+    fn cached_result(
         &self,
         _statement: &StatementRecord,
         _key: &str,
@@ -324,7 +324,7 @@ pub trait ResultWriter: Send {
     }
 
     /// Completes the result and returns its manifest for the registry. The manifest of a small result may
-    /// contain the result itself. For any other result, the manifest names the nodes with a durable copy.
+    /// contain the result itself. For any other result, the manifest names the nodes with a durable replica.
     async fn seal(&mut self) -> Result<ResultManifest, StoreError>;
 }
 
@@ -353,15 +353,15 @@ pub trait ResultStorePort: Send + Sync + 'static {
     async fn writer(&self, job: JobId, epoch: Epoch) -> Result<Box<dyn ResultWriter>, StoreError>;
 
     /// Like [`ResultStorePort::writer`], for a result that other nodes store too. The writer continues from the longest
-    /// copy on any of these nodes. Only copies from `epoch` or an older epoch count. If no copy is found, the result
+    /// replica on any of these nodes. Only replicas from `epoch` or an older epoch count. If no replica is found, the result
     /// starts from the beginning. Fails if an owner under a newer epoch already writes the result.
     async fn replicated_writer(
         &self,
         job: JobId,
         epoch: Epoch,
-        copying: &ReplicationOptions,
+        replication: &ReplicationOptions,
     ) -> Result<Box<dyn ResultWriter>, StoreError> {
-        let _ = copying;
+        let _ = replication;
         self.writer(job, epoch).await
     }
 

@@ -5,11 +5,11 @@
 #   coordinator/spark-plugin/test.sh 4.2 [PACKAGE or CLASS]...
 #
 # With a version from the file spark-versions, it builds the jar as a release does, and tests it on the newest patch
-# release. Packages and classes are named below org.libra.spark: `compat`, `rights.GrantsTest`. Default: all.
-# `rights.GrantsTest#NAME` selects one method. Do not mix that with packages or whole classes.
+# release. Packages and classes are named below org.libra.spark: `compat`, `privileges.GrantsTest`. Default: all.
+# `privileges.GrantsTest#NAME` selects one method. Do not mix that with packages or whole classes.
 # With --lake as the first argument, it runs the tests that need Delta Lake and Iceberg, which are for Spark 4.1.
 # Without a version, LIBRA_TEST_PLUGIN can name a jar that is already built for SPARK_HOME.
-# With LIBRA_TEST_TIER=short, ResultKeyTest tries fewer examples. RightsClockTest judges time only with `long`.
+# With LIBRA_TEST_TIER=short, ResultKeyTest tries fewer examples. PrivilegeClockTest judges time only with `long`.
 #
 # Needs a JDK 17 or later, and Maven for the first run, which downloads JUnit.
 set -eu
@@ -54,7 +54,7 @@ class_path="$work/classes:$work/plug-in.jar:$junit:$SPARK_HOME/jars/*"
 # Without a locale, JDK 17 would read the sources as ASCII. A short run is cheaper without the optimizing compiler.
 find "$here/src/test/java" -name '*.java' -exec "${bin}javac" -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC \
   --release 17 -encoding UTF-8 -proc:none -Xlint:all,-classfile,-path -Werror -cp "$class_path" -d "$work/classes" {} +
-# The plug-in would report this key in each case of PromisesTest.
+# The plug-in would report this key in each case of GuaranteesTest.
 unset AWS_SECRET_ACCESS_KEY
 # Spark reads memory of the JVM that is closed to libraries.
 opened="$(printf -- '--add-opens=java.base/%s=ALL-UNNAMED ' java.lang java.lang.invoke java.nio java.util sun.nio.ch)"
@@ -64,4 +64,4 @@ memory="-Xms1g -XX:MetaspaceSize=256m -XX:ReservedCodeCacheSize=240m"
 "${bin}java" -XX:TieredStopAtLevel=1 -XX:+UseSerialGC $memory $opened -Dlibra.examples="$here/../../proto/plugin" \
   -cp "$here/src/test/resources:$class_path$lake" org.junit.platform.console.ConsoleLauncher \
   execute ${selected:---select-package org.libra.spark} $tags --fail-if-no-tests --details summary --disable-banner
-[ -n "${LIBRA_TEST_LAKE:-}" ] || echo "Not checked without tests/lake.sh: the commands of Delta Lake and Iceberg, in CommandRightsTest"
+[ -n "${LIBRA_TEST_LAKE:-}" ] || echo "Not checked without tests/lake.sh: the commands of Delta Lake and Iceberg, in CommandPrivilegesTest"

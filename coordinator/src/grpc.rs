@@ -11,7 +11,7 @@ use libra_admin::{AdminService, HOPS, report_not_ready, serve_health};
 use libra_config::Port;
 use libra_middleware::tls::{Connections, Peer};
 use libra_middleware::{PortServer, serve_grpc};
-use libra_proto::peer::checkups_server::CheckupsServer;
+use libra_proto::peer::diagnostics_server::DiagnosticsServer;
 use libra_raft::{RaftService, Sender};
 use libra_service::{ClusterService, Core};
 use libra_storage::PeerService;
@@ -23,7 +23,7 @@ use tonic::transport::Server;
 use tonic::{Request, Status};
 use tonic_reflection::server::{v1, v1alpha};
 
-use crate::checkups::CheckupService;
+use crate::diagnostics::DiagnosticsService;
 use crate::leases::LeaseService;
 use crate::telemetry::traces::Traced;
 
@@ -35,7 +35,7 @@ pub(crate) struct Services {
     pub(crate) raft: RaftService,
     pub(crate) peer: PeerService,
     pub(crate) leases: LeaseService,
-    pub(crate) checkups: CheckupService,
+    pub(crate) diagnostics: DiagnosticsService,
     pub(crate) admin: AdminService,
     /// The service whose readiness the gRPC health check reports.
     pub(crate) cluster: Arc<ClusterService>,
@@ -71,12 +71,12 @@ pub(crate) fn start(
     let raft = InterceptedService::new(services.raft, nodes_only);
     let peer = InterceptedService::new(services.peer.into_server(), nodes_only);
     let leases = InterceptedService::new(services.leases.into_server(), nodes_only);
-    let checkups = InterceptedService::new(CheckupsServer::new(services.checkups), nodes_only);
+    let diagnostics = InterceptedService::new(DiagnosticsServer::new(services.diagnostics), nodes_only);
     let internal = Routes::new(health_server.clone())
         .add_service(Traced(raft))
         .add_service(Traced(peer))
         .add_service(Traced(leases))
-        .add_service(Traced(checkups));
+        .add_service(Traced(diagnostics));
     let servers = match admin {
         None => vec![serve(
             Port::Grpc,

@@ -11,7 +11,7 @@
 //!   other nodes.
 //! - [`adapters`]: implements traits of the lower crates with the registry, the disk and the connections to other
 //!   nodes.
-//! - `background`: background tasks, such as health probes and the repair of lost result copies.
+//! - `background`: background tasks, such as health probes and the repair of lost result replicas.
 //! - `node_metrics`, `pool_metrics`: metrics for Prometheus. [`telemetry`]: log lines and traces.
 //!
 //! **Invariant:** no other crate opens the ports of a node.
@@ -19,7 +19,7 @@
 pub mod adapters;
 mod background;
 pub mod bootstrap;
-mod checkups;
+mod diagnostics;
 pub mod cli;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the images of compose.yaml and of the chart with podman, and tries out what they promise each by itself.
+# Builds the images of compose.yaml and of the chart with podman, and tries out each of them by itself.
 #
 #   deploy/check/images.sh [argument of podman build]...
 #

@@ -253,7 +253,7 @@ def a_driver_without_a_machine_tells_why():
     ended(batch, "cancelled")
 
 
-def drivers_leave_room_for_an_executor_in_the_quota():
+def drivers_leave_capacity_for_an_executor_in_the_quota():
     until_only_libra_runs()
     # Libra and its metastore request 512 MiB each. Two drivers would fit, but then no executor.
     create("ResourceQuota", "small", {"hard": {"requests.memory": f"{4 * 512 + 2_500}Mi"}})
@@ -282,7 +282,7 @@ def until_only_libra_runs():
 
 def servers_come_and_go_with_the_load():
     """The steps of `libra-chaos server-groups`, in an elastic group beside the exclusive `default`."""
-    run(LIBRA, "admin", "settings", "set", "rights", "off", "session.max-sessions", "50")
+    run(LIBRA, "admin", "settings", "set", "authorization", "off", "session.max-sessions", "50")
     tokens = {user: (DIRECTORY / f"{user}.token").read_text() for user in ("alice", "bob")}
     variables = {
         "TOKENS": json.dumps({"admin": os.environ["LIBRA_TOKEN"], **tokens}),
@@ -303,7 +303,7 @@ CASES = [
     a_program_outlives_all_coordinators,
     a_program_ends_with_a_cancel_with_its_pod_or_with_its_driver,
     a_driver_without_a_machine_tells_why,
-    drivers_leave_room_for_an_executor_in_the_quota,
+    drivers_leave_capacity_for_an_executor_in_the_quota,
     a_pod_that_a_leader_has_left_is_deleted,
     servers_come_and_go_with_the_load,
 ]
@@ -318,7 +318,7 @@ def main():
         (DIRECTORY / name).write_text(text)
     for user in ("alice", "bob"):
         (DIRECTORY / f"{user}.token").write_text(run(LIBRA, "admin", "tokens", "create", "--user", user).split()[-1])
-        run(LIBRA, "admin", "rights", "grant", "CODE", "--to", user)
+        run(LIBRA, "admin", "privileges", "grant", "CODE", "--to", user)
     for case in CASES:
         if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
             print("---", case.__name__.replace("_", " "), flush=True)

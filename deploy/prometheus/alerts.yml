@@ -48,8 +48,8 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} applies its log late"
-      - alert: LibraLeaseLapsed
-        expr: increase(libra_lease_lapses_total[15m]) > 0
+      - alert: LibraLeaseExpired
+        expr: increase(libra_lease_expirations_total[15m]) > 0
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} lost its lease"
@@ -114,8 +114,8 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of libra.session.max-sessions are in use"
           description: At the limit new sessions are refused with 429. Raise it, or lower libra.session.timeout-minutes.
-      - alert: LibraRefusesByLimit
-        expr: sum by (job, limit) (increase(libra_limits_met_total[5m])) > 0
+      - alert: LibraLimitRejections
+        expr: sum by (job, limit) (increase(libra_limit_rejections_total[5m])) > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
@@ -206,11 +206,11 @@ groups:
           summary: Batches have restarted more than 10 times in an hour
           description: "`libra batches show` has the cause of the last restart."
       - alert: LibraBatchCannotRestart
-        expr: max by (job) (libra_batches_awaiting_proof) > 0
+        expr: max by (job) (libra_batches_awaiting_termination) > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: A batch cannot restart without proof that its program has ended
+          summary: A batch cannot restart until the termination of its program is confirmed
           description: "Make sure that it has ended. Then cancel the batch, and submit it again."
       - alert: LibraMetastoreDown
         expr: max by (job) (libra_health_up{component="metastore"}) == 0
@@ -238,8 +238,8 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: Spark sessions were lost
-      - alert: LibraCleanupsStay
-        expr: max by (job) (libra_scheduler_cleanups) > 0
+      - alert: LibraOrphanedOperationsRemain
+        expr: max by (job) (libra_scheduler_orphaned_operations) > 0
         for: 10m
         labels: {severity: ticket}
         annotations:
@@ -296,8 +296,8 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value }} result(s) are on fewer nodes than libra.results.replicas"
-      - alert: LibraCopiesFail
-        expr: sum by (job) (increase(libra_results_copies_repaired_total{outcome="failed"}[15m])) > 10
+      - alert: LibraReplicaRepairsFail
+        expr: sum by (job) (increase(libra_results_replicas_repaired_total{outcome="failed"}[15m])) > 10
         labels: {severity: ticket}
         annotations:
-          summary: Lost copies of results cannot be replaced
+          summary: Lost replicas of results cannot be replaced

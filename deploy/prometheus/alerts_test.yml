@@ -90,13 +90,13 @@ tests:
           - exp_labels: {job: "libra", instance: "a", severity: "ticket"}
             exp_annotations:
               summary: 'a applies its log late'
-  - name: LibraLeaseLapsed
+  - name: LibraLeaseExpired
     interval: 15s
     input_series:
-      - {series: 'libra_lease_lapses_total{job="libra",instance="a"}', values: '0x30 1x30'}
+      - {series: 'libra_lease_expirations_total{job="libra",instance="a"}', values: '0x30 1x30'}
     alert_rule_test:
       - eval_time: 15m
-        alertname: LibraLeaseLapsed
+        alertname: LibraLeaseExpired
         exp_alerts:
           - exp_labels: {job: "libra", instance: "a", severity: "ticket"}
             exp_annotations:
@@ -193,14 +193,14 @@ tests:
             exp_annotations:
               summary: '80% of libra.session.max-sessions are in use'
               description: 'At the limit new sessions are refused with 429. Raise it, or lower libra.session.timeout-minutes.'
-  - name: LibraRefusesByLimit
+  - name: LibraLimitRejections
     interval: 15s
     input_series:
-      - {series: 'libra_limits_met_total{job="libra",instance="a",limit="libra.session.max-sessions"}', values: '0+1x60'}
-      - {series: 'libra_limits_met_total{job="libra",instance="a",limit="libra.scheduler.max-queued"}', values: '0x60'}
+      - {series: 'libra_limit_rejections_total{job="libra",instance="a",limit="libra.session.max-sessions"}', values: '0+1x60'}
+      - {series: 'libra_limit_rejections_total{job="libra",instance="a",limit="libra.scheduler.max-queued"}', values: '0x60'}
     alert_rule_test:
       - eval_time: 15m
-        alertname: LibraRefusesByLimit
+        alertname: LibraLimitRejections
         exp_alerts:
           - exp_labels: {job: "libra", limit: "libra.session.max-sessions", severity: "ticket"}
             exp_annotations:
@@ -427,14 +427,14 @@ tests:
   - name: LibraBatchCannotRestart
     interval: 15s
     input_series:
-      - {series: 'libra_batches_awaiting_proof{job="libra",instance="a"}', values: '1x80'}
+      - {series: 'libra_batches_awaiting_termination{job="libra",instance="a"}', values: '1x80'}
     alert_rule_test:
       - eval_time: 20m
         alertname: LibraBatchCannotRestart
         exp_alerts:
           - exp_labels: {job: "libra", severity: "ticket"}
             exp_annotations:
-              summary: 'A batch cannot restart without proof that its program has ended'
+              summary: 'A batch cannot restart until the termination of its program is confirmed'
               description: 'Make sure that it has ended. Then cancel the batch, and submit it again.'
   - name: LibraMetastoreDown
     interval: 15s
@@ -496,13 +496,13 @@ tests:
           - exp_labels: {job: "libra", severity: "ticket"}
             exp_annotations:
               summary: 'Spark sessions were lost'
-  - name: LibraCleanupsStay
+  - name: LibraOrphanedOperationsRemain
     interval: 15s
     input_series:
-      - {series: 'libra_scheduler_cleanups{job="libra",instance="a"}', values: '2x60'}
+      - {series: 'libra_scheduler_orphaned_operations{job="libra",instance="a"}', values: '2x60'}
     alert_rule_test:
       - eval_time: 15m
-        alertname: LibraCleanupsStay
+        alertname: LibraOrphanedOperationsRemain
         exp_alerts:
           - exp_labels: {job: "libra", severity: "ticket"}
             exp_annotations:
@@ -530,17 +530,17 @@ tests:
           - exp_labels: {job: "libra", severity: "ticket"}
             exp_annotations:
               summary: '3 result(s) are on fewer nodes than libra.results.replicas'
-  - name: LibraCopiesFail
+  - name: LibraReplicaRepairsFail
     interval: 15s
     input_series:
-      - {series: 'libra_results_copies_repaired_total{job="libra",instance="a",outcome="failed"}', values: '0+1x60'}
+      - {series: 'libra_results_replicas_repaired_total{job="libra",instance="a",outcome="failed"}', values: '0+1x60'}
     alert_rule_test:
       - eval_time: 15m
-        alertname: LibraCopiesFail
+        alertname: LibraReplicaRepairsFail
         exp_alerts:
           - exp_labels: {job: "libra", severity: "ticket"}
             exp_annotations:
-              summary: 'Lost copies of results cannot be replaced'
+              summary: 'Lost replicas of results cannot be replaced'
   - name: a healthy cluster fires nothing
     interval: 15s
     input_series:
@@ -551,7 +551,7 @@ tests:
       - {series: 'libra_raft_member_lag_entries{job="libra",instance="a",node="2"}', values: '12x480'}
       - {series: 'libra_raft_last_log_index{job="libra",instance="a"}', values: '1000+50x480'}
       - {series: 'libra_raft_applied_index{job="libra",instance="a"}', values: '990+50x480'}
-      - {series: 'libra_lease_lapses_total{job="libra",instance="a"}', values: '0x480'}
+      - {series: 'libra_lease_expirations_total{job="libra",instance="a"}', values: '0x480'}
       - {series: 'libra_lease_held{job="libra",instance="a"}', values: '1x480'}
       - {series: 'libra_clock_behind_seconds{job="libra",instance="a"}', values: '0x480'}
       - {series: 'libra_build_info{job="libra",instance="a",version="1.0.0"}', values: '1x480'}
@@ -564,7 +564,7 @@ tests:
       - {series: 'libra_raft_disk_full{job="libra",instance="a"}', values: '0x480'}
       - {series: 'libra_cluster_sessions{job="libra",instance="a"}', values: '7x480'}
       - {series: 'libra_sessions_max{job="libra",instance="a"}', values: '10x480'}
-      - {series: 'libra_limits_met_total{job="libra",instance="a",limit="libra.session.max-sessions"}', values: '0x480'}
+      - {series: 'libra_limit_rejections_total{job="libra",instance="a",limit="libra.session.max-sessions"}', values: '0x480'}
       - {series: 'libra_pool_queue_time_seconds_bucket{job="libra",instance="a",pool="p",le="1"}', values: '0+9x480'}
       - {series: 'libra_pool_queue_time_seconds_bucket{job="libra",instance="a",pool="p",le="+Inf"}', values: '0+9x480'}
       - {series: 'libra_pool_queued{job="libra",instance="a",pool="p"}', values: '5x480'}
@@ -580,15 +580,15 @@ tests:
       - {series: 'libra_statements_failed_total{job="libra",instance="a",error_class="LIBRA_OUTCOME_UNKNOWN"}', values: '0x480'}
       - {series: 'libra_statements_failed_total{job="libra",instance="a",error_class="LIBRA_RESULT_LOST"}', values: '0x480'}
       - {series: 'libra_session_events_total{job="libra",instance="a",event="reset"}', values: '0x480'}
-      - {series: 'libra_scheduler_cleanups{job="libra",instance="a"}', values: '0x480'}
+      - {series: 'libra_scheduler_orphaned_operations{job="libra",instance="a"}', values: '0x480'}
       - {series: 'libra_results_under_replicated{job="libra",instance="a"}', values: '0x480'}
-      - {series: 'libra_results_copies_repaired_total{job="libra",instance="a",outcome="failed"}', values: '0x480'}
+      - {series: 'libra_results_replicas_repaired_total{job="libra",instance="a",outcome="failed"}', values: '0x480'}
       - {series: 'libra_table_locks{job="libra",instance="a",state="stuck"}', values: '0x400'}
       - {series: 'libra_table_locks{job="libra",instance="a",state="granted"}', values: '2x400'}
       - {series: 'libra_stream_stalled_seconds{job="libra",instance="a",pool="etl",stream="orders"}', values: '30x400'}
       - {series: 'libra_stream_lag_seconds{job="libra",instance="a",pool="etl",stream="orders"}', values: '60x400'}
       - {series: 'libra_stream_recent_failures{job="libra",instance="a",pool="etl",stream="orders"}', values: '0x400'}
-      - {series: 'libra_batches_awaiting_proof{job="libra",instance="a"}', values: '0x400'}
+      - {series: 'libra_batches_awaiting_termination{job="libra",instance="a"}', values: '0x400'}
       - {series: 'libra_batch_restarts_total{job="libra",instance="a"}', values: '0x400'}
       - {series: 'libra_health_up{job="libra",instance="a",component="metastore"}', values: '1x400'}
       - {series: 'libra_health_up{job="libra",instance="a",component="audit"}', values: '1x400'}
@@ -600,7 +600,7 @@ tests:
       - {eval_time: 100m, alertname: LibraElections, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraMemberLags, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraApplyLags, exp_alerts: []}
-      - {eval_time: 100m, alertname: LibraLeaseLapsed, exp_alerts: []}
+      - {eval_time: 100m, alertname: LibraLeaseExpired, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraLeaseNotHeld, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraClockBehind, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraVersionsDiffer, exp_alerts: []}
@@ -608,7 +608,7 @@ tests:
       - {eval_time: 100m, alertname: LibraDiskNearlyFull, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraDiskFull, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraNearMaxSessions, exp_alerts: []}
-      - {eval_time: 100m, alertname: LibraRefusesByLimit, exp_alerts: []}
+      - {eval_time: 100m, alertname: LibraLimitRejections, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraQueueWaits, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraQueueStuck, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraRequestsFail, exp_alerts: []}
@@ -619,10 +619,10 @@ tests:
       - {eval_time: 100m, alertname: LibraSparkCallsFail, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraOutcomesUnknown, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraSessionsReset, exp_alerts: []}
-      - {eval_time: 100m, alertname: LibraCleanupsStay, exp_alerts: []}
+      - {eval_time: 100m, alertname: LibraOrphanedOperationsRemain, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraResultsLost, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraResultsUnderReplicated, exp_alerts: []}
-      - {eval_time: 100m, alertname: LibraCopiesFail, exp_alerts: []}
+      - {eval_time: 100m, alertname: LibraReplicaRepairsFail, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraLockStuck, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraStreamStalled, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraStreamLags, exp_alerts: []}

@@ -35,7 +35,7 @@ java)
     # Java knows the container's limit of processors, which nproc does not.
     cores="$(java -XshowSettings:system -version 2>&1 | sed -n 's/.*Effective CPU Count: //p')"
     cores="${cores:-$(nproc)}"
-    # The extra task slot is the reserve of the pool `interactive` (deploy/docs/reserves.md).
+    # The extra task slot is the reservation of the pool `interactive` (deploy/docs/reservations.md).
     options=(--master "local[$((cores + 1))]")
     grep -qs '^spark\.default\.parallelism' "$defaults" || options+=(--conf "spark.default.parallelism=$cores")
   fi

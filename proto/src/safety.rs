@@ -35,9 +35,9 @@ pub enum Safety {
     /// An operation id is committed before the operation is sent to Spark. Off: ExecutePlan uses a new random
     /// id, which no later owner can find.
     OperationIdFirst,
-    /// The end of a statement is committed only after the copies of its result are durable. Off: the commit does not
-    /// wait for the copies.
-    CopiesBeforeEnd,
+    /// The end of a statement is committed only after the replicas of its result are durable. Off: the commit does not
+    /// wait for the replicas.
+    ReplicasBeforeEnd,
     /// An owner measures its lease by its monotonic clock. Off: by the wall clock, which may jump.
     MonotonicLease,
     /// A leader renews leases only after a quorum has confirmed that it leads. Off: it renews them at once, even if it
@@ -49,15 +49,15 @@ pub enum Safety {
     WriteGate,
     /// A missing commit is blocked before its write runs again. Off: the death of its server is enough.
     CommitBarrier,
-    /// The end of a write ends the shortcuts of its table. Off: its commit grant does.
+    /// The end of a write invalidates the coordinator cache entries of its table. Off: its commit grant does.
     RevisionAtEnd,
-    /// A batch suspends and ends all shortcuts. Off: it leaves them alone.
+    /// A batch suspends and invalidates the coordinator cache. Off: it does neither.
     BatchIsWriter,
-    /// A hand-over of owners suspends and ends all shortcuts. Off: it leaves them alone.
-    HandOverIsWriter,
-    /// A session with an unreported change has no shortcuts. Off: its last known state counts.
+    /// A reassignment of ownership suspends and invalidates the coordinator cache. Off: it does neither.
+    ReassignOwnedIsWriter,
+    /// A session with an unreported change misses the coordinator cache. Off: its last known state counts.
     SessionReport,
-    /// Snapshots have the revisions that end shortcuts. Off: a node that reads one counts anew.
+    /// Snapshots have the revisions that invalidate the coordinator cache. Off: a node that reads one counts anew.
     ReplicatedRevision,
 }
 
@@ -68,7 +68,7 @@ impl Safety {
         Self::SyncBeforeAck,
         Self::ReadIndex,
         Self::OperationIdFirst,
-        Self::CopiesBeforeEnd,
+        Self::ReplicasBeforeEnd,
         Self::MonotonicLease,
         Self::QuorumRenewal,
         Self::SlotReferee,
@@ -76,7 +76,7 @@ impl Safety {
         Self::CommitBarrier,
         Self::RevisionAtEnd,
         Self::BatchIsWriter,
-        Self::HandOverIsWriter,
+        Self::ReassignOwnedIsWriter,
         Self::SessionReport,
         Self::ReplicatedRevision,
     ];
@@ -88,7 +88,7 @@ impl Safety {
             Self::SyncBeforeAck => "sync-before-ack",
             Self::ReadIndex => "read-index",
             Self::OperationIdFirst => "operation-id-first",
-            Self::CopiesBeforeEnd => "copies-before-end",
+            Self::ReplicasBeforeEnd => "replicas-before-end",
             Self::MonotonicLease => "monotonic-lease",
             Self::QuorumRenewal => "quorum-renewal",
             Self::SlotReferee => "slot-referee",
@@ -96,7 +96,7 @@ impl Safety {
             Self::CommitBarrier => "commit-barrier",
             Self::RevisionAtEnd => "revision-at-end",
             Self::BatchIsWriter => "batch-is-writer",
-            Self::HandOverIsWriter => "hand-over-is-writer",
+            Self::ReassignOwnedIsWriter => "reassign-owned-is-writer",
             Self::SessionReport => "session-report",
             Self::ReplicatedRevision => "replicated-revision",
         }

@@ -182,7 +182,7 @@ impl Node {
             spawn(
                 "full-disk",
                 fatal,
-                membership::hand_over_when_full(Arc::clone(&inner)),
+                membership::transfer_leadership_when_full(Arc::clone(&inner)),
             ),
             spawn("formation", fatal, former.run(fatal.clone())),
             spawn("reads", fatal, reading),

@@ -6,8 +6,8 @@
 //! previous leader is older than a lease. There are three exceptions:
 //! - A restarted voter has forgotten when it last heard from the leader. So it gives no votes for the length of a
 //!   lease ([`Succession::may_vote`]), and a node that has just started draws no conclusion about the previous leader.
-//! - An election *out of turn* does not wait for the end of the old leader's lease, because this leader hands over or
-//!   has crashed (`replace`). A voter that took part in such an election says so with each vote, until it hears from a
+//! - An election *out of turn* does not wait for the end of the old leader's lease, because this leader transfers leadership
+//!   or has crashed (`replace`). A voter that took part in such an election says so with each vote, until it hears from a
 //!   leader of that election's term or of a later term. A leader that was elected with such a vote draws no conclusion
 //!   about the previous leader.
 //! - Clocks can run at different rates. Callers must add a margin to the concluded time.

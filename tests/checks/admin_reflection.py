@@ -196,7 +196,7 @@ def servers(node):
     node.call("RemoveServer", id=name)
     node.refused("FAILED_PRECONDITION", "LAST_SERVER", "RemoveServer", id=in_use)
     node.refused("NOT_FOUND", "SERVER_NOT_FOUND", "ChangeServer", id=name)
-    assert {it.server for it in node.call("ListPromises").promises} == {in_use}
+    assert {it.server for it in node.call("ListGuarantees").guarantees} == {in_use}
     assert not node.call("ListLocks").locks
     assert not node.call("ReleaseLocks", owner=in_use).changed
 
@@ -267,11 +267,11 @@ def tokens(node):
     assert [user.name for user in node.call("ListUsers").users if user.disabled] == ["ann"]
     assert node.call("EnableUser", name="ann").changed
     assert list(node.call("GetUser", name="ann").user.groups) == ["g"]
-    assert not node.call("HandOver", **{"from": "ann", "to": "ben"}).objects
+    assert not node.call("ReassignOwned", **{"from": "ann", "to": "ben"}).objects
 
 
 def grants(node):
-    grant = {"rights": ["SELECT"], "on": "sales.orders", "to": ["bob"]}
+    grant = {"privileges": ["SELECT"], "on": "sales.orders", "to": ["bob"]}
     assert node.call("ChangeGrants", **grant).changed
     assert not node.call("ChangeGrants", **grant).changed
     listed = node.call("ListGrants")
@@ -319,7 +319,7 @@ def backup(node, fresh):
     assert restored.sessions == done.sessions and restored.statements == done.statements, restored
     assert len(fresh.call("ListSessions").sessions) == done.sessions
     refused = refusal(lambda: restore(data))
-    assert (refused.code, refused.reason) == ("FAILED_PRECONDITION", "NOT_FRESH"), refused
+    assert (refused.code, refused.reason) == ("FAILED_PRECONDITION", "NOT_EMPTY"), refused
 
 
 def settings(nodes):

@@ -30,15 +30,15 @@ FRONT_PAGE = "README.md"
 FIRST_STEPS = "deploy/docs/first-steps.md"
 EXAMPLES = "deploy/examples/README.md"
 # In the order in which they run. All continue the front page, and the later ones continue the first steps.
-LATER = "concepts troubleshooting shortcuts cluster operation high-availability policies"
+LATER = "concepts troubleshooting coordinator-cache cluster operation high-availability policies"
 PAGES = [FRONT_PAGE, FIRST_STEPS] + [f"deploy/docs/{name}.md" for name in LATER.split()]
 CLUSTER, HIGH_AVAILABILITY, POLICIES = (f"deploy/docs/{name}.md" for name in ("cluster", "high-availability", "policies"))
-# The last page on the plain `cargo dev`: while its cancelled batch ends, no query would get a shortcut.
+# The last page on the plain `cargo dev`: while its cancelled batch ends, no query would hit the coordinator cache.
 PAGES.insert(PAGES.index(CLUSTER), EXAMPLES)
-# What the text of a page promises about the output of its commands.
-PROMISED = {
+# What the text of a page says about the output of its commands.
+EXPECTED_OUTPUT = {
     "deploy/docs/troubleshooting.md": "pool-paused",
-    "deploy/docs/shortcuts.md": "succeeded coordinator None None",
+    "deploy/docs/coordinator-cache.md": "succeeded coordinator None",
     HIGH_AVAILABILITY: "127.0.0.1:8083",
     POLICIES: "***-**-6789",
 }
@@ -249,8 +249,8 @@ def main():
                     else:
                         output += run(language, text, directory, environment, "" if page == POLICIES else dev.login())
                         done.append((language, text))
-                if PROMISED.get(page, "") not in output:
-                    sys.exit(f"the commands of {page} have not printed {PROMISED[page]}")
+                if EXPECTED_OUTPUT.get(page, "") not in output:
+                    sys.exit(f"the commands of {page} have not printed {EXPECTED_OUTPUT[page]}")
                 if page == FIRST_STEPS:
                     dev.kill_spark_in_a_notebook(directory, environment)
                 if page in (FRONT_PAGE, FIRST_STEPS):

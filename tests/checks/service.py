@@ -23,13 +23,13 @@ WITHOUT_CALLER = {
         accepts_tokens accepts_passwords has_sign_on begin_login audit_login audit_refusal next_session_matches""",
     "they tell about the node or the cluster, and about no user": """
         options config drained health cluster state_hash leader node_load applied_index now_ms has_pool
-        checkup_changes has_default_per_user refuse_if_dead""",
+        diagnostics_changes has_default_per_user refuse_if_dead""",
     "they go on with a record that the port has read with a `Caller`": """
-        until_ended until_readable waiter local_statement kept_profile holders flight_addresses""",
+        until_ended until_readable waiter local_statement kept_profile replicas flight_addresses""",
     "they keep the records of a client's session or operation, which can outlast the client's call": """
         client_session is_client_session touch_client_session continue_client_session session_state note_session_state
         client_operation until_started has_client_here is_active is_abandoned record_client operations_here limit_error
-        record_streaming_query end_operation is_parked""",
+        record_streaming_query end_operation is_suspended""",
 }
 IMPL = re.compile(r"^impl (Core|\w+Service) \{$(.*?)^\}", re.M | re.S)
 METHOD = re.compile(r"^    (pub\S* )?(?:const |async )?fn (\w+)(.*?)\{$", re.M | re.S)

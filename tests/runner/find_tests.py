@@ -20,7 +20,7 @@ JAVA_TEST = re.compile(r"@(?:Test|TestFactory|ParameterizedTest)\b.*?^  [\w<>]+ 
 STAGES = {
     "main": ["core", "real"],
     "stub": ["stub", "real"],
-    "real": ["promises", "real", "real-4.1"],
+    "real": ["guarantees", "real", "real-4.1"],
     "simulation": ["simulation"],
     "inside": ["simulation"],
 }
@@ -52,7 +52,7 @@ def rust_tests():
 
 
 def java_tests():
-    """Yields stage, name and arguments. Names have the form `rights.GrantsTest` or `rights.GrantsTest#method`."""
+    """Yields stage, name and arguments. Names have the form `privileges.GrantsTest` or `privileges.GrantsTest#method`."""
     for file in JAVA.rglob("*Test.java"):
         text, name = file.read_text(encoding="utf-8"), ".".join(file.relative_to(JAVA).with_suffix("").parts)
         stage = "catalogs" if name == "CatalogServersTest" else "plugin-lake" if "\n@NeedsLake" in text else "plugin"

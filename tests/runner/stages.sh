@@ -18,11 +18,11 @@ SIMULATION='(binary(=simulation) | binary(=inside))'
 STUB="(binary(=stub) - $REAL)"
 CORE="(binary(=main) - $REAL)"
 UNIT="(all() - ($CORE | $REAL | $STUB | $SIMULATION))"
-PROMISES='(test(=connect::failover::real_a_query_and_a_write_go_on_when_their_coordinator_is_killed)
+GUARANTEES='(test(=connect::failover::real_a_query_and_a_write_go_on_when_their_coordinator_is_killed)
   | test(=pools::real_pools_share_sparks_cores_by_weight_and_min_share)
   | test(=failover::kills::real_a_statement_outlives_the_owner_of_its_session))'
 MAIN_PATHS='(binary(=real) & test(/^skeleton::(guide|results)::real_/))'
-RIGHTS='(binary(=real) & test(/^rights::/))'
+PRIVILEGES='(binary(=real) & test(/^privileges::/))'
 LAKE='(binary(=real) & test(/^lake::/))'
 WRITES_AND_MOVES='(binary(=real) & test(/^(catalog|commits|compare|lost_server)::/))'
 
@@ -186,9 +186,9 @@ stage_core() {
   run_tests 4
 }
 
-stage_promises() {
-  select_tests "$PROMISES | $MAIN_PATHS" --test real
-  require_tests 3 "$PROMISES"
+stage_guarantees() {
+  select_tests "$GUARANTEES | $MAIN_PATHS" --test real
+  require_tests 3 "$GUARANTEES"
   require_tests 1 "$MAIN_PATHS"
   run_on_spark 4.3
 }
@@ -235,18 +235,18 @@ stage_stub() {
 }
 
 stage_real() {
-  local elsewhere="$PROMISES | $MAIN_PATHS | $LAKE"
-  if [[ $TIER == short ]]; then elsewhere+=" | $RIGHTS"; fi
+  local elsewhere="$GUARANTEES | $MAIN_PATHS | $LAKE"
+  if [[ $TIER == short ]]; then elsewhere+=" | $PRIVILEGES"; fi
   select_tests "$REAL - ($elsewhere)" --test real --test main --test stub
   run_on_spark 4.3
 }
 
 stage_real-4.1() {
-  local here="$PROMISES | $RIGHTS | $LAKE"
+  local here="$GUARANTEES | $PRIVILEGES | $LAKE"
   if [[ $TIER == long ]]; then here+=" | $WRITES_AND_MOVES"; fi
   if [[ -n $ONE_SPARK ]]; then here="$LAKE"; fi
   select_tests "$here" --test real
-  require_tests 1 "$RIGHTS - $LONG"
+  require_tests 1 "$PRIVILEGES - $LONG"
   require_tests 1 "$LAKE - $LONG"
   require_tests 1 "$WRITES_AND_MOVES"
   if is_due '[ :](long_|lake::)'; then need_lake; fi
@@ -272,7 +272,7 @@ stage_catalogs() {
 }
 
 stage_plugin-4.1() {
-  coordinator/spark-plugin/test.sh 4.2 compat rights.CommandRightsTest
+  coordinator/spark-plugin/test.sh 4.2 compat privileges.CommandPrivilegesTest
   # With these jars, the tests also check the commands of Delta Lake and Iceberg.
   need_lake
   coordinator/spark-plugin/test.sh 4.1

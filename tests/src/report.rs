@@ -1,6 +1,6 @@
 //! The report of a run with faults: what was counted and measured, and the verdict. PURE.
 //!
-//! **Invariant:** a broken promise fails the run. A run that saw too little does not pass.
+//! **Invariant:** a broken guarantee fails the run. A run that saw too little does not pass.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -10,7 +10,7 @@ use anyhow::{Result, ensure};
 use crate::checkers::Verdict;
 use crate::figures::quantile;
 
-/// Number of broken promises that are printed, and the length of each, in characters.
+/// Number of broken guarantees that are printed, and the length of each, in characters.
 const MAX_PRINTED: usize = 50;
 const MAX_LENGTH: usize = 1_500;
 
@@ -43,13 +43,13 @@ impl Report {
         self.notes.push(text);
     }
 
-    /// Records a broken promise.
+    /// Records a broken guarantee.
     pub(crate) fn broken(&mut self, what: impl Into<String>) {
         self.broken.push(what.into());
         self.verdict = Verdict::Violated;
     }
 
-    /// Records why the run cannot pass, although it may have broken no promise.
+    /// Records why the run cannot pass, although it may have broken no guarantee.
     pub(crate) fn inconclusive(&mut self, why: String) {
         if self.verdict == Verdict::Violated {
             // The verdict does not show it.
@@ -143,7 +143,7 @@ impl Display for Report {
             writeln!(f, "BROKEN: {what:.MAX_LENGTH$}")?;
         }
         let count = self.broken.len();
-        write!(f, "{count} promises broken; verdict: {}", self.verdict)
+        write!(f, "{count} guarantees broken; verdict: {}", self.verdict)
     }
 }
 
@@ -172,7 +172,7 @@ mod tests {
         report.require("kills", 1);
         let error = report.passed().unwrap_err().to_string();
         assert!(
-            error.ends_with("4 promises broken; verdict: VIOLATED"),
+            error.ends_with("4 guarantees broken; verdict: VIOLATED"),
             "{error}"
         );
     }

@@ -8,15 +8,15 @@ use super::model::{Contender, SchedulingOrder};
 
 /// Assigns up to `free` slots. Returns the statements that get a slot, in the order in which they start. The
 /// pools are compared again before every assignment. `contenders` must be sorted by the name of the pool: between
-/// equal pools, the first one gets the slot. A pool with a reserve must be among them even if it has no candidates.
+/// equal pools, the first one gets the slot. A pool with a reservation must be among them even if it has no candidates.
 pub fn assignments(order: SchedulingOrder, free: u32, contenders: &[Contender]) -> Vec<JobId> {
     let mut given = vec![0_u32; contenders.len()];
     let mut assigned = Vec::new();
     for free in (1..=free).rev() {
-        let reserve = |n: usize| contenders[n].unused_reserve.saturating_sub(given[n]);
-        let all_reserves = (0..contenders.len()).map(reserve).sum();
+        let reservation = |n: usize| contenders[n].unused_reservation.saturating_sub(given[n]);
+        let all_reservations = (0..contenders.len()).map(reservation).sum();
         let open = (0..contenders.len()).filter(|n| {
-            free_for_pool(free, reserve(*n), all_reserves) > 0
+            free_for_pool(free, reservation(*n), all_reservations) > 0
                 && next(&contenders[*n], given[*n]).is_some()
         });
         let first = open.min_by(|a, b| {

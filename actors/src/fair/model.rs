@@ -38,7 +38,7 @@ pub struct Contender {
     /// Number of slots that the pool holds.
     pub running: u32,
     /// How many of the free slots are kept for this pool.
-    pub unused_reserve: u32,
+    pub unused_reservation: u32,
     /// Statements that the pool would start next, in the order in which they would start.
     pub candidates: Vec<Candidate>,
 }

@@ -47,7 +47,7 @@ pub struct LeaseView {
     /// Time until the lease expires if it is not renewed. Zero if it has expired, or if it never expires.
     pub left: Duration,
     /// How many times the lease has expired.
-    pub lapses: u64,
+    pub expirations: u64,
 }
 
 impl Lease {
@@ -80,7 +80,7 @@ impl Lease {
             Kind::Perpetual => LeaseView {
                 held: true,
                 left: Duration::ZERO,
-                lapses: 0,
+                expirations: 0,
             },
             Kind::Renewed(inner) => {
                 let now = inner.now();
@@ -89,7 +89,7 @@ impl Lease {
                 LeaseView {
                     held: !left.is_zero(),
                     left,
-                    lapses: owner.lapses(now),
+                    expirations: owner.expirations(now),
                 }
             }
         }

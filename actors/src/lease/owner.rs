@@ -57,7 +57,7 @@ impl OwnerLease {
     }
 
     /// How many times the lease has expired until `now`.
-    pub(super) fn lapses(&self, now: Duration) -> u64 {
+    pub(super) fn expirations(&self, now: Duration) -> u64 {
         let held = u64::from(self.period(now).is_some());
         self.periods.saturating_sub(held)
     }
@@ -87,16 +87,16 @@ mod tests {
     }
 
     #[test]
-    fn lapses_are_counted_when_they_begin() {
+    fn expirations_are_counted_when_they_begin() {
         let mut lease = OwnerLease::new(ms(1_200));
-        assert_eq!((lease.left(ms(50)), lease.lapses(ms(50))), (ms(0), 0));
+        assert_eq!((lease.left(ms(50)), lease.expirations(ms(50))), (ms(0), 0));
         lease.renewed(ms(100), ms(150));
-        assert_eq!((lease.left(ms(300)), lease.lapses(ms(300))), (ms(1_000), 0));
-        assert_eq!((lease.left(ms(1_300)), lease.lapses(ms(1_300))), (ms(0), 1));
+        assert_eq!((lease.left(ms(300)), lease.expirations(ms(300))), (ms(1_000), 0));
+        assert_eq!((lease.left(ms(1_300)), lease.expirations(ms(1_300))), (ms(0), 1));
         lease.renewed(ms(2_000), ms(2_100));
-        assert_eq!(lease.lapses(ms(2_200)), 1);
+        assert_eq!(lease.expirations(ms(2_200)), 1);
         lease.end();
-        assert_eq!(lease.lapses(ms(2_300)), 2);
+        assert_eq!(lease.expirations(ms(2_300)), 2);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use libra_proto::registry::{CleanupRecord, Incarnation, SessionStateRecord, command};
+use libra_proto::registry::{OrphanedOperationRecord, Incarnation, SessionStateRecord, command};
 use libra_proto::types::JobId;
 use ractor::ActorRef;
 use tokio::task::AbortHandle;
@@ -175,7 +175,7 @@ pub(super) fn propose(
 }
 
 /// Stops one operation in Spark, releases it, and waits for the end of its tasks.
-pub(super) fn clean(state: &mut State, to: &ActorRef<Message>, record: CleanupRecord) {
+pub(super) fn clean(state: &mut State, to: &ActorRef<Message>, record: OrphanedOperationRecord) {
     let job = JobId(record.job);
     let Some(incarnation) = &record.incarnation else {
         return;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use libra_proto::registry::{
-    CleanupDone, ClientSession, FailSession, Incarnation, OpenSession, ResetSession, SessionClosed,
+    OrphanStopped, ClientSession, FailSession, Incarnation, OpenSession, ResetSession, SessionClosed,
     SessionState, StatementError, StatementRecord, command,
 };
 use libra_proto::types::{ErrorClass, JobId, NodeId, UserName};
@@ -116,7 +116,7 @@ fn reconcile(me: &Me, state: &mut State) {
         }
         SessionState::Closed | SessionState::Failed | SessionState::Unspecified => {
             clean_up(me, state, &view);
-            if view.cleanups.is_empty() {
+            if view.orphaned_operations.is_empty() {
                 me.stop(Some("the session is closed".to_owned()));
             }
         }
@@ -217,8 +217,8 @@ fn run_statements(me: &Me, state: &mut State, view: &SessionView) {
 /// Stops operations in Spark whose statements have ended. Each operation holds a slot until none of its tasks runs any
 /// more. The operation keeps the slot even if the session has ended.
 fn clean_up(me: &Me, state: &mut State, view: &SessionView) {
-    for cleanup in &view.cleanups {
-        connection::clean(state, me, cleanup.clone());
+    for orphan in &view.orphaned_operations {
+        connection::clean(state, me, orphan.clone());
     }
 }
 
@@ -446,9 +446,9 @@ fn runner_ended(me: &Me, state: &mut State, job: JobId, spark_session_id: &str, 
 fn cleaned_up(me: &Me, state: &mut State, job: JobId, spark_session_id: &str, outcome: Cleaned) {
     state.cleaning.remove(&job);
     match outcome {
-        Cleaned::Done => cleanup_done(me, state, job),
+        Cleaned::Done => orphan_stopped(me, state, job),
         Cleaned::SessionLost(reason) => {
-            cleanup_done(me, state, job);
+            orphan_stopped(me, state, job);
             let Some(view) = ours(me, state) else { return };
             if view.session.spark_session_id == spark_session_id && view.session.state().is_owned()
             {
@@ -462,11 +462,11 @@ fn cleaned_up(me: &Me, state: &mut State, job: JobId, spark_session_id: &str, ou
     }
 }
 
-fn cleanup_done(me: &Me, state: &mut State, job: JobId) {
+fn orphan_stopped(me: &Me, state: &mut State, job: JobId) {
     state.failed_attempts = 0;
     let epoch = state.epoch.0;
-    let done = command::Kind::CleanupDone(CleanupDone { job: job.0, epoch });
-    connection::propose(state, me, Proposal::CleanupDone(job), done);
+    let done = command::Kind::OrphanStopped(OrphanStopped { job: job.0, epoch });
+    connection::propose(state, me, Proposal::OrphanStopped(job), done);
 }
 
 fn kept_alive(me: &Me, state: &mut State, spark_session_id: &str, result: Result<(), SparkError>) {

@@ -68,5 +68,5 @@ pub(crate) enum Proposal {
     EarlierLoss,
     Fail,
     Closed,
-    CleanupDone(JobId),
+    OrphanStopped(JobId),
 }

@@ -124,7 +124,7 @@ impl State {
         self.client.clone()
     }
 
-    /// A connection to the server of a clean-up. The session may have moved to another server in the meantime.
+    /// A connection to the server of an orphaned operation. The session may have moved to another server in the meantime.
     /// `None` if this node cannot connect.
     pub(super) fn client_at(&mut self, server: &str) -> Option<Client> {
         let address = (self.find_server)(server).ok().flatten()?;

@@ -52,7 +52,7 @@ impl SparkSession {
     }
 
     /// Like [`Self::config_set`], for the values of `spark.config`. The plug-in then allows them for all users, also for
-    /// keys that are locked while rights are on.
+    /// keys that are locked while authorization is on.
     ///
     /// # Errors
     /// As [`Self::config_set`].

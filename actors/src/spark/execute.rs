@@ -7,10 +7,10 @@ use libra_proto::spark::{
     ExecutePlanRequest, Plan, ReattachExecuteRequest, ReattachOptions, Relation,
     ResultChunkingOptions, Sql, plan, relation,
 };
-use libra_proto::types::ReuseRequest;
+use libra_proto::types::CacheRequest;
 
 use super::error::{SparkError, SparkErrorKind};
-use super::plugin_calls::REUSE_HEADER;
+use super::plugin_calls::CACHE_HEADER;
 use super::poison::{self, Poisoned};
 use super::pushed_state::json_header;
 use super::session::{POOL_HEADER, SparkSession, USER_HEADER};
@@ -44,7 +44,7 @@ impl SparkSession {
     /// If Libra's plug-in lacks the current state and so refuses the statement, the statement is sent again.
     ///
     /// If `user` is not empty and Spark has Libra's plug-in, `current_user()` returns `user` in the statement. The
-    /// plug-in checks the user's rights. `access` gives the user's groups and role. With `reuse`, the plug-in may skip
+    /// plug-in checks the user's privileges. `access` gives the user's groups and role. With `cache`, the plug-in may skip
     /// the execution.
     ///
     /// If the same statement is sent again with the same id, Spark does not run it again, but returns the
@@ -62,7 +62,7 @@ impl SparkSession {
         operation_id: &str,
         sql: Sql,
         pool: &str,
-        reuse: Option<&ReuseRequest>,
+        cache: Option<&CacheRequest>,
     ) -> Result<ResponseStream, SparkError> {
         let mut headers = HeaderMap::new();
         if !pool.is_empty() {
@@ -80,7 +80,7 @@ impl SparkSession {
         if let Some(state) = self.client().state() {
             headers.extend([state.caller_header(access)]);
         }
-        headers.extend(reuse.map(|request| json_header(REUSE_HEADER, request)));
+        headers.extend(cache.map(|request| json_header(CACHE_HEADER, request)));
         let message = self.execute_request(operation_id, sql);
         let call = self.client().start_statement(access, |revision| {
             let mut request = self.client().request(message.clone());

@@ -50,13 +50,13 @@ pub use open::{supports_operation_status, until_ui_answers};
 pub use options::ClientOptions;
 pub use plugin_calls::{
     CatalogObject, CoreWait, Cores, GrantRequest, Operations, OwnedObjects, PolicyRequest,
-    PromiseReport, SparkOperation, StoppedWrite, TableWait, VisibleChanges,
+    GuaranteeReport, SparkOperation, StoppedWrite, TableWait, VisibleChanges,
 };
 pub use plugin_protocol::GrantAnswer;
 pub use poison::Poisoned;
 pub use pushed_state::{
-    GrantMessage, OwnershipMessage, PolicyMessage, PushedPool, PushedRanger, PushedRights,
-    PushedState, PushedUser, RIGHTS_ON, Revision, StateSource,
+    GrantMessage, OwnershipMessage, PolicyMessage, PushedPool, PushedRanger, PushedPrivileges,
+    PushedState, PushedUser, AUTHORIZATION_ON, Revision, StateSource,
 };
 pub use session::{POOL_HEADER, SparkSession, USER_HEADER};
 pub use session_state::{Restored, unknown_changes};

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
-use libra_proto::admin::PromiseState;
-use libra_proto::registry::{ReuseReport, StatementAccess, StreamProgress};
+use libra_proto::admin::GuaranteeState;
+use libra_proto::registry::{CacheReport, StatementAccess, StreamProgress};
 use libra_proto::types::{CommitLookup, CommitQuery, LockAnswer, LockReport};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -32,14 +32,14 @@ const BEHIND_TRAILER: &str = "libra-behind";
 /// The request header with the id of the registry in which a statement takes its locks.
 const REGISTRY_HEADER: &str = "libra-registry";
 /// The request header that asks for the result key of a query.
-pub(super) const REUSE_HEADER: &str = "libra-reuse-bin";
+pub(super) const CACHE_HEADER: &str = "libra-cache-bin";
 
 /// How long one call to the plug-in may take, retries included.
 const CALL_LIMIT: Duration = Duration::from_secs(3);
 /// A state with Ranger's copy can have many megabytes, from which the plug-in builds Ranger's engine.
 const RANGER_PUSH_LIMIT: Duration = Duration::from_secs(20);
 /// For a result key, the plug-in may have to list all partitions of a large table.
-const REUSE_LIMIT: Duration = Duration::from_secs(30);
+const CACHE_REPORT_LIMIT: Duration = Duration::from_secs(30);
 /// To find what a user owns, the plug-in reads all tables of all catalogs.
 const OWNED_LIMIT: Duration = Duration::from_secs(25);
 /// Maximum number of times that a statement is sent, if the plug-in refuses it each time.
@@ -88,8 +88,8 @@ pub struct SparkOperation {
     pub policies: Vec<String>,
     /// The streaming queries that the operation has started.
     pub streams: Vec<StreamProgress>,
-    /// Rights that the operation lacked.
-    pub missing_rights: Vec<GrantMessage>,
+    /// Privileges that the operation lacked.
+    pub missing_privileges: Vec<GrantMessage>,
 }
 
 /// A GRANT, a REVOKE or a change of a policy or owner that runs in Spark, and waits until Libra has committed it.
@@ -105,7 +105,7 @@ pub struct GrantRequest {
     pub ownership: Option<OwnershipMessage>,
     /// The names that the statement marks as users, with the word `USER`.
     pub users: Vec<String>,
-    /// Whether the statement says `ALL` in place of the rights.
+    /// Whether the statement says `ALL` in place of the privileges.
     pub all: bool,
     /// The object of the grants.
     pub object: CatalogObject,
@@ -164,11 +164,11 @@ pub struct TableWait {
     pub operations: Vec<String>,
 }
 
-/// Whether one of Libra's promises holds on a server. The texts are empty if it does.
+/// Whether one of Libra's guarantees holds on a server. The texts are empty if it does.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PromiseReport {
-    pub promise: String,
-    pub state: PromiseState,
+pub struct GuaranteeReport {
+    pub guarantee: String,
+    pub state: GuaranteeState,
     pub reason: String,
     pub cure: String,
 }
@@ -298,12 +298,12 @@ impl Client {
             == Some(true))
     }
 
-    /// Which promises hold on this server. `None` without a plug-in.
+    /// Which guarantees hold on this server. `None` without a plug-in.
     ///
     /// # Errors
     /// When Spark gives no answer in time.
-    pub async fn promises(&self) -> Result<Option<Vec<PromiseReport>>, SparkError> {
-        self.call_plugin(Call::Promises, CALL_LIMIT).await
+    pub async fn guarantees(&self) -> Result<Option<Vec<GuaranteeReport>>, SparkError> {
+        self.call_plugin(Call::Guarantees, CALL_LIMIT).await
     }
 
     /// What the plug-in knows about an operation that has failed or was interrupted; `None` if nothing. Afterwards the
@@ -318,12 +318,12 @@ impl Client {
     }
 
     /// The result key of a query that has sent its last response, or why it has none.
-    pub(super) async fn reuse_report(&self, session: &str, operation: &str) -> ReuseReport {
-        let call = Call::ReuseReport(OperationKey { session, operation });
-        match self.call_plugin(call, REUSE_LIMIT).await {
+    pub(super) async fn cache_report(&self, session: &str, operation: &str) -> CacheReport {
+        let call = Call::CacheReport(OperationKey { session, operation });
+        match self.call_plugin(call, CACHE_REPORT_LIMIT).await {
             Ok(Some(Some(report))) => report,
-            Ok(None) => ReuseReport::refused("Spark has no plug-in of Libra"),
-            Ok(Some(None)) | Err(_) => ReuseReport::refused("Spark did not report its key"),
+            Ok(None) => CacheReport::refused("Spark has no plug-in of Libra"),
+            Ok(Some(None)) | Err(_) => CacheReport::refused("Spark did not report its key"),
         }
     }
 
@@ -391,9 +391,9 @@ impl Client {
             .await
     }
 
-    /// The rights that requests have lacked since the last call. `None` if Spark has no plug-in that tells them in time.
-    pub async fn take_missing_rights(&self) -> Option<Vec<GrantMessage>> {
-        self.call_plugin(Call::TakeMissingRights, CALL_LIMIT)
+    /// The privileges that requests have lacked since the last call. `None` if Spark has no plug-in that tells them in time.
+    pub async fn take_missing_privileges(&self) -> Option<Vec<GrantMessage>> {
+        self.call_plugin(Call::TakeMissingPrivileges, CALL_LIMIT)
             .await
             .ok()?
     }
@@ -417,7 +417,7 @@ impl Client {
     /// # Errors
     /// When Spark gives no answer in time. Without the state, the plug-in refuses all statements.
     pub async fn push(&self, state: &PushedState) -> Result<(), SparkError> {
-        let limit = match state.rights.ranger {
+        let limit = match state.privileges.ranger {
             Some(_) => RANGER_PUSH_LIMIT,
             None => CALL_LIMIT,
         };
@@ -428,7 +428,7 @@ impl Client {
         Ok(())
     }
 
-    /// Fails if the sender's rights must be checked but Spark has no plug-in to check them.
+    /// Fails if the sender's privileges must be checked but Spark has no plug-in to check them.
     async fn require_plugin(&self, access: &StatementAccess) -> Result<(), Status> {
         let Some(state) = self.state().filter(|state| state.needs_plugin(access)) else {
             return Ok(());
@@ -451,7 +451,7 @@ impl Client {
     /// each attempt.
     ///
     /// # Errors
-    /// As [`Client::forward`]. Also fails if the plug-in does not accept the current state, or if rights must be
+    /// As [`Client::forward`]. Also fails if the plug-in does not accept the current state, or if privileges must be
     /// checked and the plug-in is missing.
     ///
     /// # Cancel safety
@@ -545,7 +545,7 @@ mod tests {
 
     use super::super::conf::DEFAULTS_HEADER;
     use super::super::plugin_protocol::{CALL_HEADER, CALL_KEY, RESULT_KEY};
-    use super::super::pushed_state::{CALLER_HEADER, PushedPool, PushedRights, Revision};
+    use super::super::pushed_state::{CALLER_HEADER, PushedPool, PushedPrivileges, Revision};
     use super::super::session::{CANCEL_JOBS_HEADER, POOL_HEADER, USER_HEADER};
     use super::super::session_messages as session;
     use super::*;
@@ -567,7 +567,7 @@ mod tests {
             "protocol": PLUGIN_PROTOCOL,
             "keys": [CALL_KEY, RESULT_KEY],
             "headers": [CALL_HEADER, REVISION_HEADER, BEHIND_TRAILER, POOL_HEADER, USER_HEADER, CALLER_HEADER,
-                CANCEL_JOBS_HEADER, DEFAULTS_HEADER, REGISTRY_HEADER, REUSE_HEADER],
+                CANCEL_JOBS_HEADER, DEFAULTS_HEADER, REGISTRY_HEADER, CACHE_HEADER],
         });
         assert_eq!(names, example("names"));
         check::<OwnedObjects>("owned");
@@ -576,10 +576,10 @@ mod tests {
         check::<LockAnswer>("lock-answer");
         check::<CommitQuery>("commit-query");
         check::<CommitLookup>("commit-lookup");
-        check::<PromiseReport>("promise");
+        check::<GuaranteeReport>("guarantee");
         check::<StoppedWrite>("stopped-write");
-        check::<ReuseReport>("reuse-report");
-        check::<libra_proto::types::ReuseRequest>("reuse-request");
+        check::<CacheReport>("cache-report");
+        check::<libra_proto::types::CacheRequest>("cache-request");
         check::<Operations>("operations");
         check::<GrantRequest>("grant-request");
         check::<session::Open>("session-open");
@@ -611,7 +611,7 @@ mod tests {
             Call::MetastoreProblem,
             Call::CatalogProblems,
             Call::Cores,
-            Call::Promises,
+            Call::Guarantees,
             Call::PushState(&example_state()),
             Call::ExchangeLocks(&read("lock-answer")),
             Call::HasEnded(""),
@@ -621,13 +621,13 @@ mod tests {
             Call::RunningTasks,
             Call::Profile(""),
             Call::StoppedWrite(key),
-            Call::ReuseReport(key),
+            Call::CacheReport(key),
             Call::NextGrantRequest,
             Call::AnswerGrant { id, answer },
             Call::CatalogObject(grant),
             Call::OwnedObjects(""),
             Call::ViewsByOwner,
-            Call::TakeMissingRights,
+            Call::TakeMissingPrivileges,
             Call::OpenSession(&read("session-open")),
             Call::SessionChanges(&read("session-changes-request")),
         ]
@@ -636,7 +636,7 @@ mod tests {
     }
 
     fn example_state() -> PushedState {
-        let rights = &example("state")["rights"];
+        let privileges = &example("state")["privileges"];
         PushedState {
             registry_id: None,
             revision: Revision {
@@ -651,13 +651,13 @@ mod tests {
                 preempt_after_ms: Some(500),
                 scheduling_mode: SchedulingMode::Fair,
             }],
-            rights: PushedRights {
+            privileges: PushedPrivileges {
                 mode: "ON",
-                grants: from_value(rights["grants"].clone()).unwrap(),
-                policies: from_value(rights["policies"].clone()).unwrap(),
-                owners: from_value(rights["owners"].clone()).unwrap(),
-                ranger: from_value(rights["ranger"].clone()).unwrap(),
-                users: from_value(rights["users"].clone()).unwrap(),
+                grants: from_value(privileges["grants"].clone()).unwrap(),
+                policies: from_value(privileges["policies"].clone()).unwrap(),
+                owners: from_value(privileges["owners"].clone()).unwrap(),
+                ranger: from_value(privileges["ranger"].clone()).unwrap(),
+                users: from_value(privileges["users"].clone()).unwrap(),
                 groups: ["analysts".to_owned()].into(),
             },
         }

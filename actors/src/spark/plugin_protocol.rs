@@ -38,7 +38,7 @@ pub(super) enum Call<'a> {
     MetastoreProblem,
     CatalogProblems,
     Cores,
-    Promises,
+    Guarantees,
     PushState(&'a PushedState),
     ExchangeLocks(&'a LockAnswer),
     /// With the id of an earlier process at the same address.
@@ -51,7 +51,7 @@ pub(super) enum Call<'a> {
     /// With the id of an operation.
     Profile(&'a str),
     StoppedWrite(OperationKey<'a>),
-    ReuseReport(OperationKey<'a>),
+    CacheReport(OperationKey<'a>),
     NextGrantRequest,
     AnswerGrant {
         id: &'a str,
@@ -62,7 +62,7 @@ pub(super) enum Call<'a> {
     /// With the name of a user.
     OwnedObjects(&'a str),
     ViewsByOwner,
-    TakeMissingRights,
+    TakeMissingPrivileges,
     OpenSession(&'a Open),
     SessionChanges(&'a ChangesRequest),
 }
@@ -82,7 +82,7 @@ pub struct GrantAnswer {
     pub error: String,
     /// Whether the error blames the request. Then nothing was changed.
     pub is_refused: bool,
-    /// Whether the error is that a REVOKE would not take the right away.
+    /// Whether the error is that a REVOKE would not take the privilege away.
     pub is_not_revoked: bool,
     /// The rows of the statement's result.
     pub warnings: Vec<String>,

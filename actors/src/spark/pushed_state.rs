@@ -7,7 +7,7 @@ use std::sync::Arc;
 use http::{HeaderName, HeaderValue};
 use libra_proto::admin::SchedulingMode;
 use libra_proto::registry::{
-    Grant, ObjectKind, Ownership, Policy, PolicyKind, Right, StatementAccess,
+    Grant, ObjectKind, Ownership, Policy, PolicyKind, Privilege, StatementAccess,
 };
 use serde::{Deserialize, Serialize, Serializer};
 use tonic::metadata::BinaryMetadataValue;
@@ -53,7 +53,7 @@ pub struct PushedPool {
 pub struct PushedState {
     pub revision: Revision,
     pub pools: Vec<PushedPool>,
-    pub rights: PushedRights,
+    pub privileges: PushedPrivileges,
     /// The registry in which statements take their locks; `None` until it has an id. Each statement carries the id in a
     /// header, because several clusters can share a Spark server.
     #[serde(skip)]
@@ -62,7 +62,7 @@ pub struct PushedState {
 
 /// Who may do what in Spark.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct PushedRights {
+pub struct PushedPrivileges {
     /// `OFF`, `REPORT` or `ON`.
     pub mode: &'static str,
     pub grants: Vec<GrantMessage>,
@@ -172,13 +172,13 @@ impl From<OwnershipMessage> for Ownership {
 /// A grant, as Libra and its plug-in send it to each other.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantMessage {
-    pub right: String,
+    pub privilege: String,
     pub kind: String,
     pub name: Vec<String>,
     pub to: String,
 }
 
-/// A user and the user's groups at the last login. A view runs with its owner's rights, even if the owner is absent.
+/// A user and the user's groups at the last login. A view runs with its owner's privileges, even if the owner is absent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PushedUser {
@@ -192,7 +192,7 @@ pub struct PushedUser {
 impl From<&Grant> for GrantMessage {
     fn from(grant: &Grant) -> Self {
         Self {
-            right: grant.right().label().to_owned(),
+            privilege: grant.privilege().label().to_owned(),
             kind: grant.kind().label().to_owned(),
             name: grant.name.clone(),
             to: grant.to.clone(),
@@ -201,10 +201,10 @@ impl From<&Grant> for GrantMessage {
 }
 
 impl GrantMessage {
-    /// Converts the grant for the registry. `None` if this build does not know the grant's right or object kind.
+    /// Converts the grant for the registry. `None` if this build does not know the grant's privilege or object kind.
     pub fn to_grant(&self) -> Option<Grant> {
         Some(Grant {
-            right: Right::parse(&self.right)?.into(),
+            privilege: Privilege::parse(&self.privilege)?.into(),
             kind: ObjectKind::parse(&self.kind)?.into(),
             name: self.name.clone(),
             to: self.to.clone(),
@@ -244,7 +244,7 @@ pub(super) fn json_header(
 
 impl PushedState {
     /// The header that describes the sender of a request. Spark limits the size of headers. So if the sender has too many
-    /// groups, it lists only [`PushedRights::groups`].
+    /// groups, it lists only [`PushedPrivileges::groups`].
     pub fn caller_header(&self, access: &StatementAccess) -> (HeaderName, HeaderValue) {
         let mut caller = Caller {
             groups: access.groups.iter().collect(),
@@ -254,7 +254,7 @@ impl PushedState {
             runs_again: access.runs_again,
         };
         if serde_json::to_vec(&caller).is_ok_and(|it| it.len() > MAX_CALLER_BYTES) {
-            caller.groups.retain(|it| self.rights.groups.contains(*it));
+            caller.groups.retain(|it| self.privileges.groups.contains(*it));
             caller.has_all_groups = caller.groups.len() == access.groups.len();
         }
         json_header(CALLER_HEADER, &caller)
@@ -262,12 +262,12 @@ impl PushedState {
 
     /// Whether a statement with this access must not run without the plug-in.
     pub fn needs_plugin(&self, access: &StatementAccess) -> bool {
-        self.rights.mode == RIGHTS_ON || access.is_reader
+        self.privileges.mode == AUTHORIZATION_ON || access.is_reader
     }
 }
 
-/// If [`PushedRights::mode`] has this value, a missing right stops the statement.
-pub const RIGHTS_ON: &str = "ON";
+/// If [`PushedPrivileges::mode`] has this value, a missing privilege stops the statement.
+pub const AUTHORIZATION_ON: &str = "ON";
 
 /// Knows the state that the plug-in must have. The method must not block.
 pub trait StateSource: Send + Sync + 'static {

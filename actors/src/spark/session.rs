@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_proto::registry::Incarnation;
-use libra_proto::registry::ReuseReport;
+use libra_proto::registry::CacheReport;
 use libra_proto::spark::get_status_request::OperationStatusRequest;
 use libra_proto::spark::get_status_response::operation_status::OperationState;
 use libra_proto::spark::interrupt_request::{Interrupt, InterruptType};
@@ -125,9 +125,9 @@ impl SparkSession {
     }
 
     /// The result key of a query that has sent its last response, or why it has none.
-    pub(crate) async fn reuse_report(&self, operation_id: &str) -> ReuseReport {
+    pub(crate) async fn cache_report(&self, operation_id: &str) -> CacheReport {
         self.client
-            .reuse_report(&self.session_id(), operation_id)
+            .cache_report(&self.session_id(), operation_id)
             .await
     }
 

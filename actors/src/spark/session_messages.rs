@@ -41,7 +41,7 @@ pub(super) struct ChangesRequest {
     pub(super) user: String,
     pub(super) session: String,
     pub(super) since: u64,
-    pub(super) hand_over: Option<bool>,
+    pub(super) handoff: Option<bool>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -58,7 +58,7 @@ pub(super) struct Opened {
     /// False if the plug-in cannot record the state of this session.
     pub(super) is_tracked: bool,
     pub(super) not_restored: Vec<NotRestored>,
-    /// A hash of the settings and the release of the server. Empty if it allows no shortcuts.
+    /// A hash of the settings and the release of the server. Empty if it rules out the coordinator cache.
     pub(super) environment: String,
 }
 

@@ -20,14 +20,14 @@ const RESTORE_LIMIT: Duration = Duration::from_secs(60);
 /// and a server that has just started needs seconds for its first one.
 const CHANGES_LIMIT: Duration = Duration::from_secs(60);
 /// The same for a move. The session's calls are refused meanwhile, and a failed move is tried again.
-const HAND_OVER_LIMIT: Duration = Duration::from_secs(3);
+const HANDOFF_LIMIT: Duration = Duration::from_secs(3);
 
 /// The outcome of [`SparkSession::restore_state`].
 #[derive(Debug, Default)]
 pub struct Restored {
     /// The objects that could not be restored, with the reasons. Empty if there are none.
     pub losses: String,
-    /// A hash of the settings and the release of the server. Empty if it allows no shortcuts.
+    /// A hash of the settings and the release of the server. Empty if it rules out the coordinator cache.
     pub environment: String,
 }
 
@@ -94,7 +94,7 @@ impl SparkSession {
     ///
     /// # Errors
     /// As [`SparkSession::state_changes`].
-    pub async fn hand_over(
+    pub async fn hand_off(
         &self,
         known: Option<&SessionStateRecord>,
         moves: bool,
@@ -105,7 +105,7 @@ impl SparkSession {
     async fn ask_for_changes(
         &self,
         known: Option<&SessionStateRecord>,
-        hand_over: Option<bool>,
+        handoff: Option<bool>,
     ) -> Result<SessionStateChange, SparkError> {
         let since = known.filter(|known| !known.too_large);
         let since = since.map_or(0, |known| known.last);
@@ -113,9 +113,9 @@ impl SparkSession {
             user: self.user_id().to_owned(),
             session: self.session_id(),
             since,
-            hand_over,
+            handoff,
         };
-        let limit = hand_over.map_or(CHANGES_LIMIT, |_| HAND_OVER_LIMIT);
+        let limit = handoff.map_or(CHANGES_LIMIT, |_| HANDOFF_LIMIT);
         let call = Call::SessionChanges(&request);
         let changes = self.client().call_plugin(call, limit).await?;
         let changes: Changes = changes.flatten().ok_or_else(|| self.is_gone())?;

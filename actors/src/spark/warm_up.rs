@@ -26,7 +26,7 @@ const QUERIES: [&str; 3] = [
 ];
 /// Uses the restored variable, function and view.
 const QUERY_OF_OBJECTS: &str = "SELECT twice % libra_limit AS part, count(*), sum(id) FROM libra_numbers GROUP BY part ORDER BY part";
-/// Asks the catalog, and plans a query on Parquet files. The view has no files, so these statements need no right and
+/// Asks the catalog, and plans a query on Parquet files. The view has no files, so these statements need no privilege and
 /// leave nothing behind. The table does not exist: only its lookup counts.
 const CATALOG: [&str; 4] = [
     "SHOW TABLES",
@@ -93,7 +93,7 @@ async fn run(session: &SparkSession, statements: &[&str]) -> Result<(), SparkErr
     Ok(())
 }
 
-/// Runs statements that a healthy server may refuse, because catalogs, rights and extensions differ. For example,
+/// Runs statements that a healthy server may refuse, because catalogs, privileges and extensions differ. For example,
 /// Iceberg's parser refuses SQL functions with parameters.
 async fn run_optional(session: &SparkSession, statements: &[&str]) -> Result<(), SparkError> {
     for sql in statements {

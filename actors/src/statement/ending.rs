@@ -32,15 +32,15 @@ impl Runner {
         &self,
         end: End,
         writer: Option<&mut dyn ResultWriter>,
-        needs_cleanup: bool,
+        leaves_orphan: bool,
     ) -> Outcome {
         let span = spans::finish(&self.statement, self.epoch);
-        let committed = self.commit_end(end, writer, needs_cleanup);
+        let committed = self.commit_end(end, writer, leaves_orphan);
         let outcome = committed.instrument(span).await;
         failpoint::hit("committed-not-released");
         // The registry's answer may arrive long after the commit, when the session may have another owner. So check
         // the fence again before the operation is released.
-        let ended = outcome == Outcome::Ended && !needs_cleanup;
+        let ended = outcome == Outcome::Ended && !leaves_orphan;
         if ended && self.fence.pass().await == Owner::This {
             self.release().await;
         }
@@ -51,7 +51,7 @@ impl Runner {
         &self,
         end: End,
         mut writer: Option<&mut dyn ResultWriter>,
-        needs_cleanup: bool,
+        leaves_orphan: bool,
     ) -> Outcome {
         if self.fence.pass().await == Owner::Another {
             return Outcome::NotOurs;
@@ -66,10 +66,10 @@ impl Runner {
         };
         let is_whole =
             end == End::Succeeded && writer.as_ref().is_some_and(|it| !it.stored().truncated);
-        let mut reuse = None;
-        if is_whole && self.statement.active_reuse().is_some() {
-            let report = Box::pin(self.spark.reuse_report(&self.statement.operation_id));
-            reuse = Some(Box::new(report.await));
+        let mut cache = None;
+        if is_whole && self.statement.active_lookup().is_some() {
+            let report = Box::pin(self.spark.cache_report(&self.statement.operation_id));
+            cache = Some(Box::new(report.await));
         }
         // A statement that has succeeded in Spark has written, even if its result is lost here.
         let mut written = Written::Yes;
@@ -124,9 +124,9 @@ impl Runner {
             state: state.into(),
             result,
             error,
-            needs_cleanup,
+            leaves_orphan,
             session_state,
-            reuse,
+            cache,
             written: written.into(),
             ..Finish::default()
         };

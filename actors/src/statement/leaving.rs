@@ -11,7 +11,7 @@ use libra_proto::registry::{NodeRecord, RejectionCode, StatementRecord, Written}
 use libra_proto::types::{ErrorClass, SessionId};
 use tokio::time::sleep;
 
-use crate::handover::{move_session_away, new_owner};
+use crate::handoff::{move_session_away, new_owner};
 use crate::lease::Owner;
 use crate::ports::Proposed;
 
@@ -85,8 +85,8 @@ impl Runner {
 }
 
 /// Returns the nodes that must not get the session, or `None` if no node is left. Nodes that could not store the result
-/// are always excluded. If one of the remaining nodes has a copy of the result, nodes without a copy are excluded too,
-/// because a node with a copy certainly has space.
+/// are always excluded. If one of the remaining nodes has a replica of the result, nodes without a replica are excluded too,
+/// because a node with a replica certainly has space.
 fn excluded_nodes(
     owner: u64,
     statement: &StatementRecord,
@@ -99,9 +99,9 @@ fn excluded_nodes(
     let others = up.map(|node| node.node_id).filter(|id| *id != owner);
     let able = others.filter(|id| !statement.not_stored_on.contains(id));
     let able: BTreeSet<u64> = able.collect();
-    let copies = able.iter().filter(|id| statement.replicas.contains(id));
-    let copies: BTreeSet<u64> = copies.copied().collect();
-    let wanted = if copies.is_empty() { able } else { copies };
+    let replicas = able.iter().filter(|id| statement.replicas.contains(id));
+    let replicas: BTreeSet<u64> = replicas.copied().collect();
+    let wanted = if replicas.is_empty() { able } else { replicas };
     let all = nodes.iter().map(|node| node.node_id);
     (!wanted.is_empty()).then(|| all.filter(|id| !wanted.contains(id)).collect())
 }
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_holds_a_copy_is_tried_first_and_nobody_who_could_not_store_it() {
+    fn who_holds_a_replica_is_tried_first_and_nobody_who_could_not_store_it() {
         let node = |node_id, state: NodeState| NodeRecord {
             node_id,
             state: state.into(),

@@ -3,28 +3,28 @@
 //! - `machine`: decides what happens next, without I/O.
 //! - `runner`: performs the machine's actions. `ending` performs the last ones.
 //! - `leaving`: passes a statement on if this node cannot store its result.
-//! - `reuse`: reports a query that the plug-in has skipped.
+//! - `result_cache`: reports a query that the plug-in has skipped.
 //! - `effect`: determines what a failed or stopped statement may have written.
-//! - `cleanup`: stops operations whose statement has ended without an answer from Spark.
+//! - `orphans`: stops operations whose statement has ended without an answer from Spark.
 //! - `watcher`: watches operations that clients run themselves.
 //! - `spans`: tracing spans.
 //!
 //! **Invariant:** a statement is sent to Spark only if it is `running` in the registry under this session's
 //! epoch. Its operation is released only after the statement's end is applied.
 
-mod cleanup;
+mod orphans;
 mod effect;
 mod ending;
 mod failure;
 mod leaving;
 pub mod machine;
-mod reuse;
+mod result_cache;
 mod runner;
 pub(crate) mod spans;
 mod stop;
 mod watcher;
 
-pub(crate) use cleanup::{Cleaned, clean_up};
+pub(crate) use orphans::{Cleaned, clean_up};
 pub use effect::{end_of_cancelled, end_of_failed};
 pub(crate) use runner::{Outcome, Ports, Runner};
 pub(crate) use watcher::Watcher;

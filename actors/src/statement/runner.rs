@@ -137,7 +137,7 @@ impl Runner {
     /// the result, perhaps for a new owner.
     async fn attempt(&self) -> Option<Outcome> {
         let replicas = self.statement.replicas.iter();
-        let copying = ReplicationOptions {
+        let replication = ReplicationOptions {
             nodes: replicas.copied().map(NodeId).collect(),
             fresh: self.fresh,
             passes_rest: matches!(
@@ -148,7 +148,7 @@ impl Runner {
             trace: spans::trace_context(&self.statement),
         };
         let results = Arc::clone(&self.ports.results);
-        let opening = results.replicated_writer(self.job(), self.epoch, &copying);
+        let opening = results.replicated_writer(self.job(), self.epoch, &replication);
         // Send the statement while the result file is still being opened, but only if the statement was certainly not
         // sent before.
         let at_once = self.fresh && !self.intents.borrow().any();
@@ -258,8 +258,8 @@ impl Runner {
             }
             let action = machine.on(event, self.now(begun));
             event = match action {
-                Action::Finish { end, needs_cleanup } => {
-                    let goes_on = needs_cleanup
+                Action::Finish { end, leaves_orphan } => {
+                    let goes_on = leaves_orphan
                         || writer.stored().truncated
                         || (machine.has_sent() && self.leaves_tasks(&end).await);
                     return self.finish(end, Some(writer), goes_on).await;
@@ -378,10 +378,10 @@ impl Runner {
         // An error is not expected here, because the parameters were checked when the statement was accepted.
         let sql = with_parameters(statement.code.clone(), &parameters)
             .map_err(|mistake| SparkError::rejected(&mistake.allowed))?;
-        let reuse = self.ports.registry.reuse_request(statement);
+        let cache = self.ports.registry.cache_request(statement);
         let sent = self
             .spark
-            .execute_as(user, &access, operation, sql, pool, reuse.as_ref())
+            .execute_as(user, &access, operation, sql, pool, cache.as_ref())
             .instrument(spans::execute(statement))
             .await;
         failpoint::hit("sent-not-answered");

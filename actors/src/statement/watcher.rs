@@ -19,7 +19,7 @@ use crate::lease::{Fence, Owner};
 use crate::ports::{Proposed, ResultPart};
 use crate::spark::{Body, OperationState, SparkError, SparkErrorKind, SparkSession, StreamState};
 
-use super::cleanup::{Cleaned, end_operation};
+use super::orphans::{Cleaned, end_operation};
 use super::effect::{end_of_cancelled, end_of_failed};
 use super::machine::{Intents, Limits};
 use super::runner::{Outcome, Ports};
@@ -322,7 +322,7 @@ impl Watcher {
         error: Option<StatementError>,
     ) -> Option<Outcome> {
         // After a success, an operation has no tasks left.
-        let needs_cleanup = state != StatementState::Succeeded
+        let leaves_orphan = state != StatementState::Succeeded
             && self
                 .spark
                 .may_have_tasks(&self.statement.operation_id)
@@ -340,7 +340,7 @@ impl Watcher {
             epoch: self.epoch.0,
             state: state.into(),
             error,
-            needs_cleanup,
+            leaves_orphan,
             ..Finish::default()
         };
         match self

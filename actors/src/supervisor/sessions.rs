@@ -209,7 +209,7 @@ fn owned(state: &State, id: &SessionId) -> Option<SessionView> {
     let registry = &state.arguments.ports.registry;
     registry.session(id).filter(|view| {
         NodeId(view.session.owner_node) == registry.node_id()
-            && (view.session.state().is_owned() || !view.cleanups.is_empty())
+            && (view.session.state().is_owned() || !view.orphaned_operations.is_empty())
     })
 }
 

@@ -95,7 +95,7 @@ async fn a_result_that_was_sent_for_before_its_file_could_be_opened_is_left_runn
 }
 
 #[tokio::test]
-async fn who_holds_a_copy_is_asked_first_and_the_next_where_it_refuses() {
+async fn who_holds_a_replica_is_asked_first_and_the_next_where_it_refuses() {
     let fixture = among(&[2, 3, 4]).await;
     fixture.store.fill(Some(Step::Append));
     let _node = fixture.start(None).await;
@@ -146,7 +146,7 @@ async fn where_nobody_else_can_store_it_the_result_is_lost() {
             "{others:?} {before:?}"
         );
         assert_eq!(moves(&fixture), []);
-        assert!(fixture.ends()[0].needs_cleanup);
+        assert!(fixture.ends()[0].leaves_orphan);
     }
 }
 
@@ -160,7 +160,7 @@ async fn a_statement_is_not_stopped_in_spark_before_its_end_is_committed() {
     fixture.registry.set_leaderless(true);
     fixture.spark.batch(1, "r1");
     until("its end is proposed", || fixture.ends().len() > 1).await;
-    assert!(fixture.ends().iter().all(|end| end.needs_cleanup));
+    assert!(fixture.ends().iter().all(|end| end.leaves_orphan));
     let calls = fixture.spark.calls();
     assert!(!calls.iter().any(Call::disturbs), "{calls:?}");
 }

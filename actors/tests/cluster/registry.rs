@@ -110,7 +110,7 @@ impl FakeRegistry {
             session,
             state: None,
             running: Vec::new(),
-            cleanups: Vec::new(),
+            orphaned_operations: Vec::new(),
             launched_with: None,
         };
         self.lock().sessions.insert(id(), view);
@@ -262,9 +262,9 @@ impl Inner {
                 let view = self.of_epoch(finish.epoch)?;
                 view.running.retain(|statement| statement.job != finish.job);
             }
-            Kind::CleanupDone(done) => {
+            Kind::OrphanStopped(done) => {
                 let view = self.of_epoch(done.epoch)?;
-                view.cleanups.retain(|cleanup| cleanup.job != done.job);
+                view.orphaned_operations.retain(|orphan| orphan.job != done.job);
             }
             Kind::OpenSession(open) => {
                 let view = self.of_epoch(open.epoch)?;

@@ -1,7 +1,7 @@
 //! Tests of statements whose tasks go on in Spark after their end.
 
 use libra_proto::registry::command::Kind;
-use libra_proto::registry::{CleanupRecord, Finish, StatementState};
+use libra_proto::registry::{OrphanedOperationRecord, Finish, StatementState};
 
 use crate::cluster::node::Fixture;
 use crate::cluster::registry::{change_statement, operation};
@@ -10,7 +10,7 @@ use crate::cluster::until;
 
 fn freed(fixture: &Fixture) -> Vec<u64> {
     fixture.registry.proposed(|kind| match kind {
-        Kind::CleanupDone(done) => Some(done.job),
+        Kind::OrphanStopped(done) => Some(done.job),
         _ => None,
     })
 }
@@ -34,7 +34,7 @@ async fn a_cancelled_statement_keeps_its_slot_only_if_it_has_tasks() {
         fixture.spark.set_tasks(1, has_tasks);
         let end = cancelled(&fixture).await;
         assert_eq!(end.state(), StatementState::Cancelled);
-        assert_eq!(end.needs_cleanup, has_tasks);
+        assert_eq!(end.leaves_orphan, has_tasks);
     }
 }
 
@@ -45,7 +45,7 @@ async fn a_successful_statement_ends_without_a_question() {
     fixture.run(1).await;
     assert!(fixture.spark.batch(1, "r1") && fixture.spark.complete(1, "r2"));
     fixture.until_ended().await;
-    assert!(!fixture.ends()[0].needs_cleanup);
+    assert!(!fixture.ends()[0].leaves_orphan);
     assert_eq!(fixture.spark.asked_for_tasks(), 0);
 }
 
@@ -57,12 +57,12 @@ async fn a_kept_slot_becomes_free_when_the_tasks_have_ended() {
     cancelled(&fixture).await;
     let asked = fixture.spark.asked_for_tasks();
     fixture.registry.change(|view| {
-        view.cleanups.push(CleanupRecord {
+        view.orphaned_operations.push(OrphanedOperationRecord {
             job: 1,
             server: view.session.server.clone(),
             operation_id: operation(1),
             incarnation: view.session.incarnation.clone(),
-            ..CleanupRecord::default()
+            ..OrphanedOperationRecord::default()
         });
     });
     until("Spark is asked again and again", || {

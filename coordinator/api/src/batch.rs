@@ -231,7 +231,7 @@ pub struct Batch {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
     /// What the start of the driver waits for, in the words of the cluster manager. While `running`: the driver is
-    /// lost, and the restart waits for proof that the program has ended.
+    /// lost, and the restart waits for confirmation that the program has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waits_for: Option<String>,
     /// The id of the program's Spark application.

@@ -25,7 +25,7 @@ pub struct BatchDriverReport {
     pub log_length: Option<u64>,
     /// Ids of the nodes that have the whole log, up to the limit.
     #[serde(default)]
-    pub log_copies: Vec<u64>,
+    pub replicas_with_full_log: Vec<u64>,
     /// What the program has consumed in Spark. Only with [`DriverPhase::Ended`].
     pub usage: Option<Usage>,
     /// The tables and views that the program has read so far.

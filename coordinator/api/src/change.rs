@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_patch_keeps_missing_fields_and_null_resets_only_limits_and_reserves() {
+    fn a_patch_keeps_missing_fields_and_null_resets_only_limits_and_reservations() {
         let mut pool = PoolRecord::named("interactive");
         let body = json!({"weight": 3.0, "maxRunning": 5, "maxReadBytes": 7, "reservedSlots": 4, "users": ["ann"]});
         assert_eq!(patched(&mut pool, body), [""; 0]);

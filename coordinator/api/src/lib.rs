@@ -19,7 +19,7 @@ mod problem;
 mod profile;
 mod request;
 mod result;
-mod rights;
+mod privileges;
 mod session;
 mod setting;
 mod size;
@@ -46,15 +46,15 @@ pub use policy::{Policy, PolicyList};
 pub use pool::{Pool, PoolList, running_summary};
 pub use problem::{Allowed, FieldError, Problem};
 pub use profile::{PlanOperator, PlanStep, Profile, SparkStage, StageTask};
-pub use request::{CreateSessionRequest, HandOverRequest, SubmitRequest};
+pub use request::{CreateSessionRequest, ReassignOwnedRequest, SubmitRequest};
 pub use result::{Column, ResultPage, Rows, StatementResult};
-pub use rights::{Granted, Reason, ReasonKind, RightRequest, RightsOfUser};
+pub use privileges::{Granted, Reason, ReasonKind, PrivilegeRequest, PrivilegesOfUser};
 pub use session::{
     ActiveStatement, Move, MoveBlocker, Owner, Reset, Session, SessionList, StatementCounts,
 };
 pub use setting::ChangeSettingsRequest;
 pub use size::{readable_bytes, readable_count, readable_duration};
-pub use statement::{Error, Progress, QueryContext, ReusedBy, Statement, WaitingFor, Written};
+pub use statement::{CacheLevel, CacheStatus, Error, Progress, QueryContext, Statement, WaitingFor, Written};
 pub use statement_list::StatementList;
 pub use stream::Stream;
 pub use time::Timestamp;

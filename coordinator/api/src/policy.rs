@@ -29,7 +29,7 @@ pub struct Policy {
     pub to: Vec<String>,
     /// Written like `to`.
     pub except: Vec<String>,
-    /// The expression reads other tables with this user's rights.
+    /// The expression reads other tables with this user's privileges.
     #[schema(example = "alice")]
     pub author: String,
     /// When it was created or last replaced.

@@ -50,9 +50,9 @@ pub struct SubmitRequest {
     #[schema(exclusive_minimum = 0, maximum = 31536000)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout_seconds: Option<f64>,
-    /// `false`: Spark runs the query, even if Libra has its result. The header `X-Libra-Reuse` has the same meaning.
+    /// `false`: Spark runs the query, even if Libra has its result. The header `X-Libra-Cache` has the same meaning.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub reuse: Option<bool>,
+    pub cache: Option<bool>,
 }
 
 impl SubmitRequest {
@@ -124,7 +124,7 @@ fn conf_schema() -> Schema {
 /// Who gets all that a user owns.
 #[derive(Debug, Clone, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct HandOverRequest {
+pub struct ReassignOwnedRequest {
     /// The new owner.
     pub to: String,
 }

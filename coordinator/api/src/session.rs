@@ -34,9 +34,9 @@ pub struct Session {
     pub server_group: String,
     /// Whether the session has no server now. It keeps its state, and its next statement gets a server.
     #[serde(default)]
-    pub parked: bool,
+    pub suspended: bool,
     /// The id of the session's Spark server, which `GET /sessions/{sessionId}/server` shows; `group/…` while the session
-    /// is parked.
+    /// is suspended.
     #[schema(example = "sc://127.0.0.1:15002")]
     pub server: String,
     /// The id of the session in Spark.
@@ -68,7 +68,7 @@ pub struct Session {
     pub moves: Vec<Move>,
     /// What the session would lose with its Spark server.
     #[serde(default)]
-    pub stays: Vec<MoveBlocker>,
+    pub move_blockers: Vec<MoveBlocker>,
     /// Why the session failed, or why it cannot start on its Spark server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Error>,
@@ -140,7 +140,6 @@ pub struct Move {
 
 /// Something that a session would lose with its Spark server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
-#[schema(as = Stays)]
 pub struct MoveBlocker {
     /// The name of the thing.
     #[schema(example = "checkpoints")]

@@ -123,27 +123,10 @@ pub struct Statement {
     /// The streaming queries that the statement has started, at most 100. Ended ones keep their last progress.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub streams: Vec<Stream>,
-    /// True if the statement got the result of an equal query, so that Spark did not run it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub reused: Option<bool>,
-    /// Who has found that result.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub reused_by: Option<ReusedBy>,
-    /// Set if only the pool's `maxStalenessSeconds` has allowed the hit. The result has all writes that are older.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub result_age_seconds: Option<f64>,
-    /// Why the query needed Spark although shortcuts are on. Absent for a new query, and after a change.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(example = "it reads a clock")]
-    pub no_shortcut: Option<String>,
-    /// The id of that query, if the caller may see it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(example = "job-17")]
-    pub reused_from: Option<String>,
-    /// Why this query cannot share its result with equal ones, or in which hint or setting its last run differed.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(example = "it reads no table")]
-    pub not_reused: Option<String>,
+    /// Whether the result came from the result cache.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub cache: CacheStatus,
     /// Why the statement failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Error>,
@@ -186,8 +169,8 @@ pub struct WaitingFor {
     /// computes statements that have ended. `earlier-statement`: the statement belongs to a Livy session, whose
     /// statements run in order. `core`: the statement runs, but all its tasks wait for cores. `equal-query`: an equal
     /// query runs, and this one will get its result. `server-starting`: a Spark server of its server group is starting.
-    /// `group-at-max`: its server group needs more servers than it may have. `no-room`: Spark's cluster has no room for
-    /// another server. `recovery`: its server was lost during its commit, and the outcome is not known yet.
+    /// `group-at-max`: its server group needs more servers than it may have. `no-capacity`: Spark's cluster has no capacity
+    /// for another server. `recovery`: its server was lost during its commit, and the outcome is not known yet.
     #[schema(value_type = String, example = "slot")]
     pub reason: WaitReason,
     /// Number of statements that this one waits for. If it is queued, these are the statements of the same pool that
@@ -203,7 +186,7 @@ pub struct WaitingFor {
     pub job_ids: Vec<String>,
     /// With `spark-unreachable`: why Libra cannot use a Spark server that accepts connections, and what helps. With
     /// `table`: which server or batch has the lock. With `core`: why preemption spares the tasks that hold the cores.
-    /// With `server-starting`, `group-at-max` and `no-room`: the server, the limit, or why the last start has failed.
+    /// With `server-starting`, `group-at-max` and `no-capacity`: the server, the limit, or why the last start has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
@@ -269,10 +252,55 @@ pub struct QueryContext {
     pub summary: String,
 }
 
-/// Who has found the earlier result for a query.
+/// The outcome of a statement's lookup in the result cache.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CacheStatus {
+    /// True if the statement got the result of an equal query, so that Spark did not run it.
+    pub hit: bool,
+    /// The cache level that had the hit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub level: Option<CacheLevel>,
+    /// The id of the query that computed the result, if the caller may see it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(example = "job-17")]
+    pub source_job_id: Option<String>,
+    /// Set if only the pool's `maxStalenessSeconds` has allowed the hit. The result has all writes that are older.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub age_seconds: Option<f64>,
+    /// Why the query missed the cache. After a hit in Spark: why it missed the coordinator cache. A new query or a changed
+    /// table is an ordinary miss, and has no reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(example = "it reads no table")]
+    pub miss_reason: Option<String>,
+}
+
+impl CacheStatus {
+    fn of(record: &StatementRecord) -> Self {
+        let level = record.cache_source().map(|_| {
+            if record.is_coordinator_hit() {
+                CacheLevel::Coordinator
+            } else {
+                CacheLevel::Spark
+            }
+        });
+        let age_ms = record.cache.as_ref().and_then(|it| it.age_ms);
+        let reasons = [record.spark_miss_reason(), record.coordinator_miss_reason()];
+        let reasons: Vec<_> = reasons.into_iter().flatten().collect();
+        Self {
+            hit: level.is_some(),
+            level,
+            source_job_id: None,
+            age_seconds: age_ms.map(|ms| ms as f64 / 1e3),
+            miss_reason: non_empty(&reasons.join("; ")),
+        }
+    }
+}
+
+/// A level of the result cache.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "lowercase")]
-pub enum ReusedBy {
+pub enum CacheLevel {
     /// The coordinators have answered alone.
     Coordinator,
     /// Spark has analysed the query, and skipped its execution.
@@ -281,8 +309,8 @@ pub enum ReusedBy {
 
 impl Statement {
     /// Converts a statement's registry record, and hides the secrets in its texts. `owner` is the current owner of the
-    /// session. The caller adds `result`, `waiting_for`, `spark_busy`, `reused_from`, and two fields that only the owner
-    /// knows: `progress` and `reconnecting`.
+    /// session. The caller adds `result`, `waiting_for`, `spark_busy`, `cache.source_job_id`, and two fields that only the
+    /// owner knows: `progress` and `reconnecting`.
     pub fn of(record: &StatementRecord, owner: NodeId) -> Self {
         let record = &*secrets::redact_statement(record);
         let owner_node_id = match record.ended_on_node {
@@ -323,22 +351,7 @@ impl Statement {
             writes: record.writes.clone(),
             policies: record.policies.clone(),
             streams: record.streams.iter().map(Stream::from).collect(),
-            reused: record.reused_from().map(|_| true),
-            reused_from: None,
-            reused_by: record.reused_from().map(|_| {
-                if record.is_shortcut_hit() {
-                    ReusedBy::Coordinator
-                } else {
-                    ReusedBy::Spark
-                }
-            }),
-            result_age_seconds: record
-                .reuse
-                .as_ref()
-                .and_then(|it| it.age_ms)
-                .map(|ms| ms as f64 / 1e3),
-            no_shortcut: record.shortcut_obstacle().map(str::to_owned),
-            not_reused: record.why_not_reused().map(str::to_owned),
+            cache: CacheStatus::of(record),
             error: record.error.as_ref().map(Error::of),
             result: None,
         }
@@ -446,7 +459,7 @@ mod tests {
         let bare = Statement::of(&StatementRecord::default(), NodeId(3));
         assert_eq!(
             names(&bare),
-            "attempts code jobId kind operationId ownerNodeId pool sessionId source state submittedAt user"
+            "attempts cache code jobId kind operationId ownerNodeId pool sessionId source state submittedAt user"
         );
         let full = Statement {
             spark_busy: Some(true),
@@ -459,7 +472,7 @@ mod tests {
         };
         assert_eq!(
             names(&full),
-            "attempts cancelRequestedAt code completedAt description error executionTimeMs jobId kind operationId \
+            "attempts cache cancelRequestedAt code completedAt description error executionTimeMs jobId kind operationId \
              ownerNodeId pool progress queueTimeMs reconnecting sessionId source sparkBusy sparkSessionId startedAt \
              state submittedAt usage user written"
         );

@@ -80,7 +80,7 @@ pub struct UsageSum {
     pub usage: Usage,
     /// Number of statements that got the result of an equal query.
     #[serde(default)]
-    pub reused_results: u64,
+    pub cache_hits: u64,
     /// The core time that those statements would have taken, in seconds.
     #[serde(default)]
     pub saved_core_seconds: f64,

@@ -72,7 +72,7 @@ fn row(by: UsageBy, sum: &UsageSum) -> Fields {
         ("SPILLED", Cell::number(bytes(usage.spill_bytes)).optional()),
         ("TASKS", Cell::number(usage.tasks).optional()),
         ("FAILED", Cell::number(usage.failed_tasks).optional()),
-        ("REUSED", Cell::number(sum.reused_results).optional()),
+        ("CACHE HITS", Cell::number(sum.cache_hits).optional()),
     ]
 }
 
@@ -100,7 +100,7 @@ mod tests {
         let sum = UsageSum {
             name: "nightly".to_owned(),
             statements: 17,
-            reused_results: 9,
+            cache_hits: 9,
             saved_core_seconds: 30.0,
             usage,
         };
@@ -115,8 +115,8 @@ mod tests {
         };
         let shown = |format| render(&report, format, style, true, Utc::now()).unwrap();
         let expected = "\
-TAG      STATEMENTS  CORE SECONDS     READ  WRITTEN  SHUFFLED  SPILLED  TASKS  FAILED  REUSED
-nightly          17         412.5  1.0 GiB      0 B   1.5 KiB      0 B    640       1       9";
+TAG      STATEMENTS  CORE SECONDS     READ  WRITTEN  SHUFFLED  SPILLED  TASKS  FAILED  CACHE HITS
+nightly          17         412.5  1.0 GiB      0 B   1.5 KiB      0 B    640       1           9";
         assert_eq!(shown(OutputFormat::Table), expected);
         let json = shown(OutputFormat::Json);
         assert!(

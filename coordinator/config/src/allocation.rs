@@ -1,5 +1,6 @@
 //! Reads pools in the format of Spark's `fairscheduler.xml`, with Spark's defaults: schedulingMode FIFO,
-//! weight 1, minShare 0. In addition, a pool may have limits, reserves, preemption and a server group, which Spark ignores.
+//! weight 1, minShare 0. In addition, a pool may have limits, reservations, preemption and a server group, which Spark
+//! ignores.
 //!
 //! **Invariant:** if Spark would replace an invalid value with a default, Libra refuses the file instead, so that
 //! operators find mistakes at the start and not under load. Parts that Spark never reads only cause a warning.

@@ -36,10 +36,10 @@ pub struct Launch {
     ///
     /// `*` matches any text.
     #[key(default = r#"["spark.*.extra*", "spark.yarn.*", "spark.kubernetes.*"]"#, list = names)]
-    pub refuse: Vec<String>,
+    pub denied_keys: Vec<String>,
     /// How long an idle launched server keeps running while no coordinator is reachable.
-    #[key(name = "outlives-minutes", default = "5", one = |v| minutes(v, 0, TEN_YEARS))]
-    pub outlives: Duration,
+    #[key(name = "orphan-timeout-minutes", default = "5", one = |v| minutes(v, 0, TEN_YEARS))]
+    pub orphan_timeout: Duration,
     #[key(section)]
     pub hadoop: Hadoop,
 }
@@ -247,9 +247,9 @@ impl Launch {
     }
 
     fn refusal_by_operator(&self, key: &str) -> Option<String> {
-        let pattern = self.refuse.iter().find(|pattern| matches(pattern, key))?;
+        let pattern = self.denied_keys.iter().find(|pattern| matches(pattern, key))?;
         Some(format!(
-            "none; this key matches `{pattern}` in spark.launch.refuse, so remove it"
+            "none; this key matches `{pattern}` in spark.launch.denied-keys, so remove it"
         ))
     }
 
@@ -316,7 +316,7 @@ mod tests {
     #[test]
     fn a_session_may_set_what_nobody_else_decides() {
         let launch = Launch {
-            refuse: ["spark.*.extra*", "spark.yarn.*"].map(str::to_owned).into(),
+            denied_keys: ["spark.*.extra*", "spark.yarn.*"].map(str::to_owned).into(),
             ..Launch::default()
         };
         for (key, refused) in [

@@ -1,7 +1,7 @@
 //! What happens to the Spark settings of batches and of Livy sessions. They often come from another cluster.
 //!
 //! **Rule:** what Libra decides itself, and what belongs to another cluster manager, is ignored. What gives a program no
-//! more than it has anyway is allowed. Only what would get around a limit or a right is refused.
+//! more than it has anyway is allowed. Only what would get around a limit or a privilege is refused.
 
 use super::hadoop::SPARK_LOGIN_KEYS;
 use super::launch::{Launch, Manager, is_own_key, matches};
@@ -85,7 +85,7 @@ const YARN_LISTS: [(&str, &str); 4] = [
     ("spark.yarn.dist.pyFiles", "spark.submit.pyFiles"),
 ];
 
-/// The default of `spark.launch.refuse`. With these keys a session could run code, which a batch does anyway.
+/// The default of `spark.launch.denied-keys`. With these keys a session could run code, which a batch does anyway.
 const ONLY_FOR_SESSIONS: [&str; 3] = ["spark.*.extra*", "spark.yarn.*", "spark.kubernetes.*"];
 
 /// Settings that give a program more memory or cores, each with a part of the names of the limits that it gets around.
@@ -138,7 +138,7 @@ impl Launch {
             Some("Libra sets them")
         } else if self.is_for_other_manager(key) {
             Some("they are for another cluster manager")
-        } else if self.refuse.iter().any(is_refused_by_default) {
+        } else if self.denied_keys.iter().any(is_refused_by_default) {
             Some("only an operator can set them for sessions")
         } else {
             None
@@ -150,14 +150,14 @@ impl Launch {
         managers.any(|(prefix, manager)| key.starts_with(prefix) && *manager != self.manager())
     }
 
-    /// If the setting would get around a limit or a right, describes what is allowed instead.
+    /// If the setting would get around a limit or a privilege, describes what is allowed instead.
     fn refusal_for_batch(&self, key: &str, value: &str) -> Option<String> {
-        let mut refused = self.refuse.iter();
+        let mut refused = self.denied_keys.iter();
         let refused =
             refused.find(|it| !ONLY_FOR_SESSIONS.contains(&it.as_str()) && matches(it, key));
         if let Some(pattern) = refused {
             return Some(format!(
-                "none; this key matches `{pattern}` in spark.launch.refuse, so remove it"
+                "none; this key matches `{pattern}` in spark.launch.denied-keys, so remove it"
             ));
         }
         if self.hadoop.runs_as_user() && SPARK_LOGIN_KEYS.contains(&key) {
@@ -199,7 +199,7 @@ mod tests {
 
     fn launch(master: &str) -> Launch {
         let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
-        let refuse = ONLY_FOR_SESSIONS.into_iter().chain(["spark.secret.*"]);
+        let denied_keys = ONLY_FOR_SESSIONS.into_iter().chain(["spark.secret.*"]);
         Launch {
             master: Some(master.to_owned()),
             conf: [pair("spark.driver.port", "7078")].into(),
@@ -208,13 +208,13 @@ mod tests {
                 pair("spark.cores.max", "8"),
             ]
             .into(),
-            refuse: refuse.map(str::to_owned).collect(),
+            denied_keys: denied_keys.map(str::to_owned).collect(),
             ..Launch::default()
         }
     }
 
     #[test]
-    fn a_batch_is_only_refused_for_a_limit_or_a_right() {
+    fn a_batch_is_only_refused_for_a_limit_or_a_privilege() {
         for (master, setting, expected) in [
             ("local", "master=yarn", "Ignored"),
             ("local", "submit.deployMode=cluster", "Ignored"),

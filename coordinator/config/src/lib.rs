@@ -26,7 +26,7 @@ mod parse;
 mod placeholders;
 mod pools;
 mod ports;
-mod proxies;
+mod proxy_users;
 mod relaxed;
 mod remote;
 pub mod server_groups;
@@ -54,7 +54,7 @@ pub use locked_settings::why_locked;
 pub(crate) use parse::show_bytes;
 pub use pools::default_pools;
 pub use ports::{PORTS, Port, PortRow};
-pub use proxies::{Proxy, ProxyHost};
+pub use proxy_users::{ProxyHost, ProxyUser};
 pub use remote::{InvalidRemote, Remote};
 pub use settings::{
     Audit, AuditedSql, Authentication, Batches, Cluster, Config, GivenKeys, History, Http, Jwt,

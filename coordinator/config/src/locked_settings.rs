@@ -1,4 +1,4 @@
-//! The Spark settings that only administrators may change while rights are on.
+//! The Spark settings that only administrators may change while authorization is on.
 //!
 //! The plug-in enforces the same rules in Spark. The coordinator applies them too, because the settings of a new session can
 //! become those of a server that Libra launches, and the plug-in trusts its server's settings.

@@ -14,7 +14,7 @@ use libra_proto::types::{Address, DEFAULT_GROUP};
 
 pub use self::node::{Cluster, Http, Node};
 pub use self::observability::{Audit, AuditedSql, Lineage, Log, LogFormat, Telemetry};
-pub(super) use self::security::RIGHTS_MODES;
+pub(super) use self::security::AUTHORIZATION_MODES;
 pub use self::security::{
     Authentication, Jwt, Kerberos, Ldap, Login, Protection, Ranger, Secret, Security, Tls,
 };

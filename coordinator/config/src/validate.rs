@@ -30,7 +30,7 @@ pub(super) fn contradictions(config: &Config) -> Vec<Contradiction> {
         kerberos(config),
         ldap(config),
         ldap_url(config),
-        proxies(config),
+        proxy_users(config),
         login(config),
         ranger(config),
         lineage(config),
@@ -410,9 +410,9 @@ fn ldap_url(config: &Config) -> Option<Contradiction> {
     }
 }
 
-fn proxies(config: &Config) -> Option<Contradiction> {
-    const KEY: &str = "libra.security.proxies";
-    config.security.proxies.iter().find_map(|(account, proxy)| {
+fn proxy_users(config: &Config) -> Option<Contradiction> {
+    const KEY: &str = "libra.security.proxy-users";
+    config.security.proxy_users.iter().find_map(|(account, proxy)| {
         let problem = if let Err(error) = account.parse::<UserName>() {
             format!(
                 "`{account}` is not a valid user name; allowed: {}",

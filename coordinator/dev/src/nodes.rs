@@ -16,7 +16,7 @@ use crate::settings::{Settings, add_configuration};
 use crate::watchdog::{self, Watched, describe};
 use crate::{lock_file, say};
 
-/// How long a coordinator may take to hand over its sessions and stop.
+/// How long a coordinator may take to hand off its sessions and stop.
 const STOP_GRACE: Duration = Duration::from_secs(15);
 /// Log level of the coordinators. It is quiet, because routine log lines would bury the commands to paste.
 const QUIET_LOG_LEVEL: &str = "warn,ractor=error,openraft=error,sled=error";

@@ -16,7 +16,7 @@ pub const CONNECT_CLASS: &str = "org.apache.spark.sql.connect.service.SparkConne
 pub const CONNECT_STARTED: &str = "Spark Connect server started at";
 /// The setting with the port of the master's submission server, which starts drivers.
 pub const SUBMISSION_PORT_KEY: &str = "spark.master.rest.port";
-/// Setting of Libra's plug-in for Spark. The value `true` promises that all programs that write tables use the
+/// Setting of Libra's plug-in for Spark. The value `true` declares that all programs that write tables use the
 /// plug-in. Sessions can then keep the file list of a table until a program writes the table
 /// (coordinator/spark-plugin/README.md).
 pub(crate) const ALL_WRITERS_USE_PLUGIN: &str = "spark.libra.allWritersUsePlugin";

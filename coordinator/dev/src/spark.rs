@@ -153,7 +153,7 @@ fn conf(
     conf.extend(settings.catalog.iter().cloned());
     conf.extend(settings.conf.iter().cloned());
     if !conf.contains_key("spark.master") {
-        // The extra task slot is the reserve of the pool `interactive`. So no real core stays idle.
+        // The extra task slot is the reservation of the pool `interactive`. So no real core stays idle.
         conf.insert("spark.master".to_owned(), format!("local[{}]", cores + 1));
         conf.entry("spark.default.parallelism".to_owned())
             .or_insert_with(|| cores.to_string());
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn spark_gets_a_task_slot_for_the_reserve() {
+    fn spark_gets_a_task_slot_for_the_reservation() {
         let conf = conf(&with(&[]), Path::new("/data/spark"), 1, 2, None);
         let cores: usize = conf["spark.default.parallelism"].parse().unwrap();
         assert_eq!(conf["spark.master"], format!("local[{}]", cores + 1));

@@ -2,7 +2,7 @@
 
 use libra_proto::admin::{
     ClusterStatusResponse, DiagnoseResponse, GatherFactsResponse, LineageStatus, Node, NodeReply,
-    NodeState, PolicyStatus, Promise, ServerGroup, ShortcutBlocker, TableLock,
+    NodeState, PolicyStatus, Guarantee, ServerGroup, CacheBlocker, TableLock,
 };
 
 #[derive(Debug, Clone, Default)]
@@ -11,10 +11,10 @@ pub struct Facts {
     pub cluster: ClusterStatusResponse,
     /// All members and registered nodes, sorted by id.
     pub nodes: Vec<NodeFacts>,
-    /// Which promises hold on each Spark server.
-    pub promises: Vec<Promise>,
+    /// Which guarantees hold on each Spark server.
+    pub guarantees: Vec<Guarantee>,
     pub locks: Vec<TableLock>,
-    pub shortcut_blockers: Vec<ShortcutBlocker>,
+    pub cache_blockers: Vec<CacheBlocker>,
     pub server_groups: Vec<ServerGroup>,
     /// `None` if lineage is off.
     pub lineage: Option<LineageStatus>,
@@ -128,16 +128,16 @@ impl NodeFacts {
 }
 
 impl Facts {
-    /// Joins what a node has gathered with the promises of the Spark servers.
-    pub fn new(mut gathered: GatherFactsResponse, promises: Vec<Promise>) -> Self {
+    /// Joins what a node has gathered with the guarantees of the Spark servers.
+    pub fn new(mut gathered: GatherFactsResponse, guarantees: Vec<Guarantee>) -> Self {
         let cluster = gathered.cluster.unwrap_or_default();
         let node = |entry: &Node| NodeFacts::new(entry, gathered.replies.remove(&entry.node_id));
         Self {
             nodes: cluster.nodes.iter().map(node).collect(),
             cluster,
-            promises,
+            guarantees,
             locks: gathered.locks,
-            shortcut_blockers: gathered.shortcut_blockers,
+            cache_blockers: gathered.cache_blockers,
             server_groups: gathered.server_groups,
             lineage: gathered.lineage,
             policies: gathered.policies,

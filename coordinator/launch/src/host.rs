@@ -113,7 +113,7 @@ impl Host {
     pub(crate) async fn driver(&self, spec: &LaunchSpec) -> Result<Driver, SubmitError> {
         let mut arguments = vec![spec.id.clone(), spec.coordinators.join(",")];
         if self.program == Program::Server {
-            arguments.push(self.launch.outlives.as_secs().to_string());
+            arguments.push(self.launch.orphan_timeout.as_secs().to_string());
         }
         let mut environment = Conf::new();
         set(&mut environment, SECRET, &spec.secret);
@@ -355,12 +355,12 @@ mod tests {
 
         let launcher = crate::for_servers(&config, None);
         let submission = format!("process {} {}", driver.id().unwrap(), host.machine);
-        assert_eq!(launcher.proof_of_death(&id, &submission).await, None);
+        assert_eq!(launcher.termination_evidence(&id, &submission).await, None);
         assert!(launcher.kill("another server", &submission).await);
         assert!(!launcher.kill(&id, &submission).await);
         driver.wait().await.unwrap();
         assert!(launcher.kill(&id, &submission).await);
-        assert!(launcher.proof_of_death(&id, &submission).await.is_some());
+        assert!(launcher.termination_evidence(&id, &submission).await.is_some());
         assert_eq!(files_after_clean_up(), 0);
     }
 }

@@ -110,7 +110,7 @@ pub enum SubmitError {
     Unknown(String),
 }
 
-/// What the cluster manager knows of a driver. No state proves that it is dead: see [`Launcher::proof_of_death`].
+/// What the cluster manager knows of a driver. No state proves that it is dead: see [`Launcher::termination_evidence`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DriverState {
     /// It has not started yet. The text says what it waits for.
@@ -153,7 +153,7 @@ pub trait Launcher: Send + Sync {
     ///
     /// Any node can ask. But a driver that [runs on a coordinator](runs_on_coordinator) is only seen from its machine.
     /// On YARN, a call is slow, because it can start a JVM.
-    async fn proof_of_death(&self, _id: &str, _submission: &str) -> Option<String> {
+    async fn termination_evidence(&self, _id: &str, _submission: &str) -> Option<String> {
         None
     }
 

@@ -113,7 +113,7 @@ impl Launcher for Local {
         )
     }
 
-    async fn proof_of_death(&self, id: &str, submission: &str) -> Option<String> {
+    async fn termination_evidence(&self, id: &str, submission: &str) -> Option<String> {
         if self
             .host
             .machine
@@ -204,12 +204,12 @@ mod tests {
         let (process, input) = (driver.id().unwrap(), driver.stdin.take());
         driver.wait().await.unwrap();
         let here = format!("process {process} {}", local.host.machine);
-        assert_eq!(local.proof_of_death("batch-1", &here).await, None);
+        assert_eq!(local.termination_evidence("batch-1", &here).await, None);
         drop(input);
-        while local.proof_of_death("batch-1", &here).await.is_none() {
+        while local.termination_evidence("batch-1", &here).await.is_none() {
             tokio::task::yield_now().await;
         }
         let elsewhere = format!("process {process} a-b-c");
-        assert_eq!(local.proof_of_death("batch-1", &elsewhere).await, None);
+        assert_eq!(local.termination_evidence("batch-1", &elsewhere).await, None);
     }
 }

@@ -35,9 +35,9 @@ pub(crate) struct Dialect {
     /// The state of a driver that waits, and what it waits for.
     pub(crate) waiting: (&'static str, &'static str),
     /// The output has this text if `spark-submit` fails only because its driver has died.
-    pub(crate) death_mark: Option<&'static str>,
-    /// Finds the proof of a driver's death in the output of `spark-submit` or of `status`.
-    pub(crate) proof: fn(&str) -> Option<String>,
+    pub(crate) termination_mark: Option<&'static str>,
+    /// Finds evidence of a driver's termination in the output of `spark-submit` or of `status`.
+    pub(crate) evidence: fn(&str) -> Option<String>,
     /// The shell command that prints the state of a driver. It has the arguments of `kill`.
     pub(crate) status: Option<&'static str>,
     /// The shell command that kills a driver. `$1` is its id, `$2` the master, and `$3` a file with settings.
@@ -127,7 +127,7 @@ impl Launcher for SparkSubmit {
         let (status, output) = (self.host.exit_status(id), self.host.output(id));
         let has_died = self
             .dialect
-            .death_mark
+            .termination_mark
             .is_some_and(|it| output.contains(it));
         let state = last_after(&output, self.dialect.state_mark).unwrap_or_default();
         let (waiting, waits_for) = self.dialect.waiting;
@@ -141,16 +141,16 @@ impl Launcher for SparkSubmit {
         })
     }
 
-    async fn proof_of_death(&self, id: &str, submission: &str) -> Option<String> {
+    async fn termination_evidence(&self, id: &str, submission: &str) -> Option<String> {
         let output = self.host.output(id);
         // The output can be that of another launch.
         if output.contains(submission)
-            && let Some(proof) = (self.dialect.proof)(&output)
+            && let Some(evidence) = (self.dialect.evidence)(&output)
         {
-            return Some(proof);
+            return Some(evidence);
         }
         let status = self.run(self.dialect.status?, id, submission).await.ok()?;
-        (self.dialect.proof)(&String::from_utf8_lossy(&status.stdout))
+        (self.dialect.evidence)(&String::from_utf8_lossy(&status.stdout))
     }
 
     async fn kill(&self, id: &str, submission: &str) -> bool {

@@ -40,11 +40,11 @@ const DIALECT: Dialect = Dialect {
     id_mark: "submitted as ",
     state_mark: "State of driver",
     waiting: (" is SUBMITTED", SERVER_WAITS_FOR),
-    death_mark: Some("State of driver"),
-    proof: |output| {
+    termination_mark: Some("State of driver"),
+    evidence: |output| {
         last_after(output, "State of driver")?
             .split([' ', ','])
-            .find_map(proof)
+            .find_map(evidence)
     },
     status: None,
     kill: r#""$SPARK_HOME/bin/spark-class" org.apache.spark.deploy.Client kill "$2" "$1""#,
@@ -188,7 +188,7 @@ impl Launcher for Standalone {
         Some(state(&answer, self.host.program))
     }
 
-    async fn proof_of_death(&self, id: &str, submission: &str) -> Option<String> {
+    async fn termination_evidence(&self, id: &str, submission: &str) -> Option<String> {
         // A worker watches only the driver's own process. The program of a batch outlives it.
         if self.host.program == Program::Batch {
             return None;
@@ -197,8 +197,8 @@ impl Launcher for Standalone {
             .ask(Method::GET, &format!("status/{submission}"), None)
             .await
         {
-            Ok(answer) => proof(&answer.driver_state),
-            Err(_) => self.fallback.proof_of_death(id, submission).await,
+            Ok(answer) => evidence(&answer.driver_state),
+            Err(_) => self.fallback.termination_evidence(id, submission).await,
         }
     }
 
@@ -312,7 +312,7 @@ fn state(answer: &Answer, program: Program) -> DriverState {
 
 /// A worker reports `FAILED` or `KILLED` after the process has exited. `ERROR` can be a lost worker. `FINISHED` can be
 /// the second driver of a repeated submission, which exits because the first one runs.
-fn proof(state: &str) -> Option<String> {
+fn evidence(state: &str) -> Option<String> {
     matches!(state, "FAILED" | "KILLED").then(|| format!("its worker reports it as {state}"))
 }
 
@@ -347,9 +347,9 @@ mod tests {
     }
 
     #[test]
-    fn only_an_exit_that_the_worker_has_seen_is_proof() {
+    fn only_an_exit_that_the_worker_has_seen_confirms_termination() {
         let of = |state| {
-            (DIALECT.proof)(&format!("State of driver driver-1 is {state}, exiting")).is_some()
+            (DIALECT.evidence)(&format!("State of driver driver-1 is {state}, exiting")).is_some()
         };
         assert!(["FAILED", "KILLED"].into_iter().all(of));
         assert!(

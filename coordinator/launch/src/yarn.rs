@@ -14,16 +14,16 @@ pub(crate) const DIALECT: Dialect = Dialect {
     id_mark: "Submitted application ",
     state_mark: "(state: ",
     waiting: ("ACCEPTED", "YARN to start the driver"),
-    death_mark: None,
-    proof,
+    termination_mark: None,
+    evidence,
     status: Some(r#"yarn application -status "$1""#),
     kill: r#"yarn application -kill "$1""#,
     gone_mark: None,
 };
 
-/// Only an exit code from the driver's machine is proof. YARN calls an application killed or finished before its
+/// Only an exit code from the driver's machine counts. YARN calls an application killed or finished before its
 /// container has ended, and invents negative codes, such as -100 for a lost machine.
-fn proof(output: &str) -> Option<String> {
+fn evidence(output: &str) -> Option<String> {
     let (_, rest) = last_after(output, "AM Container for ")?.split_once("exitCode: ")?;
     let code: i32 = rest.split_whitespace().next()?.parse().ok()?;
     // With -103 and -104, the machine has killed a container that took too much memory.
@@ -33,14 +33,14 @@ fn proof(output: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_lost_machine_or_a_kill_is_no_proof() {
+    fn a_lost_machine_or_a_kill_does_not_confirm_termination() {
         let of = |code| {
-            super::proof(&format!(
+            super::evidence(&format!(
                 "due to AM Container for appattempt_1 exited with  exitCode: {code}\nx"
             ))
         };
         assert!(of(137).is_some() && of(-104).is_some());
         assert_eq!(of(-100), None);
-        assert_eq!(super::proof("State : KILLED"), None);
+        assert_eq!(super::evidence("State : KILLED"), None);
     }
 }

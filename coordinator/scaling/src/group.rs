@@ -20,7 +20,7 @@ pub struct Group {
     /// Rises with each use of the group. It shows the statements that began and ended between two decisions.
     pub last_use: u64,
     pub failed_starts: Option<FailedStarts>,
-    /// A server that somebody needs finds no room in Spark's cluster. It can belong to any group.
+    /// A server that somebody needs finds no capacity in Spark's cluster. It can belong to any group.
     pub is_cluster_full: bool,
 }
 
@@ -39,8 +39,8 @@ pub struct FailedStarts {
     pub count: u32,
     /// Time since the last one.
     pub ago_ms: u64,
-    /// Whether the last one was given up for lack of room.
-    pub lacked_room: bool,
+    /// Whether the last one was given up for lack of capacity.
+    pub no_capacity: bool,
 }
 
 impl FailedStarts {
@@ -76,7 +76,7 @@ pub struct Server {
     /// The server that it was launched to replace, while that one exists.
     pub replaces: Option<usize>,
     /// The cluster manager has no resources for its driver or its first executor.
-    pub lacks_room: bool,
+    pub lacks_capacity: bool,
     /// The leader cannot reach it, or it runs nothing.
     pub is_down: bool,
     /// Whether a session, a statement or a lock needs it.
@@ -110,7 +110,7 @@ impl Server {
 
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Session {
-    /// `None` = it is parked.
+    /// `None` = it is suspended.
     pub server: Option<usize>,
     /// The server on which its state is being restored, or to which it is about to move.
     pub arrives_at: Option<usize>,
@@ -132,7 +132,7 @@ pub struct Session {
 
 /// How many servers the load needs, and why.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Need {
+pub struct Demand {
     pub servers: u32,
     /// Slots that the sessions can use.
     pub slots: u32,
@@ -141,7 +141,7 @@ pub struct Need {
     pub sessions: u32,
 }
 
-impl fmt::Display for Need {
+impl fmt::Display for Demand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             servers,
@@ -186,33 +186,33 @@ impl Group {
         wanted.min(self.usable_by(session))
     }
 
-    pub fn need(&self) -> Need {
-        self.need_of(self.sessions.iter())
+    pub fn demand(&self) -> Demand {
+        self.demand_of(self.sessions.iter())
     }
 
-    pub(crate) fn need_of<'a>(&self, sessions: impl Iterator<Item = &'a Session> + Clone) -> Need {
-        let mut need = Need::default();
+    pub(crate) fn demand_of<'a>(&self, sessions: impl Iterator<Item = &'a Session> + Clone) -> Demand {
+        let mut demand = Demand::default();
         for session in sessions.clone() {
-            need.servers |= u32::from(session.server.is_none());
-            need.slots += self.wanted_by(session);
-            need.running += session.running + session.left_behind;
-            need.waiting += session.waiting;
-            need.sessions += 1;
+            demand.servers |= u32::from(session.server.is_none());
+            demand.slots += self.wanted_by(session);
+            demand.running += session.running + session.left_behind;
+            demand.waiting += session.waiting;
+            demand.sessions += 1;
         }
-        // Pools with a reserve can use more of a server than the others. The work of those that can use at most so
+        // Pools with a reservation can use more of a server than the others. The work of those that can use at most so
         // many slots must fit into these slots.
         for usable in self.usable_slots.iter().map(|it| *it.max(&1)) {
             let limited = sessions.clone().filter(|it| self.usable_by(it) <= usable);
             let wanted: u32 = limited.map(|it| self.wanted_by(it)).sum();
-            need.servers = need.servers.max(wanted.div_ceil(usable));
+            demand.servers = demand.servers.max(wanted.div_ceil(usable));
         }
-        need
+        demand
     }
 
-    /// Whether the load needs a server of this group for which Spark's cluster has no room.
-    pub fn needs_room(&self) -> bool {
-        self.count(|it| it.is_starting() && it.lacks_room) > 0
-            && self.need().servers > self.count(Server::is_ready)
+    /// Whether the load needs a server of this group for which Spark's cluster has no capacity.
+    pub fn needs_capacity(&self) -> bool {
+        self.count(|it| it.is_starting() && it.lacks_capacity) > 0
+            && self.demand().servers > self.count(Server::is_ready)
     }
 
     pub(crate) fn count(&self, matches: impl Fn(&Server) -> bool) -> u32 {
@@ -230,7 +230,7 @@ pub enum Decision {
     End(usize, String),
     /// End a server that has not become ready. That counts as a failed start.
     GiveUp(usize),
-    /// Place a parked session, or move an open one.
+    /// Place a suspended session, or move an open one.
     Move {
         session: usize,
         to: usize,

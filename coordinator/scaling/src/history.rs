@@ -6,16 +6,16 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::group::{Group, Server};
 
-/// A group grows only for a need that has lasted this long.
+/// A group grows only for a demand that has lasted this long.
 pub(crate) const UP_AFTER_MS: u64 = 5_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct History {
     began_at_ms: Option<u64>,
     last_use: u64,
-    /// For each need, the last time at which it was reached. The needs fall from the front to the back.
+    /// For each demand, the last time at which it was reached. The demands fall from the front to the back.
     peaks: VecDeque<(u64, u32)>,
-    /// Times and needs of the last [`UP_AFTER_MS`], while a server was ready.
+    /// Times and demands of the last [`UP_AFTER_MS`], while a server was ready.
     recent: VecDeque<(u64, u32)>,
     /// Since when statements have waited on each server without a break.
     full_since_ms: BTreeMap<String, u64>,
@@ -24,9 +24,9 @@ pub(crate) struct History {
 
 impl History {
     pub(crate) fn record(&mut self, group: &Group, now_ms: u64) {
-        let need = group.need().servers;
+        let demand = group.demand().servers;
         self.began_at_ms.get_or_insert(now_ms);
-        let peak = need.max((group.last_use > self.last_use).into());
+        let peak = demand.max((group.last_use > self.last_use).into());
         self.last_use = self.last_use.max(group.last_use);
         self.peaks.retain(|(_, earlier)| *earlier > peak);
         self.peaks.push_back((now_ms, peak));
@@ -35,10 +35,10 @@ impl History {
             // A queue that has grown during a cold start says little about the load.
             self.recent.clear();
         } else {
-            // The rest of that queue is parked. It waits for its turn to be restored, not for slots.
+            // The rest of that queue is suspended. It waits for its turn to be restored, not for slots.
             let placed = group.sessions.iter().filter(|it| it.server.is_some());
             self.recent
-                .push_back((now_ms, group.need_of(placed).servers));
+                .push_back((now_ms, group.demand_of(placed).servers));
         }
         while self
             .recent
@@ -59,16 +59,16 @@ impl History {
         }
     }
 
-    /// The lowest need of the last [`UP_AFTER_MS`]. `None` unless a server was ready all that time.
-    pub(crate) fn lasting_need(&self, now_ms: u64) -> Option<u32> {
+    /// The lowest demand of the last [`UP_AFTER_MS`]. `None` unless a server was ready all that time.
+    pub(crate) fn lasting_demand(&self, now_ms: u64) -> Option<u32> {
         self.recent
             .front()
             .filter(|it| it.0 + UP_AFTER_MS <= now_ms)?;
         self.recent.iter().map(|it| it.1).min()
     }
 
-    /// The highest need of the last `period_ms`. `None` if this leader has not seen all of that time.
-    pub(crate) fn highest_need(&self, period_ms: u64, now_ms: u64) -> Option<u32> {
+    /// The highest demand of the last `period_ms`. `None` if this leader has not seen all of that time.
+    pub(crate) fn highest_demand(&self, period_ms: u64, now_ms: u64) -> Option<u32> {
         let from_ms = now_ms.checked_sub(period_ms)?;
         self.began_at_ms.filter(|it| *it <= from_ms)?;
         self.peaks.iter().find(|it| it.0 >= from_ms).map(|it| it.1)

@@ -1,4 +1,4 @@
-//! Gives parked sessions a server, and moves waiting sessions to servers with free slots.
+//! Gives suspended sessions a server, and moves waiting sessions to servers with free slots.
 //!
 //! PURE.
 
@@ -71,7 +71,7 @@ pub(crate) fn decide(
     let mut moves = Vec::new();
     for (index, session) in due {
         let to = match session.server {
-            None => server_for_parked(group, &outlooks, session),
+            None => server_for_suspended(group, &outlooks, session),
             Some(from) => server_with_free_slots(group, &outlooks, session, from),
         };
         let Some(to) = to else { continue };
@@ -93,8 +93,8 @@ impl Outlook {
         self.sessions += 1;
     }
 
-    /// The slots that are free for the session and not promised to others. Negative if statements will wait.
-    fn room(&self, server: &Server, session: &Session) -> i64 {
+    /// The slots that are free for the session and not assigned to others. Negative if statements will wait.
+    fn headroom(&self, server: &Server, session: &Session) -> i64 {
         let free = server.free_slots.get(session.pool).copied().unwrap_or(0);
         i64::from(free) - i64::from(self.waiting)
     }
@@ -102,10 +102,10 @@ impl Outlook {
 
 /// The only server of a group takes work before it is warm. Of several, one may never get an executor, and statements
 /// that have started there could not move to another.
-fn server_for_parked(group: &Group, outlooks: &[Outlook], session: &Session) -> Option<usize> {
+fn server_for_suspended(group: &Group, outlooks: &[Outlook], session: &Session) -> Option<usize> {
     let is_alone = group.count(|it| it.stage != Stage::Ending) == 1;
-    roomiest(group, outlooks, session, |it| {
-        it.is_ready() || is_alone && it.stage == Stage::Warming && !it.lacks_room
+    with_most_headroom(group, outlooks, session, |it| {
+        it.is_ready() || is_alone && it.stage == Stage::Warming && !it.lacks_capacity
     })
 }
 
@@ -119,17 +119,17 @@ fn server_with_free_slots(
     // The only user of a server stays, unless it has no slot at all: others can have left long statements behind.
     let waits_for_others =
         present.taken > session.running && (outlooks[from].sessions > 1 || session.running == 0);
-    if !waits_for_others || outlooks[from].room(present, session) >= 0 || present.catalog.is_none()
+    if !waits_for_others || outlooks[from].headroom(present, session) >= 0 || present.catalog.is_none()
     {
         return None;
     }
-    let to = roomiest(group, outlooks, session, |it| {
+    let to = with_most_headroom(group, outlooks, session, |it| {
         it.is_ready() && it.catalog == present.catalog
     })?;
-    (outlooks[to].room(&group.servers[to], session) > 0).then_some(to)
+    (outlooks[to].headroom(&group.servers[to], session) > 0).then_some(to)
 }
 
-fn roomiest(
+fn with_most_headroom(
     group: &Group,
     outlooks: &[Outlook],
     session: &Session,
@@ -144,6 +144,6 @@ fn roomiest(
                 && !outlook.is_closing
                 && outlook.arrivals < MAX_ARRIVALS
         })
-        .min_by_key(|(_, (it, outlook))| (Reverse(outlook.room(it, session)), it.is_outdated))
+        .min_by_key(|(_, (it, outlook))| (Reverse(outlook.headroom(it, session)), it.is_outdated))
         .map(|(index, _)| index)
 }

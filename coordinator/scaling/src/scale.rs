@@ -1,6 +1,6 @@
 //! Launches, replaces, drains and ends servers.
 //!
-//! PURE. A group grows by the lowest need of seconds, and shrinks by the highest need of minutes. So it does not flap.
+//! PURE. A group grows by the lowest demand of seconds, and shrinks by the highest demand of minutes. So it does not flap.
 
 use crate::group::{Decision, Group, Limits, Server, Stage, counted};
 use crate::history::{History, UP_AFTER_MS};
@@ -8,7 +8,7 @@ use crate::history::{History, UP_AFTER_MS};
 const MAX_STARTING: u32 = 4;
 /// Time between two drains for load, unless the group's idle time is shorter.
 const DRAIN_INTERVAL_MS: u64 = 60_000;
-/// How long a server may wait for room, and how long its warm-up may take.
+/// How long a server may wait for capacity, and how long its warm-up may take.
 const START_TIMEOUT_MS: u64 = 300_000;
 
 struct Rule<'a> {
@@ -63,13 +63,13 @@ impl Rule<'_> {
             .filter(|it| it.1.stage != Stage::Ending)
     }
 
-    /// The number of servers for a need.
-    fn target(&self, need: u32) -> u32 {
+    /// The number of servers for a demand.
+    fn target(&self, demand: u32) -> u32 {
         let Limits {
             min, max, spare, ..
         } = *self.limits;
-        let has_spares = (need > 0 || min > 0) && !self.group.is_cluster_full;
-        (need + if has_spares { spare } else { 0 })
+        let has_spares = (demand > 0 || min > 0) && !self.group.is_cluster_full;
+        (demand + if has_spares { spare } else { 0 })
             .max(min)
             .min(max)
     }
@@ -103,7 +103,7 @@ impl Rule<'_> {
             self.servers()
                 .any(|(other, it)| it.is_active() && (it.stage == Stage::Ready || other < index))
         };
-        let gives_up = if server.lacks_room {
+        let gives_up = if server.lacks_capacity {
             has_other()
         } else {
             server.stage == Stage::Warming
@@ -113,23 +113,23 @@ impl Rule<'_> {
     }
 
     fn up(&self, history: &History, now_ms: u64) -> Vec<Decision> {
-        let need = self.group.need();
+        let demand = self.group.demand();
         let at_once = self
             .limits
             .min
-            .max(need.servers.min(1))
+            .max(demand.servers.min(1))
             .min(self.limits.max);
-        let lasting = history.lasting_need(now_ms);
+        let lasting = history.lasting_demand(now_ms);
         let target = at_once.max(lasting.map_or(0, |it| self.target(it)));
         let reason = |nth: u32| match lasting {
             _ if nth <= self.limits.min => format!("min is {}", self.limits.min),
-            Some(lasting) if nth > lasting => format!("spare is {}, and {need}", self.limits.spare),
+            Some(lasting) if nth > lasting => format!("spare is {}, and {demand}", self.limits.spare),
             Some(lasting) => format!(
-                "the need has been {} for {} s: {need}",
+                "the demand has been {} for {} s: {demand}",
                 counted(lasting, "server"),
                 UP_AFTER_MS / 1_000
             ),
-            None => format!("the group has no server, and {need}"),
+            None => format!("the group has no server, and {demand}"),
         };
         let drained = self
             .servers()
@@ -143,7 +143,7 @@ impl Rule<'_> {
         };
         let mut decisions: Vec<_> = (self.have + 1..=target).zip(sources).map(decide).collect();
         if decisions.is_empty() {
-            let needed = lasting.unwrap_or(0).max(need.servers.min(1));
+            let needed = lasting.unwrap_or(0).max(demand.servers.min(1));
             decisions.extend(self.take_back_pinned(needed.min(self.limits.max)));
         }
         decisions
@@ -152,26 +152,26 @@ impl Rule<'_> {
     /// A pinned server can drain for ever, so that no new one can start. Then it takes sessions again,
     /// even if it is outdated.
     fn take_back_pinned(&self, needed: u32) -> Option<Decision> {
-        if self.group.count(|it| it.is_active() && !it.lacks_room) >= needed {
+        if self.group.count(|it| it.is_active() && !it.lacks_capacity) >= needed {
             return None;
         }
         let (server, _) = self
             .servers()
             .find(|(_, it)| it.is_draining && it.is_pinned && !it.is_retired && !it.is_down)?;
-        let reason = format!("no other server can start, and {}", self.group.need());
+        let reason = format!("no other server can start, and {}", self.group.demand());
         Some(Decision::Undrain(server, reason))
     }
 
     fn allowed_launches(&self) -> u32 {
         let group = self.group;
         let at_once = match group.failed_starts {
-            _ if group.count(|it| it.is_starting() && it.lacks_room) > 0 => 0,
+            _ if group.count(|it| it.is_starting() && it.lacks_capacity) > 0 => 0,
             Some(failed) => (failed.pause_left_ms() == 0).into(),
             None => MAX_STARTING,
         };
         let max = self.limits.max + group.count(|it| it.is_outdated).min(1);
-        let room = max.saturating_sub(group.count(|_| true));
-        room.min(at_once.saturating_sub(group.count(Server::is_starting)))
+        let headroom = max.saturating_sub(group.count(|_| true));
+        headroom.min(at_once.saturating_sub(group.count(Server::is_starting)))
     }
 
     /// Says why the group has too many servers; `None` if it has not.
@@ -180,7 +180,7 @@ impl Rule<'_> {
         if self.have > max {
             return Some(format!("max is {max}"));
         }
-        let highest = history.highest_need(idle_ms, now_ms)?;
+        let highest = history.highest_demand(idle_ms, now_ms)?;
         if self.target(highest) >= self.have {
             return None;
         }
@@ -190,7 +190,7 @@ impl Rule<'_> {
             counted(self.have, "server")
         );
         if self.group.is_cluster_full {
-            reason.push_str(", and another server needs the room");
+            reason.push_str(", and another server needs the capacity");
         }
         Some(reason)
     }
@@ -228,10 +228,10 @@ impl Rule<'_> {
             return None;
         }
         let has_substitute = group.count(Server::is_ready) > 1 || group.sessions.is_empty();
-        let can_make_room =
+        let can_free_capacity =
             has_substitute && !server.is_pinned && group.count(|it| !it.is_active()) == 0;
         Some(
-            if can_make_room && group.failed_starts.is_some_and(|it| it.lacked_room) {
+            if can_free_capacity && group.failed_starts.is_some_and(|it| it.no_capacity) {
                 Decision::Drain(
                     old,
                     "it must stop first, to free cluster capacity for its replacement".to_owned(),

@@ -1,4 +1,4 @@
-//! The caller of a use case: identity, rights and deadlines.
+//! The caller of a use case: identity, privileges and deadlines.
 //!
 //! | | admin | user | viewer |
 //! |---|---|---|---|
@@ -25,7 +25,7 @@ use crate::{ErrorCode, ServiceError, StatementSnapshot};
 /// request's body was still arriving.
 const MIN_LEADER_WAIT: Duration = Duration::from_millis(250);
 
-/// The rights of a caller.
+/// The privileges of a caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// May do everything.
@@ -105,7 +105,7 @@ impl Identity {
     }
 }
 
-/// The sender of a request, with rights and deadlines. The first argument of each use case (method of a service).
+/// The sender of a request, with privileges and deadlines. The first argument of each use case (method of a service).
 #[derive(Debug, Clone)]
 pub struct Caller {
     /// Owner of the sessions and statements that the caller creates.

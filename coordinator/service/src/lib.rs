@@ -29,7 +29,7 @@ pub mod plugin;
 mod pools;
 mod registry;
 mod results;
-mod rights;
+mod privileges;
 mod sessions;
 mod snapshots;
 mod spark;
@@ -50,8 +50,8 @@ use audit::refusals::Refusals;
 pub use audit::{check_audit_file, describe_change};
 pub use auth::authentication::Credentials;
 pub use auth::authentication::{Purpose, bearer_token, name_and_password, password_as_token};
-pub use auth::proxies::Created;
-pub use auth::rights::{ALL, GrantFilter, GrantOutcome, ListedGrant, parse_grants};
+pub use auth::proxy_users::Created;
+pub use auth::privileges::{ALL, GrantFilter, GrantOutcome, ListedGrant, parse_grants};
 use auth::shares::Shares;
 pub use auth::shares::{Held, Holder};
 pub use auth::sign_on::AuthorizationResponse;
@@ -63,7 +63,7 @@ pub use batches::command::{batch_application_id, batch_submit};
 pub use batches::{BatchFilter, BatchSubmission, FileStream, LogStream, NewFile, SubmittedBatch};
 pub use caller::{Caller, Identity, Role};
 pub use client_kind::client_of_statement;
-pub use cluster::checkup::{Checkup, CheckupChanges};
+pub use cluster::diagnostics::{Diagnostics, DiagnosticsChanges};
 pub use cluster::events::EventReader;
 pub use cluster::health::{ComponentHealth, Health, HealthProbe};
 pub use cluster::nodes::{NodeLoad, NodeWatch};
@@ -80,7 +80,7 @@ pub use libra_identity::node::{Boot, NodeIdentity};
 pub use libra_proto::canonical::body_hash;
 pub use libra_proto::types::PoolName;
 pub use libra_raft::registry::ListedStream;
-pub use libra_rights::AskedGrant;
+pub use libra_privileges::AskedGrant;
 pub use libra_storage::history::StatementFilter;
 pub use options::{ProcessInfo, ServiceOptions, TokenSource};
 pub use pools::PoolSnapshot;
@@ -89,11 +89,11 @@ pub use registry::changes::VisibleChanges;
 pub use registry::waits::Waiter;
 pub use results::read_once::{OneTimeResult, already_read};
 pub use results::{OpenResult, ResultSummary, unreadable};
-pub use rights::explain::{ObjectRights, RightsQuestion};
-pub use rights::refusals::LackedRight;
+pub use privileges::explain::{ObjectPrivileges, PrivilegeQuestion};
+pub use privileges::refusals::MissingPrivilege;
 pub use sessions::clients::{NewClientSession, client_session_id};
 pub use sessions::drains::can_move_while_busy;
-pub use sessions::losses::{losses, reasons_to_stay};
+pub use sessions::losses::{losses, move_blockers};
 pub use sessions::moves::MoveOutcome;
 pub use sessions::{NewSession, SessionFilter, SessionPage};
 pub use snapshots::{SessionSnapshot, StatementSnapshot};
@@ -106,7 +106,7 @@ pub use statements::agents::{Agent, AgentWork};
 pub use statements::dbt::without_dbt_comment;
 pub use statements::history::StatementPage;
 pub use statements::operations::{ClientOperation, InterruptTarget};
-pub use statements::reuse::ReuseSummary;
+pub use statements::result_cache::CacheSummary;
 pub use statements::submit::{Client, Submission, Submitted};
 pub use statements::usage::{DailyUsage, Grouping, MeasuredUsage};
 
@@ -147,11 +147,11 @@ pub struct AuthService {
     core: Arc<Core>,
     provider: Provider,
     passwords: auth::passwords::Passwords,
-    proxy_lookups: auth::proxies::Lookups,
+    proxy_lookups: auth::proxy_users::Lookups,
     recent_uses: users::RecentUses,
 }
 
-/// Spark servers and their groups, and what their plug-ins report: operations, locks and promises.
+/// Spark servers and their groups, and what their plug-ins report: operations, locks and guarantees.
 pub struct ServerService {
     core: Arc<Core>,
     report_times: ReportTimes,
@@ -159,7 +159,7 @@ pub struct ServerService {
 }
 
 /// Grants, and what they allow each user.
-pub struct RightsService {
+pub struct PrivilegeService {
     core: Arc<Core>,
     auth: Arc<AuthService>,
 }
@@ -169,14 +169,14 @@ pub struct PoolService {
     core: Arc<Core>,
     auth: Arc<AuthService>,
     servers: Arc<ServerService>,
-    rights: Arc<RightsService>,
+    privileges: Arc<PrivilegeService>,
 }
 
 /// Users, their groups and their tokens.
 pub struct UserService {
     core: Arc<Core>,
     auth: Arc<AuthService>,
-    rights: Arc<RightsService>,
+    privileges: Arc<PrivilegeService>,
     pools: Arc<PoolService>,
 }
 
@@ -185,7 +185,7 @@ pub struct SessionService {
     core: Arc<Core>,
     auth: Arc<AuthService>,
     servers: Arc<ServerService>,
-    rights: Arc<RightsService>,
+    privileges: Arc<PrivilegeService>,
     pools: Arc<PoolService>,
 }
 
@@ -193,7 +193,7 @@ pub struct SessionService {
 pub struct StatementService {
     core: Arc<Core>,
     servers: Arc<ServerService>,
-    rights: Arc<RightsService>,
+    privileges: Arc<PrivilegeService>,
     pools: Arc<PoolService>,
     sessions: Arc<SessionService>,
 }
@@ -201,7 +201,7 @@ pub struct StatementService {
 /// Keeps the records of operations that the Spark Connect port forwards to Spark.
 pub struct OperationService {
     core: Arc<Core>,
-    rights: Arc<RightsService>,
+    privileges: Arc<PrivilegeService>,
     pools: Arc<PoolService>,
 }
 
@@ -215,7 +215,7 @@ pub struct ResultService {
 pub struct BatchService {
     core: Arc<Core>,
     servers: Arc<ServerService>,
-    rights: Arc<RightsService>,
+    privileges: Arc<PrivilegeService>,
     pools: Arc<PoolService>,
     report_times: ReportTimes,
 }
@@ -225,23 +225,23 @@ pub struct ClusterService {
     core: Arc<Core>,
     auth: Arc<AuthService>,
     servers: Arc<ServerService>,
-    rights: Arc<RightsService>,
+    privileges: Arc<PrivilegeService>,
     pools: Arc<PoolService>,
     statements: Arc<StatementService>,
     probes: Vec<Arc<dyn HealthProbe>>,
     started_at_ms: u64,
     has_started: AtomicBool,
-    checkups: cluster::checkup::Checkups,
+    diagnostics_monitor: cluster::diagnostics::DiagnosticsMonitor,
 }
 
-/// All services of a node, and further methods that check no rights, because they work for no user. A port never gets
+/// All services of a node, and further methods that check no privileges, because they work for no user. A port never gets
 /// this type, and cannot create it from its services. Cheap to clone.
 #[derive(Clone)]
 pub struct BackgroundService {
     pub core: Arc<Core>,
     pub auth: Arc<AuthService>,
     pub servers: Arc<ServerService>,
-    pub rights: Arc<RightsService>,
+    pub privileges: Arc<PrivilegeService>,
     pub pools: Arc<PoolService>,
     pub users: Arc<UserService>,
     pub sessions: Arc<SessionService>,
@@ -335,7 +335,7 @@ impl BackgroundService {
             core: core.clone(),
             provider: Provider::new(core.options.config.security.jwt.clone()),
             passwords: auth::passwords::Passwords::new(core.options.config.security.ldap.clone()),
-            proxy_lookups: auth::proxies::Lookups::default(),
+            proxy_lookups: auth::proxy_users::Lookups::default(),
             recent_uses: users::RecentUses::default(),
         });
         let servers = Arc::new(ServerService {
@@ -343,7 +343,7 @@ impl BackgroundService {
             report_times: ReportTimes::default(),
             spark_operations: SparkOperations::default(),
         });
-        let rights = Arc::new(RightsService {
+        let privileges = Arc::new(PrivilegeService {
             core: core.clone(),
             auth: auth.clone(),
         });
@@ -351,31 +351,31 @@ impl BackgroundService {
             core: core.clone(),
             auth: auth.clone(),
             servers: servers.clone(),
-            rights: rights.clone(),
+            privileges: privileges.clone(),
         });
         let users = Arc::new(UserService {
             core: core.clone(),
             auth: auth.clone(),
-            rights: rights.clone(),
+            privileges: privileges.clone(),
             pools: pools.clone(),
         });
         let sessions = Arc::new(SessionService {
             core: core.clone(),
             auth: auth.clone(),
             servers: servers.clone(),
-            rights: rights.clone(),
+            privileges: privileges.clone(),
             pools: pools.clone(),
         });
         let statements = Arc::new(StatementService {
             core: core.clone(),
             servers: servers.clone(),
-            rights: rights.clone(),
+            privileges: privileges.clone(),
             pools: pools.clone(),
             sessions: sessions.clone(),
         });
         let operations = Arc::new(OperationService {
             core: core.clone(),
-            rights: rights.clone(),
+            privileges: privileges.clone(),
             pools: pools.clone(),
         });
         let results = Arc::new(ResultService {
@@ -385,7 +385,7 @@ impl BackgroundService {
         let batches = Arc::new(BatchService {
             core: core.clone(),
             servers: servers.clone(),
-            rights: rights.clone(),
+            privileges: privileges.clone(),
             pools: pools.clone(),
             report_times: ReportTimes::default(),
         });
@@ -393,19 +393,19 @@ impl BackgroundService {
             core: core.clone(),
             auth: auth.clone(),
             servers: servers.clone(),
-            rights: rights.clone(),
+            privileges: privileges.clone(),
             pools: pools.clone(),
             statements: statements.clone(),
             probes,
             started_at_ms: now_ms(),
             has_started: AtomicBool::new(false),
-            checkups: cluster::checkup::Checkups::default(),
+            diagnostics_monitor: cluster::diagnostics::DiagnosticsMonitor::default(),
         });
         Self {
             core,
             auth,
             servers,
-            rights,
+            privileges,
             pools,
             users,
             sessions,

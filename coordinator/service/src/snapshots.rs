@@ -39,7 +39,7 @@ pub struct StatementSnapshot {
     /// True if only the history still has the statement.
     pub is_past: bool,
     /// The statement whose result this one has got, and where that result is stored.
-    pub reused_result: Option<(JobId, Box<ResultManifest>)>,
+    pub cached_result: Option<(JobId, Box<ResultManifest>)>,
 }
 
 #[derive(Debug, Clone)]
@@ -77,7 +77,7 @@ impl StatementSnapshot {
 
     /// Where the rows are stored: the statement that has written them, and its manifest.
     pub fn stored_result(&self) -> Option<(JobId, &ResultManifest)> {
-        match &self.reused_result {
+        match &self.cached_result {
             Some((job, manifest)) => Some((*job, manifest)),
             None => Some((self.job(), self.record.result.as_ref()?)),
         }
@@ -157,7 +157,7 @@ impl StatementService {
             is_spark_busy: registry.keeps_slot(JobId(record.job)),
             usage: record.usage.or_else(|| Some(measured()?.usage)),
             is_past: false,
-            reused_result: registry
+            cached_result: registry
                 .result_source(record)
                 .and_then(|it| Some((JobId(it.job), Box::new(it.result.clone()?)))),
         }
@@ -188,8 +188,8 @@ pub(crate) fn shown_state(registry: &Registry, record: &SessionRecord) -> admin:
     let counts = id.map(|id| registry.counts(&id)).unwrap_or_default();
     match record.state() {
         SessionState::Unspecified => admin::SessionState::Unspecified,
-        // Clients of a parked session must go on sending statements: only those start a server.
-        SessionState::Starting if record.is_parked() && counts.queued + counts.running == 0 => {
+        // Clients of a suspended session must go on sending statements: only those start a server.
+        SessionState::Starting if record.is_suspended() && counts.queued + counts.running == 0 => {
             admin::SessionState::Idle
         }
         SessionState::Starting => admin::SessionState::Starting,

@@ -1,7 +1,7 @@
 //! Looks after batches and their files.
 //!
 //! The leader ends batches that have timed out or block other batches, and removes old batches from the registry. It
-//! also replaces lost copies of logs and uploaded files. Each node deletes its own files that are no longer needed. If
+//! also replaces lost replicas of logs and uploaded files. Each node deletes its own files that are no longer needed. If
 //! the logs take too much space, the node also deletes the oldest logs.
 
 use std::collections::BTreeSet;
@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use libra_actors::LeaderRounds;
 use libra_actors::ports::{Proposed, RegistryPort as _};
-use libra_proto::registry::put_copies::Of;
+use libra_proto::registry::put_file_replicas::Of;
 use libra_proto::registry::{
-    EndBatch, FileName, FileRecord, PutCopies, RemoveFiles, Retire, TimeOut, command,
+    EndBatch, FileName, FileRecord, PutFileReplicas, RemoveFiles, Retire, TimeOut, command,
 };
 use libra_proto::types::{BatchId, ErrorClass};
-use libra_raft::registry::MissingCopy;
+use libra_raft::registry::MissingReplica;
 use libra_service::{BackgroundService, RaftRegistry};
 use libra_storage::ResultStore;
 use libra_storage::files::{BatchFileError, BatchFileKey, StoredBatchFile};
@@ -22,13 +22,13 @@ use libra_storage::history::History;
 use tokio::time::Instant;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Interval between two checks for old batches and lost copies.
+/// Interval between two checks for old batches and lost replicas.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 const CLEANING_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of batches in one command.
 const MAX_CHANGED: usize = 500;
-/// Maximum number of files that are copied in one sweep.
-const MAX_COPIED: usize = 32;
+/// Maximum number of files that are replicated in one sweep.
+const MAX_REPAIRS: usize = 32;
 /// Minimum age at which an unneeded file is deleted. The registry may not know a newer file yet.
 const MIN_AGE: Duration = Duration::from_hours(1);
 /// If batches wait and no program runs, a driver must find a machine within this time.
@@ -70,7 +70,7 @@ pub(crate) async fn run(
         leader.end_unplaced(&service).await;
         leader.retire(&history).await;
         leader.remove_old_files(&service).await;
-        leader.replace_copies(&results).await;
+        leader.replace_replicas(&results).await;
     }
 }
 
@@ -173,34 +173,34 @@ impl Leader<'_> {
         }
     }
 
-    async fn replace_copies(&self, results: &ResultStore) {
+    async fn replace_replicas(&self, results: &ResultStore) {
         let missing = self
             .registry
-            .view(|registry| registry.missing_copies(MAX_COPIED));
-        for copy in missing {
-            let MissingCopy {
+            .view(|registry| registry.missing_replicas(MAX_REPAIRS));
+        for replica in missing {
+            let MissingReplica {
                 batch,
                 sha256,
                 length,
-                holders,
+                replicas,
                 target,
-            } = copy;
+            } = replica;
             let key = match batch {
                 Some((batch, attempt)) => BatchFileKey::Log(batch, attempt),
                 None => BatchFileKey::Content(sha256.clone()),
             };
             let files = results.batch_files();
-            let Some(holder) = files.find(&key, length, &holders).await else {
+            let Some(source) = files.find(&key, length, &replicas).await else {
                 continue;
             };
-            if let Err(error) = files.copy_to(target, &key, length, holder).await {
-                tracing::warn!(%error, node = %target, file = %key, "cannot replace a lost copy of a file yet");
+            if let Err(error) = files.replicate_to(target, &key, length, source).await {
+                tracing::warn!(%error, node = %target, file = %key, "cannot replace a lost replica of a file yet");
                 continue;
             }
-            let nodes = holders.iter().chain([&target]).map(|node| node.0).collect();
+            let nodes = replicas.iter().chain([&target]).map(|node| node.0).collect();
             let of = Some(batch.map_or(Of::Sha256(sha256), |(batch, _)| Of::Batch(batch.0)));
             let attempt = batch.map_or(0, |(_, attempt)| attempt);
-            let put = command::Kind::PutCopies(PutCopies { nodes, attempt, of });
+            let put = command::Kind::PutFileReplicas(PutFileReplicas { nodes, attempt, of });
             self.propose(put).await;
         }
     }

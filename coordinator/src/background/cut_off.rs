@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use libra_actors::handover::{move_session_away, new_owner};
+use libra_actors::handoff::{move_session_away, new_owner};
 use libra_actors::ports::{Proposed, RegistryPort};
 use libra_proto::registry::Unreachable;
 use libra_service::{RaftRegistry, ServerDirectory};

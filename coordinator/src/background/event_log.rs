@@ -304,7 +304,7 @@ fn log_server_group(change: &ServerGroupChanged, term: u64, log_index: u64) {
         name: server_group,
         action,
         server,
-        need,
+        desired_servers,
         servers,
         reason,
         ..
@@ -322,7 +322,7 @@ fn log_server_group(change: &ServerGroupChanged, term: u64, log_index: u64) {
             server_group,
             server,
             reason,
-            need,
+            desired_servers,
             servers,
             term,
             log_index,
@@ -333,7 +333,7 @@ fn log_server_group(change: &ServerGroupChanged, term: u64, log_index: u64) {
             server_group,
             server,
             reason,
-            need,
+            desired_servers,
             servers,
             term,
             log_index,
@@ -351,12 +351,12 @@ fn log_batch(kind: &Kind, log_index: u64) {
         }
         Kind::BatchRestarting(it) => {
             let (batch_id, attempt, error_class) = (&it.batch_id, it.attempt, &it.error_class);
-            let (proof, pause_ms) = (&it.proof_of_death, it.pause_ms);
+            let (evidence, pause_ms) = (&it.termination_evidence, it.pause_ms);
             tracing::warn!(
                 batch_id,
                 attempt,
                 error_class,
-                proof,
+                evidence,
                 pause_ms,
                 log_index,
                 "batch restarts"

@@ -13,14 +13,14 @@ use tokio::time::{sleep, timeout};
 pub(super) const FENCE_AFTER: Duration = Duration::from_secs(30);
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Runs the command once, and records its success as proof of death.
+/// Runs the command once, and records a confirmed termination if it succeeds.
 pub(super) async fn fence(service: BackgroundService, command: PathBuf, owner: LockOwner) {
     let (server, host) = (&owner.server, &owner.host);
     tracing::warn!(server, host, "fencing the machine of a silent Spark server");
     match run(&command, host).await {
         Ok(()) => {
-            let proof = format!("spark.fence-command has succeeded for {host}");
-            while service.record_death(&owner, &proof).await.is_err() {
+            let evidence = format!("spark.fence-command has succeeded for {host}");
+            while service.record_termination(&owner, &evidence).await.is_err() {
                 sleep(Duration::from_secs(1)).await;
             }
         }
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_exit_code_0_is_proof() {
+    async fn only_exit_code_0_confirms_termination() {
         assert_eq!(run(Path::new("test"), "spark-1").await, Ok(()));
         for command in ["false", "/no/such/program"] {
             assert!(run(Path::new(command), "spark-1").await.is_err());

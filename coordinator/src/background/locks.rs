@@ -24,13 +24,13 @@ use super::fencing::{FENCE_AFTER, fence};
 /// Time between two searches for new servers and lost owners, and the pause after a failed call.
 const INTERVAL: Duration = Duration::from_millis(250);
 /// Time between two questions to a server whether its predecessor has ended.
-const PROOF_INTERVAL: Duration = Duration::from_secs(1);
+const TERMINATION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two calls to a server without a usable plug-in.
 const NO_PLUGIN_PAUSE: Duration = Duration::from_secs(3);
 
 /// The name of a server, and its id if Libra has launched it.
 type Server = (String, String);
-/// When this leader first saw the sequence number of each process, or its death. The clock of the registry could jump.
+/// When this leader first saw the sequence number of each process, or its termination. The clock of the registry could jump.
 type HeardAt = BTreeMap<(String, u64, bool), Instant>;
 
 /// The process that has answered last at the address of a server, and when.
@@ -67,7 +67,7 @@ impl Leader {
         let silent: Vec<LockOwner> = service.view(|registry| {
             let servers = registry.lock_owners().filter(|it| !it.host.is_empty());
             servers
-                .filter(|it| is_silent(it) && registry.needs_proof(it))
+                .filter(|it| is_silent(it) && registry.needs_confirmed_termination(it))
                 .cloned()
                 .collect()
         });
@@ -146,7 +146,7 @@ async fn free_lost_owners(service: &BackgroundService, before: &HeardAt) -> Opti
     }
     let mut heard_at = HeardAt::new();
     for (owner, is_gone) in owners {
-        let is_dead = owner.death.is_some();
+        let is_dead = owner.termination.is_some();
         let key = (owner.process.clone(), owner.sequence, is_dead);
         let since = before.get(&key).copied().unwrap_or_else(Instant::now);
         let timeout = if is_dead {
@@ -160,7 +160,7 @@ async fn free_lost_owners(service: &BackgroundService, before: &HeardAt) -> Opti
         };
         if is_gone && !owner.locks.is_empty() {
             service
-                .record_death(&owner, "the program of its batch has ended")
+                .record_termination(&owner, "the program of its batch has ended")
                 .await
                 .ok()?;
         } else if is_gone {
@@ -222,7 +222,7 @@ async fn answer_until_failure(
         let earlier: Vec<LockOwner> = service.view(|registry| {
             let fixed = registry.lock_owners().filter(|it| it.server_id.is_empty());
             fixed
-                .filter(|it| it.server == *name && it.death.is_none())
+                .filter(|it| it.server == *name && it.termination.is_none())
                 .cloned()
                 .collect()
         });
@@ -231,14 +231,14 @@ async fn answer_until_failure(
             continue;
         };
         last.send_replace(Some((report.process.clone(), Instant::now())));
-        if checked_at.is_none_or(|it| it.elapsed() > PROOF_INTERVAL) {
+        if checked_at.is_none_or(|it| it.elapsed() > TERMINATION_CHECK_INTERVAL) {
             checked_at = Some(Instant::now());
             for replaced in earlier.iter().filter(|it| it.process != report.process) {
                 if !service.view(|it| it.is_needed(replaced)) {
                     service.free_locks(replaced, None).await?;
                 } else if client.has_ended(&replaced.process).await? {
-                    let proof = "a new process at the same address confirmed that the old process has exited";
-                    service.record_death(replaced, proof).await?;
+                    let evidence = "a new process at the same address confirmed that the old process has exited";
+                    service.record_termination(replaced, evidence).await?;
                 }
             }
         }

@@ -1,17 +1,17 @@
 //! Background tasks of a node. `run::tasks` starts them.
 //!
-//! - `cleaner`: deletes old result files. `repair`: replaces lost copies of results.
+//! - `cleaner`: deletes old result files. `repair`: replaces lost replicas of results.
 //! - `batches`: time limits, retention and files of batches.
 //! - `cut_off`: moves sessions to nodes that can reach their Spark server.
 //! - `session_moves`: continues sessions on other Spark servers when theirs has ended, is drained or is full.
-//! - `scaling`: decides which servers each server group has. `released_uploads`: cleans up after parked sessions.
+//! - `scaling`: decides which servers each server group has. `released_uploads`: cleans up after suspended sessions.
 //! - `locks`: the locks and versions of tables.
 //! - `lineage`: sends statements and batches to a receiver of OpenLineage events.
 //! - `ranger`: downloads the policies of Apache Ranger.
 //! - `probes`: health of the Spark servers and of the disk. `kerberos`: that of keytab, clock and KDC.
 //! - `event_log`: log lines and counters for events. `leader_note`: the log entry of a new leader.
 //! - `first_token`: the first administrator's token. `read_limits`: stops statements that read too much.
-//! - `usage`: records what ended statements have consumed. `rights`: commits grants, and records missing rights.
+//! - `usage`: records what ended statements have consumed. `privileges`: commits grants, and records missing privileges.
 //!
 //! **Invariant:** a node never goes on without one of these tasks. If a task panics or returns, the process ends, and
 //! its parent process starts it again.
@@ -31,7 +31,7 @@ pub(crate) mod ranger;
 pub(crate) mod read_limits;
 pub(crate) mod released_uploads;
 pub(crate) mod repair;
-pub(crate) mod rights;
+pub(crate) mod privileges;
 pub(crate) mod scaling;
 pub(crate) mod session_moves;
 pub(crate) mod session_state;

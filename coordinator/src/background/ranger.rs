@@ -10,7 +10,7 @@ use std::time::Duration;
 use libra_actors::ports::RegistryPort as _;
 use libra_config::Ranger;
 use libra_proto::registry::{NoteRangerPoll, RangerCopy, RangerDocument, RangerSource, command};
-use libra_rights::ranger::{self, Checked, MAX_JSON_BYTES, NO_VERSION, Part};
+use libra_privileges::ranger::{self, Checked, MAX_JSON_BYTES, NO_VERSION, Part};
 use libra_service::{BackgroundService, RaftRegistry};
 use reqwest::{StatusCode, Url, header, redirect};
 use tokio::time::Instant;

@@ -1,4 +1,4 @@
-//! Deletes the uploads of sessions that have ended while they were parked, while this node is the leader.
+//! Deletes the uploads of sessions that have ended while they were suspended, while this node is the leader.
 //!
 //! Only Spark can read the directory and the names of these files. So a server gets them as the state of a new Spark
 //! session, and deletes them when this session is released.

@@ -1,7 +1,7 @@
-//! Replaces lost copies of results, while this node is the leader.
+//! Replaces lost replicas of results, while this node is the leader.
 //!
-//! **Invariant:** the registry lists a node as a holder only after the node has confirmed that it has stored the whole
-//! file. Results that cannot be copied do not hold up other results, because each round starts after the last result
+//! **Invariant:** the registry lists a replica only after its node has confirmed that it has stored the whole
+//! file. Results that cannot be replicated do not hold up other results, because each round starts after the last result
 //! of the round before.
 
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use libra_actors::ports::{Proposed, RegistryPort};
-use libra_proto::registry::{Holder, PutHolders, command};
+use libra_proto::registry::{Replica, PutResultReplicas, command};
 use libra_proto::types::{JobId, NodeId};
 use libra_raft::registry::UnderReplicated;
 use libra_service::RaftRegistry;
@@ -17,23 +17,23 @@ use libra_storage::ResultMetrics;
 use libra_storage::peer::Peers;
 use tokio::time::sleep;
 
-/// Pause between two rounds. It is long enough for a node to restart: then the node's copies count again, and need not
+/// Pause between two rounds. It is long enough for a node to restart: then the node's replicas count again, and need not
 /// be replaced.
 const ROUND_PAUSE: Duration = Duration::from_secs(5);
-/// Pause after a round that has made the maximum number of copies without a failure. After the loss of a disk there
-/// are thousands of copies to make. The pause leaves CPU time for statements.
+/// Pause after a round that has made the maximum number of replicas without a failure. After the loss of a disk there
+/// are thousands of replicas to make. The pause leaves CPU time for statements.
 const BUSY_ROUND_PAUSE: Duration = Duration::from_millis(100);
-/// Maximum number of copies that one round tries to make.
-const MAX_COPIES: usize = 64;
-/// Number of copies that are made in parallel.
-const PARALLEL_COPIES: usize = 8;
+/// Maximum number of replicas that one round tries to make.
+const MAX_REPAIRS: usize = 64;
+/// Number of replicas that are made in parallel.
+const PARALLEL_REPAIRS: usize = 8;
 /// Maximum number of statements that are checked in one call. There is a limit because the call locks the registry.
 const MAX_CHECKED: usize = 4096;
-/// Base timeout for copying a file. One second is added for every [`MIN_BYTES_PER_SECOND`] bytes of the file.
-const COPY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Base timeout for replicating a file. One second is added for every [`MIN_BYTES_PER_SECOND`] bytes of the file.
+const REPLICATION_TIMEOUT: Duration = Duration::from_secs(10);
 const MIN_BYTES_PER_SECOND: u64 = 20 << 20;
 
-/// Replaces lost copies of results again and again. Never returns.
+/// Replaces lost replicas of results again and again. Never returns.
 pub(crate) async fn run(registry: RaftRegistry, peers: Peers, metrics: ResultMetrics) {
     let leadership = registry.leadership();
     let mut scan = Scan::new();
@@ -46,37 +46,37 @@ pub(crate) async fn run(registry: RaftRegistry, peers: Peers, metrics: ResultMet
         };
         let round = round(&registry, &peers, &mut scan, leads, set_missing).await;
         let pause = round.pause();
-        metrics.repaired.made.inc_by(round.copied as u64);
+        metrics.repaired.made.inc_by(round.replicated as u64);
         metrics.repaired.failed.inc_by(round.failed as u64);
-        if round.copied > 0 {
-            tracing::info!(copied = round.copied, "lost copies of results replaced");
+        if round.replicated > 0 {
+            tracing::info!(replicated = round.replicated, "lost replicas of results replaced");
         }
         if let Some((job, error)) = round.last_error {
             let failed = round.failed;
-            tracing::warn!(failed, last = %job, error, "cannot replace lost copies of results");
+            tracing::warn!(failed, last = %job, error, "cannot replace lost replicas of results");
         }
         sleep(pause).await;
     }
 }
 
-/// What one round has found and copied.
+/// What one round has found and replicated.
 #[derive(Debug, Default)]
 struct Round {
-    /// Number of results with too few copies.
+    /// Number of results with too few replicas.
     found: usize,
-    copied: usize,
+    replicated: usize,
     failed: usize,
     last_error: Option<(JobId, String)>,
 }
 
 impl Round {
-    /// Number of results with too few copies that this round has found but not copied.
+    /// Number of results with too few replicas that this round has found but not replicated.
     fn missing(&self) -> usize {
-        self.found.saturating_sub(self.copied)
+        self.found.saturating_sub(self.replicated)
     }
 
     fn pause(&self) -> Duration {
-        if self.copied == MAX_COPIES {
+        if self.replicated == MAX_REPAIRS {
             BUSY_ROUND_PAUSE
         } else {
             ROUND_PAUSE
@@ -84,8 +84,8 @@ impl Round {
     }
 }
 
-/// Runs one round: checks the result of each statement once, and copies results that have too few copies. Stops after
-/// [`MAX_COPIES`] attempts to copy, or when this node is no longer the leader.
+/// Runs one round: checks the result of each statement once, and repairs results that have too few replicas. Stops after
+/// [`MAX_REPAIRS`] attempts, or when this node is no longer the leader.
 async fn round(
     registry: &RaftRegistry,
     peers: &Peers,
@@ -99,30 +99,30 @@ async fn round(
             set_missing(0);
             return round;
         }
-        let left = MAX_COPIES.saturating_sub(round.copied + round.failed);
+        let left = MAX_REPAIRS.saturating_sub(round.replicated + round.failed);
         if left == 0 {
             return round;
         }
         let page = registry.under_replicated(scan.next_job, MAX_CHECKED, left);
         round.found += page.found.len();
         set_missing(round.missing());
-        for found in page.found.chunks(PARALLEL_COPIES) {
+        for found in page.found.chunks(PARALLEL_REPAIRS) {
             if !leads() {
                 return round;
             }
             let targets = found.iter().map(|found| (found, scan.choose_target(found)));
-            let copies = targets.filter_map(|(found, target)| {
+            let repairs = targets.filter_map(|(found, target)| {
                 let target = target?;
                 Some(async move {
-                    let copied = copy(registry, peers, found, target).await;
-                    (found.job, target, copied)
+                    let replicated = replicate(registry, peers, found, target).await;
+                    (found.job, target, replicated)
                 })
             });
-            for (job, target, copied) in join_all(copies).await {
-                match copied {
+            for (job, target, replicated) in join_all(repairs).await {
+                match replicated {
                     Ok(()) => {
-                        round.copied += 1;
-                        scan.on_copied(target);
+                        round.replicated += 1;
+                        scan.on_replicated(target);
                     }
                     Err(error) => {
                         round.failed += 1;
@@ -150,7 +150,7 @@ struct Scan {
     first_job: Option<JobId>,
     /// Once the round has continued at the lowest id, it ends before this statement.
     end_job: JobId,
-    /// Recent failures of each node to store a copy. Each failure counts 2, and each new round subtracts 1.
+    /// Recent failures of each node to store a replica. Each failure counts 2, and each new round subtracts 1.
     failures: BTreeMap<NodeId, u32>,
 }
 
@@ -193,8 +193,8 @@ impl Scan {
         }
     }
 
-    /// Chooses the node that gets a new copy: the one with the fewest recent failures. `None` if no node can take the
-    /// copy.
+    /// Chooses the node that gets a new replica: the one with the fewest recent failures. `None` if no node can take the
+    /// replica.
     fn choose_target(&self, found: &UnderReplicated) -> Option<NodeId> {
         let failures = |node: &&NodeId| self.failures.get(node).copied().unwrap_or(0);
         found.targets.iter().min_by_key(failures).copied()
@@ -205,12 +205,12 @@ impl Scan {
         *failures = failures.saturating_add(2).min(Self::MAX_FAILURES);
     }
 
-    fn on_copied(&mut self, target: NodeId) {
+    fn on_replicated(&mut self, target: NodeId) {
         self.failures.remove(&target);
     }
 }
 
-async fn copy(
+async fn replicate(
     registry: &RaftRegistry,
     peers: &Peers,
     found: &UnderReplicated,
@@ -218,38 +218,38 @@ async fn copy(
 ) -> Result<(), String> {
     let manifest = &found.manifest;
     let file = libra_storage::file_id(found.job, manifest);
-    let limit = COPY_TIMEOUT + Duration::from_secs(file.length / MIN_BYTES_PER_SECOND);
+    let limit = REPLICATION_TIMEOUT + Duration::from_secs(file.length / MIN_BYTES_PER_SECOND);
     let mut last_error = String::new();
-    for holder in &found.reachable_holders {
-        let copied = peers.copy_result(target, limit, file, *holder).await;
-        match copied {
-            Ok(store_uuid) => return add_holder(registry, found, target, store_uuid).await,
+    for replica in &found.reachable_replicas {
+        let replicated = peers.replicate_result(target, limit, file, *replica).await;
+        match replicated {
+            Ok(store_uuid) => return add_replica(registry, found, target, store_uuid).await,
             Err(error) => last_error = error.to_string(),
         }
     }
     Err(last_error)
 }
 
-/// Adds `target` to the holders of the result in the registry.
-async fn add_holder(
+/// Adds `target` to the replicas of the result in the registry.
+async fn add_replica(
     registry: &RaftRegistry,
     found: &UnderReplicated,
     target: NodeId,
     store_uuid: String,
 ) -> Result<(), String> {
     let NodeId(node_id) = target;
-    let mut holders = found.manifest.holders.clone();
-    holders.retain(|holder| holder.node_id != node_id);
-    holders.push(Holder {
+    let mut replicas = found.manifest.replicas.clone();
+    replicas.retain(|replica| replica.node_id != node_id);
+    replicas.push(Replica {
         node_id,
         store_uuid,
     });
-    let put = PutHolders {
+    let put = PutResultReplicas {
         job: found.job.0,
         file_hash: found.manifest.file_hash,
-        holders,
+        replicas,
     };
-    match registry.propose(command::Kind::PutHolders(put)).await {
+    match registry.propose(command::Kind::PutResultReplicas(put)).await {
         Proposed::Applied(_) => Ok(()),
         Proposed::Rejected(rejection) => Err(format!("refused: {:?}", rejection.code())),
         Proposed::Unknown(reason) => Err(reason),
@@ -264,25 +264,25 @@ mod tests {
         UnderReplicated {
             job: JobId(1),
             manifest: libra_proto::registry::ResultManifest::default(),
-            reachable_holders: vec![NodeId(9)],
+            reachable_replicas: vec![NodeId(9)],
             targets: targets.iter().copied().map(NodeId).collect(),
         }
     }
 
     #[test]
     fn the_next_round_comes_soon_only_after_one_in_which_all_went_well_and_more_is_left() {
-        let pause = |copied, failed| {
+        let pause = |replicated, failed| {
             let round = Round {
-                found: MAX_COPIES,
-                copied,
+                found: MAX_REPAIRS,
+                replicated,
                 failed,
                 last_error: None,
             };
             round.pause()
         };
-        assert_eq!(pause(MAX_COPIES, 0), BUSY_ROUND_PAUSE);
-        assert_eq!(pause(MAX_COPIES - 1, 1), ROUND_PAUSE);
-        assert_eq!(pause(MAX_COPIES - 1, 0), ROUND_PAUSE);
+        assert_eq!(pause(MAX_REPAIRS, 0), BUSY_ROUND_PAUSE);
+        assert_eq!(pause(MAX_REPAIRS - 1, 1), ROUND_PAUSE);
+        assert_eq!(pause(MAX_REPAIRS - 1, 0), ROUND_PAUSE);
         assert_eq!(pause(0, 0), ROUND_PAUSE);
     }
 
@@ -323,7 +323,7 @@ mod tests {
         assert_eq!(target(&scan, &[3, 2]), Some(2), "it has failed less");
         scan.begin_round();
         assert_eq!(target(&scan, &[2, 3]), Some(2), "a while ago");
-        scan.on_copied(NodeId(3));
+        scan.on_replicated(NodeId(3));
         assert_eq!(target(&scan, &[3, 2]), Some(3), "it took one");
         for _ in 0..100 {
             scan.on_failed(NodeId(2));

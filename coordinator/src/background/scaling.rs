@@ -15,7 +15,7 @@ use libra_service::{BackgroundService, GroupLoad, RaftRegistry};
 use tokio::time::Instant;
 
 const INTERVAL: Duration = Duration::from_millis(250);
-/// Minimum time between two commits that only record a group's need.
+/// Minimum time between two commits that only record a group's desired servers.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 /// A drained server stays this long after its last statement. Libra still reads the usage and the profile of the statement
 /// from it, and a client may ask for the details of an error.
@@ -83,10 +83,10 @@ impl Leader {
         let groups: BTreeMap<&str, GroupLoad> = names.map(read).collect();
         self.scalers
             .retain(|name, _| groups.contains_key(name.as_str()));
-        let is_cluster_full = groups.values().any(|it| it.group.needs_room())
+        let is_cluster_full = groups.values().any(|it| it.group.needs_capacity())
             || registry
                 .servers()
-                .any(|it| !it.session_id.is_empty() && GroupLoad::lacks_room(it, now_ms));
+                .any(|it| !it.session_id.is_empty() && GroupLoad::lacks_capacity(it, now_ms));
         let takes_sample = self.sampled_at.elapsed() >= SAMPLE_INTERVAL;
         if takes_sample {
             self.sampled_at = Instant::now();
@@ -100,7 +100,7 @@ impl Leader {
             let proposer = Proposer {
                 registry,
                 name,
-                need: load.group.need().servers,
+                desired_servers: load.group.demand().servers,
             };
             let scaler = self.scalers.entry(name.to_owned()).or_default();
             let decisions =
@@ -114,7 +114,7 @@ impl Leader {
             let recorded = registry.server_group(name).and_then(|it| it.samples.last());
             if takes_sample
                 && registry.is_elastic(name)
-                && recorded.is_none_or(|it| it.need != proposer.need)
+                && recorded.is_none_or(|it| it.desired_servers != proposer.desired_servers)
             {
                 commands.push(proposer.command(ServerAction::Unspecified, "", String::new()));
             }
@@ -126,7 +126,7 @@ impl Leader {
             let proposer = Proposer {
                 registry,
                 name: server.group(),
-                need: 0,
+                desired_servers: 0,
             };
             commands.push(proposer.command(
                 ServerAction::Ended,
@@ -143,14 +143,14 @@ fn has_recent_end(registry: &Registry, server: &str, now_ms: u64) -> bool {
     registry
         .ended_from(from, usize::MAX)
         .iter()
-        .any(|it| it.server == server && !it.is_shortcut_hit())
+        .any(|it| it.server == server && !it.is_coordinator_hit())
 }
 
 /// Makes the commands for one group.
 struct Proposer<'a> {
     registry: &'a Registry,
     name: &'a str,
-    need: u32,
+    desired_servers: u32,
 }
 
 impl Proposer<'_> {
@@ -164,7 +164,7 @@ impl Proposer<'_> {
             action: action.into(),
             server: server.to_owned(),
             reason,
-            need: self.need,
+            desired_servers: self.desired_servers,
         })
     }
 

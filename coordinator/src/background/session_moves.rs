@@ -2,7 +2,8 @@
 //! restarted, or is drained, and when the leader asks for a move because the server is full.
 //!
 //! A server has ended if it refuses connections: nobody listens at its port. A server that only gives no answer may still
-//! run statements, so its sessions wait until it is drained or proven dead. Sessions with guarded writes move after a timeout.
+//! run statements, so its sessions wait until it is drained or its termination is confirmed. Sessions with guarded writes
+//! move after a timeout.
 //!
 //! **Invariant:** only sessions whose state is in the registry move. `apply` decides what happens to their statements.
 
@@ -19,11 +20,11 @@ use libra_proto::registry::{
     Incarnation, ResetSession, SessionRecord, SessionState, StatementRecord, command,
 };
 use libra_proto::sql::may_change_session;
-use libra_proto::types::{JobId, SessionId, parking_name};
+use libra_proto::types::{JobId, SessionId, suspended_server_name};
 use libra_raft::registry::Registry;
 use libra_service::{
     BackgroundService, GroupLoad, RaftRegistry, ServerDirectory, can_move_while_busy,
-    reasons_to_stay,
+    move_blockers,
 };
 use libra_storage::live::LiveStatuses;
 use tokio::time::{sleep, timeout};
@@ -217,8 +218,8 @@ impl Servers {
         silence >= MIN_SILENCE
             && self.registry.view(|registry| {
                 let owners = registry.lock_owners().filter(|it| it.server == server);
-                let mut deaths = owners.filter_map(|it| it.death.as_ref());
-                deaths.any(|it| Duration::from_millis(now_ms.saturating_sub(it.at_ms)) < silence)
+                let mut terminations = owners.filter_map(|it| it.termination.as_ref());
+                terminations.any(|it| Duration::from_millis(now_ms.saturating_sub(it.at_ms)) < silence)
             })
     }
 
@@ -278,13 +279,13 @@ impl Servers {
             return None;
         }
         let (to, reason) = self.destination(&view.session, now_ms)?;
-        let handover = Handover {
+        let handoff = Handoff {
             registry: self.registry.clone(),
             service: self.service.clone(),
             live: self.live.clone(),
         };
-        if !can_leave(&view, &to, |it| handover.can_be_left_behind(it))
-            || !handover.is_unpinned(&view.session)
+        if !can_leave(&view, &to, |it| handoff.can_be_left_behind(it))
+            || !handoff.is_unpinned(&view.session)
         {
             return None;
         }
@@ -293,9 +294,9 @@ impl Servers {
             .session(view.session.incarnation.as_ref()?);
         let target = to.clone();
         let leave = async move {
-            handover.leave(&view, &spark, &target, &reason).await;
+            handoff.leave(&view, &spark, &target, &reason).await;
             let limit = Duration::from_millis(GroupLoad::ARRIVAL_TIMEOUT_MS);
-            let _ = timeout(limit, handover.until_restored(&id)).await;
+            let _ = timeout(limit, handoff.until_restored(&id)).await;
         };
         let task = spawn_task("session-move", leave);
         Some(Move { from, to, task })
@@ -376,17 +377,17 @@ impl Servers {
 }
 
 /// Moves a session away from a server that works.
-struct Handover {
+struct Handoff {
     registry: RaftRegistry,
     service: BackgroundService,
     live: LiveStatuses,
 }
 
-impl Handover {
+impl Handoff {
     fn is_unpinned(&self, session: &SessionRecord) -> bool {
         let config = self.service.config();
         self.registry
-            .view(|it| reasons_to_stay(it, &config, session).is_empty())
+            .view(|it| move_blockers(it, &config, session).is_empty())
     }
 
     fn can_be_left_behind(&self, statement: &StatementRecord) -> bool {
@@ -402,7 +403,7 @@ impl Handover {
             let left_behind = self.received_statements(view, spark).await?;
             // The last changes can include one that keeps the session here.
             self.is_unpinned(&view.session).then_some(())?;
-            (left_behind.is_empty() || to != parking_name(view.session.group())).then_some(())?;
+            (left_behind.is_empty() || to != suspended_server_name(view.session.group())).then_some(())?;
             Some(ResetSession {
                 is_drain: true,
                 left_behind,
@@ -421,7 +422,7 @@ impl Handover {
             // The statements need the old Spark session. Spark closes it when it has been idle for long.
             Some(false) => Ok(()),
             None => spark
-                .hand_over(view.state.as_deref(), false)
+                .hand_off(view.state.as_deref(), false)
                 .await
                 .map(drop),
         };
@@ -432,7 +433,7 @@ impl Handover {
 
     async fn until_restored(&self, id: &SessionId) {
         let is_restoring =
-            |it: &SessionRecord| it.state() == SessionState::Starting && !it.is_parked();
+            |it: &SessionRecord| it.state() == SessionState::Starting && !it.is_suspended();
         while self
             .registry
             .view(|it| it.session(id).is_some_and(is_restoring))
@@ -466,7 +467,7 @@ impl Handover {
 
     /// Records the session's latest state changes, and tells its server to refuse further calls for the session.
     async fn take_last_state(&self, view: &SessionView, spark: &SparkSession) -> bool {
-        let changes = spark.hand_over(view.state.as_deref(), true).await;
+        let changes = spark.hand_off(view.state.as_deref(), true).await;
         let Ok(change) = changes else {
             return false;
         };
@@ -513,8 +514,8 @@ fn running_here(view: &SessionView) -> impl Iterator<Item = &StatementRecord> {
 /// Whether the state of the session and its running statements allow a move to the server `to`.
 fn can_leave(view: &SessionView, to: &str, can_stay: impl Fn(&StatementRecord) -> bool) -> bool {
     let session = &view.session;
-    // A parked session has no actor that could finish a statement.
-    let may_leave_statements = to != parking_name(session.group()) && can_move_while_busy(session);
+    // A suspended session has no actor that could finish a statement.
+    let may_leave_statements = to != suspended_server_name(session.group()) && can_move_while_busy(session);
     session.state() == SessionState::Open
         && session.keeps_state
         // A move also restarts the runners of the statements that an earlier move has left behind.

@@ -37,15 +37,15 @@ pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
         open.add(registry.view(|registry| registry.ended_from(from, usize::MAX)));
         let mut statements = open.settled(now_ms, |statement| {
             let measured = service.measured_usage(&statement.server, &statement.operation_id);
-            // A reused result counts, even if Spark says nothing about its statement.
-            measured.or(statement.reused_from.map(|_| MeasuredUsage::default()))
+            // A cache hit counts, even if Spark says nothing about its statement.
+            measured.or(statement.cache_source.map(|_| MeasuredUsage::default()))
         });
-        // What a reused result has saved is known only when the usage of its source is recorded.
+        // What a cache hit has saved is known only when the usage of its source is recorded.
         statements.retain(|usage| {
             let source = open
                 .statements
                 .get(&JobId(usage.job))
-                .and_then(|it| it.reused_from);
+                .and_then(|it| it.cache_source);
             source.is_none_or(|source| !open.statements.contains_key(&source))
         });
         for usage in &mut statements {
@@ -112,7 +112,7 @@ struct OpenStatement {
     server: String,
     operation_id: String,
     ended_ms: u64,
-    reused_from: Option<JobId>,
+    cache_source: Option<JobId>,
     /// The usage at the last look.
     usage: Option<Usage>,
 }
@@ -134,7 +134,7 @@ impl OpenStatements {
                     server: statement.server.clone(),
                     operation_id: statement.operation_id.clone(),
                     ended_ms: statement.completed_at_ms,
-                    reused_from: statement.reused_from(),
+                    cache_source: statement.cache_source(),
                     usage: None,
                 };
                 let job = JobId(statement.job);

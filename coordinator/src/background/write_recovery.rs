@@ -23,7 +23,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const LOOKUP_PAUSE: Duration = Duration::from_secs(2);
-/// The outcome of a commit is unknown if it is still open this long after the loss, and after the proof of death.
+/// The outcome of a commit is unknown if it is still open this long after the loss, and after confirmed termination.
 const MAX_DOUBT_MS: u64 = 300_000;
 
 /// Recovers each lost write in a task of its own. Never returns.
@@ -87,18 +87,18 @@ impl Recovery {
         // Safety depends on this time, so it is not taken from the registry's clock, which can jump.
         let mut dead_since = None;
         loop {
-            let death = self
+            let termination = self
                 .service
-                .view(|it| it.lock_owner(&write.process)?.death.clone());
-            dead_since = death
+                .view(|it| it.lock_owner(&write.process)?.termination.clone());
+            dead_since = termination
                 .as_ref()
                 .map(|_| dead_since.unwrap_or_else(Instant::now));
             let doubt = match self.query(&write.receipt, dead_since) {
                 None => "its session has no Spark server".to_owned(),
                 Some((client, query)) => match decide(&client, &query).await {
                     Ok(Some(lookup)) => return lookup,
-                    Ok(None) if death.is_some() => "a commit sent by the dead server may still take effect".to_owned(),
-                    Ok(None) => "the commit is not in the table's log, but there is no proof that the server is dead".to_owned(),
+                    Ok(None) if termination.is_some() => "a commit sent by the dead server may still take effect".to_owned(),
+                    Ok(None) => "the commit is not in the table's log, but there is no confirmation that the server is dead".to_owned(),
                     Err(error) => format!("the table's log is unavailable: {}", error.error.message),
                 },
             };
@@ -107,7 +107,7 @@ impl Recovery {
                 doubt,
                 "the outcome of a commit is still unknown"
             );
-            let since_ms = write.lost_at_ms.max(death.map_or(0, |it| it.at_ms));
+            let since_ms = write.lost_at_ms.max(termination.map_or(0, |it| it.at_ms));
             if self.service.now_ms().saturating_sub(since_ms) > MAX_DOUBT_MS {
                 return CommitLookup {
                     is_found: false,

@@ -24,7 +24,7 @@ pub(super) fn collect(scrape: &mut Scrape, service: &BackgroundService) {
         scrape
             .gauge(
                 "libra_scheduler_slots_taken",
-                "Server slots in use by running statements and clean-ups",
+                "Server slots in use by running statements and orphaned operations",
             )
             .label("server", &server)
             .set(service.view(|registry| registry.slots_taken(&server)));
@@ -51,7 +51,7 @@ fn collect_registry(scrape: &mut Scrape, registry: &Registry) {
     });
     scrape
         .gauge(
-            "libra_batches_awaiting_proof",
+            "libra_batches_awaiting_termination",
             "Batches that cannot restart because their lost driver may still be running",
         )
         .set(lost.count() as u64);
@@ -69,10 +69,10 @@ fn collect_registry(scrape: &mut Scrape, registry: &Registry) {
         .set(registry.settings().map_or(0, |it| it.slots));
     scrape
         .gauge(
-            "libra_scheduler_cleanups",
+            "libra_scheduler_orphaned_operations",
             "Slots that Spark operations still hold though their statements have ended",
         )
-        .set(totals.cleanups);
+        .set(totals.orphaned_operations);
     scrape
         .gauge(
             "libra_scheduler_queued_bytes",
@@ -141,8 +141,8 @@ fn collect_locks(scrape: &mut Scrape, service: &BackgroundService) {
 /// `lease` is `None` until the actors run.
 pub(super) fn collect_lease(scrape: &mut Scrape, lease: Option<&Lease>) {
     let lease = lease.map(Lease::observe);
-    let (held, left, lapses) = lease
-        .map(|it| (it.held, it.left, it.lapses))
+    let (held, left, expirations) = lease
+        .map(|it| (it.held, it.left, it.expirations))
         .unwrap_or_default();
     scrape
         .gauge(
@@ -157,8 +157,8 @@ pub(super) fn collect_lease(scrape: &mut Scrape, lease: Option<&Lease>) {
         )
         .set_float(left.as_secs_f64());
     scrape.counter(
-        "libra_lease_lapses_total",
+        "libra_lease_expirations_total",
         "How often this node's lease expired before it was renewed",
-        lapses,
+        expirations,
     );
 }

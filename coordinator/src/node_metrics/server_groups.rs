@@ -29,18 +29,18 @@ pub(super) fn collect(scrape: &mut Scrape, service: &BackgroundService) {
         }
         scrape
             .gauge(
-                "libra_server_group_needed_servers",
+                "libra_server_group_desired_servers",
                 "Spark servers needed for the server group's load",
             )
             .label("server_group", name)
-            .set(group.need);
+            .set(group.desired_servers);
         scrape
             .gauge(
-                "libra_server_group_parked_sessions",
+                "libra_server_group_suspended_sessions",
                 "Live sessions that have no Spark server",
             )
             .label("server_group", name)
-            .set(group.parked_sessions);
+            .set(group.suspended_sessions);
         scrape
             .gauge(
                 "libra_server_group_failed_starts",

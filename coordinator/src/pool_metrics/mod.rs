@@ -30,7 +30,7 @@ pub(crate) struct PoolMetrics {
     started: IntCounterVec,
     ended: IntCounterVec,
     failed: IntCounterVec,
-    reuse: IntCounterVec,
+    cache_lookups: IntCounterVec,
     queue_time: HistogramVec,
     run_time: HistogramVec,
 }
@@ -58,14 +58,14 @@ impl PoolMetrics {
             let _ = failed.with_label_values(&[class.name()]);
         }
         let _ = failed.with_label_values(&[SPARK_ERROR]);
-        let reuse = counter(
-            "libra_result_reuse_total",
-            "Queries that succeeded with the result cache on, by outcome: shortcut (hit without Spark), hit, miss \
-             or refused (not cacheable)",
+        let cache_lookups = counter(
+            "libra_result_cache_lookups_total",
+            "Queries that succeeded with the result cache on, by outcome: coordinator-hit (without Spark), hit (in Spark), \
+             miss or refused (not cacheable)",
             &["outcome"],
         )?;
-        for outcome in ["shortcut", "hit", "miss", "refused"] {
-            let _ = reuse.with_label_values(&[outcome]);
+        for outcome in ["coordinator-hit", "hit", "miss", "refused"] {
+            let _ = cache_lookups.with_label_values(&[outcome]);
         }
         Ok(Self {
             submitted: counter(
@@ -84,7 +84,7 @@ impl PoolMetrics {
                 &["pool", "state"],
             )?,
             failed,
-            reuse,
+            cache_lookups,
             queue_time: histogram(
                 "libra_pool_queue_time_seconds",
                 "Time from acceptance to start, by pool",
@@ -143,14 +143,14 @@ impl PoolMetrics {
                     let run_time = self.run_time.with_label_values(&[pool]);
                     run_time.observe(seconds(it.execution_time_ms));
                 }
-                if statement.reuse.is_some() && statement.state() == StatementState::Succeeded {
-                    let outcome = match (statement.reused_from(), statement.reuse_refusal()) {
-                        _ if statement.is_shortcut_hit() => "shortcut",
+                if statement.cache.is_some() && statement.state() == StatementState::Succeeded {
+                    let outcome = match (statement.cache_source(), statement.cache_refusal()) {
+                        _ if statement.is_coordinator_hit() => "coordinator-hit",
                         (Some(_), _) => "hit",
                         (None, None) => "miss",
                         (None, Some(_)) => "refused",
                     };
-                    self.reuse.with_label_values(&[outcome]).inc();
+                    self.cache_lookups.with_label_values(&[outcome]).inc();
                 }
                 if let Some(error) = &statement.error {
                     let class = ErrorClass::of_name(&error.error_class);

@@ -1,7 +1,7 @@
-//! Planned shutdown of a node: hands over its sessions and its leadership before the process exits, so that clients do
+//! Planned shutdown of a node: hands off its sessions and transfers leadership before the process exits, so that clients do
 //! not wait for a lease or an election.
 //!
-//! **Invariant:** each step of the shutdown has a timeout. What this node has not handed over by then, the other nodes
+//! **Invariant:** each step of the shutdown has a timeout. What this node has not handed off by then, the other nodes
 //! take over as after a crash.
 
 use std::future::Future;
@@ -27,7 +27,8 @@ const RESULTS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum time for another node to become the leader.
 const LEADERSHIP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Hands over this node's sessions and leadership. The actors continue to run the sessions that no other node takes.
+/// Hands off this node's sessions and transfers leadership. The actors continue to run the sessions that no other node
+/// takes.
 pub(super) async fn leave(parts: &Parts, actors: &Actors) {
     parts.identity.leave();
     let writers = result_writers(&parts.registry);
@@ -50,9 +51,9 @@ pub(super) async fn leave(parts: &Parts, actors: &Actors) {
     if timeout(SESSIONS_TIMEOUT, drain).await.is_err() {
         tracing::warn!("timed out moving sessions to other nodes");
     }
-    let handed_over = timeout(LEADERSHIP_TIMEOUT, hand_over_leadership(&parts.raft)).await;
-    if handed_over.is_err() {
-        tracing::warn!("timed out handing over leadership");
+    let transferred = timeout(LEADERSHIP_TIMEOUT, transfer_leadership(&parts.raft)).await;
+    if transferred.is_err() {
+        tracing::warn!("timed out transferring leadership");
     }
 }
 
@@ -112,7 +113,7 @@ async fn retry_until_drained<F: Future<Output = Proposed>>(
 }
 
 /// If this node is the leader, transfers leadership to the other voter that lacks the fewest log entries.
-async fn hand_over_leadership(handle: &Handle) {
+async fn transfer_leadership(handle: &Handle) {
     let status = handle.status();
     if status.leader != Some(status.node_id) {
         return;
@@ -123,7 +124,7 @@ async fn hand_over_leadership(handle: &Handle) {
     if let Some(next) = nearest
         && let Err(error) = handle.transfer_leader(next.node_id).await
     {
-        tracing::warn!(%error, "cannot hand over leadership");
+        tracing::warn!(%error, "cannot transfer leadership");
     }
 }
 

@@ -4,7 +4,7 @@
 //! - `options`: the options of each part, from the configuration. `parts`: creates the parts.
 //! - `open_files`: how many connections the process can have. `tasks`: the list of background tasks.
 //! - `takeover`: locks the data directory, which an earlier process of the node may still use.
-//! - `start`: brings the node into its cluster. `leave`: hands over its sessions at shutdown.
+//! - `start`: brings the node into its cluster. `leave`: hands off its sessions at shutdown.
 
 mod environment;
 mod leave;

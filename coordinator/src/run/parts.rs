@@ -23,7 +23,7 @@ use super::{Environment, RunError, options};
 use crate::adapters::RenewalContext;
 use crate::background::kerberos::KerberosProbe;
 use crate::background::{PortProbe, Probes};
-use crate::checkups::CheckupService;
+use crate::diagnostics::DiagnosticsService;
 use crate::grpc::Services;
 use crate::leases::{LeaseService, NodeLeases};
 use crate::node_metrics::{self, LeaseSlot, SparkMetrics};
@@ -164,7 +164,7 @@ impl Parts {
         Services {
             raft: raft.service(),
             leases: LeaseService::new(peer_identity.clone(), self.leases.clone()),
-            checkups: CheckupService {
+            diagnostics: DiagnosticsService {
                 peer_identity: peer_identity.clone(),
                 cluster: self.service.cluster.clone(),
             },

@@ -1,6 +1,6 @@
 //! Locks the data directory, so that only one process uses it.
 //!
-//! After its watchdog was killed, a coordinator still hands over its sessions before it exits. A new process of the
+//! After its watchdog was killed, a coordinator still hands off its sessions before it exits. A new process of the
 //! node waits until the old one has exited.
 //!
 //! **Invariant:** a process locks the directory before it opens its ports, and unlocks it after it has closed them. So

@@ -11,7 +11,7 @@ use libra_storage::history;
 use super::parts::Parts;
 use crate::background::{
     BackgroundTasks, EventLog, batches, cleaner, cut_off, first_token, keep_shared_session,
-    leader_note, lineage, locks, ranger, read_limits, released_uploads, repair, rights, scaling,
+    leader_note, lineage, locks, ranger, read_limits, released_uploads, repair, privileges, scaling,
     session_moves, session_state, usage, write_recovery,
 };
 
@@ -38,7 +38,7 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
         tasks.spawn("kerberos", probe.clone().run());
     }
     let peers = parts.peers.clone();
-    tasks.spawn("checkups", service().run_checkups(peers));
+    tasks.spawn("diagnostics", service().run_diagnostics(peers));
 
     // Sessions and statements.
     tasks.spawn("shared-session", keep_shared_session(registry(), service()));
@@ -103,7 +103,7 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
     );
 
     // Spark servers.
-    tasks.spawn("grants", rights::run(registry(), service(), client));
+    tasks.spawn("grants", privileges::run(registry(), service(), client));
     tasks.spawn("ranger", ranger::run(registry(), service()));
     tasks.spawn("locks", locks::run(registry(), service(), client));
     tasks.spawn("spark-operations", service().watch_spark_operations(client));

@@ -20,7 +20,7 @@ use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::time::timeout;
 
-/// After its watchdog was killed, a coordinator has this much time to hand over its sessions and exit.
+/// After its watchdog was killed, a coordinator has this much time to hand off its sessions and exit.
 pub(crate) const ORPHAN_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 const SIGKILL: u8 = 9;
 /// How often the coordinator checks whether its [`BootInfo`] has changed.

@@ -2,7 +2,7 @@
 //!
 //! When the coordinator crashes, the watchdog reports the crash to the other nodes and restarts the coordinator. So the
 //! other nodes take over at once, without waiting for a lease or an election timeout. If the watchdog is killed, the
-//! coordinator hands over its sessions and exits.
+//! coordinator hands off its sessions and exits.
 //!
 //! - [`WatchdogLink`]: the socket between the two processes, which is the coordinator's standard input.
 //! - `report`: sends crash reports. `crashes`: decides whether the coordinator is restarted.

@@ -6,7 +6,7 @@
 //! - [`history`]: stores ended statements without their rows.
 //! - [`files`]: the logs of batches, and the files that users have uploaded for them.
 //! - `write`: writes results. A result is durable before the end of its statement is committed.
-//! - [`replicate`]: copies results to other nodes, while they are written and afterwards.
+//! - [`replicate`]: sends replicas of results to other nodes, while they are written and afterwards.
 //! - [`read`]: reads results as pages, CSV or one Arrow stream, with one batch in memory at a time.
 //! - [`store`]: the files with the results, one append-only file per (job, epoch).
 //! - [`peer`]: the client for calls to other nodes. [`live`]: the progress of running statements.
@@ -43,8 +43,8 @@ pub use read::{
 };
 pub use read::{LineFormat, MAX_SHEET_ROWS, Page, ReadError, ResultReader};
 pub use render::{Column, RenderOptions};
-pub use replicate::CopyError;
-pub(crate) use replicate::IncomingCopy;
+pub use replicate::ReplicationError;
+pub(crate) use replicate::IncomingReplica;
 pub use store::cache::file_id;
 pub use store::growth::Segment;
 pub use store::{Disk, Threads};

@@ -10,15 +10,15 @@ use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 pub struct ResultMetrics {
     /// Arrow bytes received from Spark.
     pub written: IntCounter,
-    /// Bytes of result copies that this node has received from other nodes.
-    pub copied: IntCounter,
+    /// Bytes of result replicas that this node has received from other nodes.
+    pub replicated: IntCounter,
     /// Bytes read for clients, by source.
     pub read: ReadCounters,
-    /// Number of copies that were given up while a result was written.
-    pub left_out: IntCounter,
-    /// Number of attempts to replace a lost copy, by outcome.
+    /// Number of replicas that were given up while a result was written.
+    pub abandoned: IntCounter,
+    /// Number of attempts to replace a lost replica, by outcome.
     pub repaired: Repaired,
-    /// Number of results with too few copies in the leader's last check. 0 on other nodes.
+    /// Number of results with too few replicas in the leader's last check. 0 on other nodes.
     pub under_replicated: IntGauge,
     /// Size in bytes of all files in the store, as last measured.
     pub stored: IntGauge,
@@ -34,7 +34,7 @@ pub struct ReadCounters {
     pub node: IntCounter,
 }
 
-/// Counts the attempts to replace lost copies, with one counter for each outcome.
+/// Counts the attempts to replace lost replicas, with one counter for each outcome.
 #[derive(Debug, Clone)]
 pub struct Repaired {
     all: IntCounterVec,
@@ -54,8 +54,8 @@ impl ResultMetrics {
         )?;
         let repaired = IntCounterVec::new(
             Opts::new(
-                "libra_results_copies_repaired_total",
-                "Attempts by the leader to replace a lost copy of a result, by outcome",
+                "libra_results_replicas_repaired_total",
+                "Attempts by the leader to replace a lost replica of a result, by outcome",
             ),
             &["outcome"],
         )?;
@@ -64,9 +64,9 @@ impl ResultMetrics {
                 "libra_results_written_bytes_total",
                 "Arrow bytes that this node has received from Spark",
             )?,
-            copied: IntCounter::new(
-                "libra_results_copied_bytes_total",
-                "Bytes of result copies that this node has received from other nodes",
+            replicated: IntCounter::new(
+                "libra_results_replicated_bytes_total",
+                "Bytes of result replicas that this node has received from other nodes",
             )?,
             read: ReadCounters {
                 disk: read.with_label_values(&["disk"]),
@@ -74,9 +74,9 @@ impl ResultMetrics {
                 node: read.with_label_values(&["node"]),
                 all: read,
             },
-            left_out: IntCounter::new(
-                "libra_results_copies_left_out_total",
-                "Copies of results that were abandoned because the other node failed or was too slow",
+            abandoned: IntCounter::new(
+                "libra_results_replicas_abandoned_total",
+                "Replicas of results that were abandoned because the other node failed or was too slow",
             )?,
             repaired: Repaired {
                 made: repaired.with_label_values(&["made"]),
@@ -85,7 +85,7 @@ impl ResultMetrics {
             },
             under_replicated: IntGauge::new(
                 "libra_results_under_replicated",
-                "Results with too few copies in the leader's last check; 0 on other nodes",
+                "Results with too few replicas in the leader's last check; 0 on other nodes",
             )?,
             stored: IntGauge::new(
                 "libra_results_stored_bytes",
@@ -98,9 +98,9 @@ impl ResultMetrics {
     pub fn register(&self, registry: &Registry) -> Result<(), prometheus::Error> {
         let all: [Box<dyn Collector>; 7] = [
             Box::new(self.written.clone()),
-            Box::new(self.copied.clone()),
+            Box::new(self.replicated.clone()),
             Box::new(self.read.all.clone()),
-            Box::new(self.left_out.clone()),
+            Box::new(self.abandoned.clone()),
             Box::new(self.repaired.all.clone()),
             Box::new(self.under_replicated.clone()),
             Box::new(self.stored.clone()),

@@ -12,7 +12,7 @@ use libra_actors::ports::StoreError;
 use libra_proto::peer::peer_server::{Peer, PeerServer};
 use libra_proto::peer::store_result_request::Kind;
 use libra_proto::peer::{
-    Call, CopyFileRequest, CopyFileResponse, CopyLength, CopyResultRequest, CopyResultResponse,
+    Call, ReplicateFileRequest, ReplicateFileResponse, ReplicaLength, ReplicateResultRequest, ReplicateResultResponse,
     FindResultRequest, FindResultResponse, FollowResultRequest, FollowResultResponse, Index,
     LiveUpdate, ReadFileRequest, ReadFileResponse, ReadHistoryRequest, ReadHistoryResponse,
     ReadResultRequest, ReadResultResponse, StoreResultRequest, WatchLiveRequest,
@@ -28,14 +28,14 @@ use crate::files::BatchFileKey;
 use crate::history::History;
 use crate::live::LiveStatuses;
 use crate::peer::{PeerIdentity, updates};
-use crate::{IncomingCopy, OutgoingFile, ReadError, ResultStore, Segment};
+use crate::{IncomingReplica, OutgoingFile, ReadError, ResultStore, Segment};
 
 /// Timeout for opening a file for another node.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for the first message in a stream of requests.
 const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Answers calls from other nodes: about results, their copies, the history and the live status of statements.
+/// Answers calls from other nodes: about results, their replicas, the history and the live status of statements.
 #[derive(Debug, Clone)]
 pub struct PeerService {
     peer_identity: PeerIdentity,
@@ -91,7 +91,7 @@ type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 impl Peer for PeerService {
     type ReadResultStream = ResponseStream<ReadResultResponse>;
     type WatchLiveStream = ResponseStream<LiveUpdate>;
-    type StoreResultStream = ResponseStream<CopyLength>;
+    type StoreResultStream = ResponseStream<ReplicaLength>;
     type FollowResultStream = ResponseStream<FollowResultResponse>;
     type ReadHistoryStream = ResponseStream<ReadHistoryResponse>;
 
@@ -137,14 +137,14 @@ impl Peer for PeerService {
         self.peer_identity.check(sender, open.call.as_ref())?;
         let (job, epoch) = (JobId(open.job), Epoch(open.epoch));
         let receiving = self.results.receive(job, epoch).await;
-        let (receiving, copied) = receiving.map_err(refused_copy)?;
-        // Keeps the copy's trace span open until the stream of responses ends.
-        let span = trace::child(|| copy_span(job, epoch));
-        let copy_responses = copy_responses(receiving, copied, requests);
-        let copy_responses = copy_responses.inspect(move |_| {
+        let (receiving, replicated) = receiving.map_err(refused_replica)?;
+        // Keeps the replica's trace span open until the stream of responses ends.
+        let span = trace::child(|| replica_span(job, epoch));
+        let replica_responses = replica_responses(receiving, replicated, requests);
+        let replica_responses = replica_responses.inspect(move |_| {
             let _held = &span;
         });
-        Ok(self.until_closing(copy_responses))
+        Ok(self.until_closing(replica_responses))
     }
 
     async fn find_result(
@@ -153,7 +153,7 @@ impl Peer for PeerService {
     ) -> Result<Response<FindResultResponse>, Status> {
         let request = self.accept(request, |it| &it.call)?;
         let finding = self.results.find(JobId(request.job), Epoch(request.epoch));
-        let file = finding.await.map_err(refused_copy)?;
+        let file = finding.await.map_err(refused_replica)?;
         Ok(Response::new(FindResultResponse { file }))
     }
 
@@ -192,16 +192,16 @@ impl Peer for PeerService {
         Ok(self.until_closing(batches.try_flatten()))
     }
 
-    async fn copy_result(
+    async fn replicate_result(
         &self,
-        request: Request<CopyResultRequest>,
-    ) -> Result<Response<CopyResultResponse>, Status> {
+        request: Request<ReplicateResultRequest>,
+    ) -> Result<Response<ReplicateResultResponse>, Status> {
         let request = self.accept(request, |it| &it.call)?;
         let file = request.file.ok_or_else(|| missing("file"))?;
-        let copying = self.results.copy_result(file, NodeId(request.holder));
-        let holder = copying.await.map_err(unavailable)?;
-        let store_uuid = holder.store_uuid;
-        Ok(Response::new(CopyResultResponse { store_uuid }))
+        let replication = self.results.replicate_result(file, NodeId(request.source));
+        let replica = replication.await.map_err(unavailable)?;
+        let store_uuid = replica.store_uuid;
+        Ok(Response::new(ReplicateResultResponse { store_uuid }))
     }
 
     async fn read_file(
@@ -216,23 +216,23 @@ impl Peer for PeerService {
         Ok(Response::new(ReadFileResponse { data, length }))
     }
 
-    async fn copy_file(
+    async fn replicate_file(
         &self,
-        request: Request<CopyFileRequest>,
-    ) -> Result<Response<CopyFileResponse>, Status> {
+        request: Request<ReplicateFileRequest>,
+    ) -> Result<Response<ReplicateFileResponse>, Status> {
         let request = self.accept(request, |it| &it.call)?;
         let key = BatchFileKey::of_message(request.file).ok_or_else(|| missing("file"))?;
         let files = self.results.batch_files();
-        let fetching = files.fetch(&key, request.length, NodeId(request.holder));
+        let fetching = files.fetch(&key, request.length, NodeId(request.source));
         fetching.await.map_err(unavailable)?;
-        Ok(Response::new(CopyFileResponse {}))
+        Ok(Response::new(ReplicateFileResponse {}))
     }
 }
 
-/// The trace span of an incoming copy. The span lasts until the copy is complete, or until the connection to the node
+/// The trace span of an incoming replica. The span lasts until the replica is complete, or until the connection to the node
 /// that writes the result ends.
-fn copy_span(job: JobId, epoch: Epoch) -> Span {
-    tracing::debug_span!(target: trace::TARGET, "result.copy", job_id = %job, epoch = epoch.0)
+fn replica_span(job: JobId, epoch: Epoch) -> Span {
+    tracing::debug_span!(target: trace::TARGET, "result.replicate", job_id = %job, epoch = epoch.0)
 }
 
 fn response_of(segment: Segment) -> FollowResultResponse {
@@ -273,14 +273,14 @@ fn parts(
     })
 }
 
-/// Receives a copy from the owner of a result. The returned stream first reports `copied`, the length that this node
+/// Receives a replica from the owner of a result. The returned stream first reports `replicated`, the length that this node
 /// already has, and then each new durable length. The stream ends when the owner ends its requests.
-fn copy_responses(
-    receiving: IncomingCopy,
-    copied: CopyLength,
+fn replica_responses(
+    receiving: IncomingReplica,
+    replicated: ReplicaLength,
     requests: Streaming<StoreResultRequest>,
-) -> impl Stream<Item = Result<CopyLength, Status>> + Send + 'static {
-    let first = stream::iter([Ok(copied)]);
+) -> impl Stream<Item = Result<ReplicaLength, Status>> + Send + 'static {
+    let first = stream::iter([Ok(replicated)]);
     let rest = stream::try_unfold(
         (receiving, requests),
         |(mut receiving, mut requests)| async {
@@ -288,9 +288,9 @@ fn copy_responses(
                 let Some(Kind::Append(append)) = request.kind else {
                     return Err(missing("append"));
                 };
-                let taken = receiving.append(append).await.map_err(refused_copy)?;
-                if let Some(copied) = taken {
-                    return Ok(Some((copied, (receiving, requests))));
+                let taken = receiving.append(append).await.map_err(refused_replica)?;
+                if let Some(replicated) = taken {
+                    return Ok(Some((replicated, (receiving, requests))));
                 }
             }
             Ok(None)
@@ -299,7 +299,7 @@ fn copy_responses(
     first.chain(rest)
 }
 
-fn refused_copy(error: StoreError) -> Status {
+fn refused_replica(error: StoreError) -> Status {
     match error {
         StoreError::Superseded { .. } => Status::aborted(error.to_string()),
         _ => unavailable(error),

@@ -3,7 +3,7 @@
 use axum::body::Body;
 use http::{Method, Request};
 use libra_proto::registry::command::Kind;
-use libra_proto::registry::{Launch, LaunchBatch, Mode, RightsMode, Settings};
+use libra_proto::registry::{Launch, LaunchBatch, Mode, AuthorizationMode, Settings};
 use libra_proto::types::PLUGIN_PROTOCOL;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -164,17 +164,17 @@ async fn a_program_runs_once_though_two_drivers_start() {
     shown.assert_has(json!({ "state": "running", "applicationId": "app-1" }));
     assert_eq!(shown.json["usage"]["coreSeconds"], 0.5);
 
-    let ended = |copies: &[u64]| {
+    let ended = |replicas: &[u64]| {
         json!({
-            "driver": driver, "phase": "ended", "exitCode": 0, "logLength": 14, "logCopies": copies,
+            "driver": driver, "phase": "ended", "exitCode": 0, "logLength": 14, "replicasWithFullLog": replicas,
             "usage": {"coreSeconds": 1.5, "readBytes": 1, "writtenBytes": 2, "shuffleBytes": 3,
                 "spillBytes": 4, "tasks": 5, "failedTasks": 0},
         })
     };
     // The driver stays until node 1 has its log. It may repeat its last report.
-    for (copies, is_wanted) in [(&[][..], true), (&[1], false), (&[1], false)] {
+    for (replicas, is_wanted) in [(&[][..], true), (&[1], false), (&[1], false)] {
         assert_eq!(
-            report(&node, &id, SECRET, ended(copies)).await["wanted"],
+            report(&node, &id, SECRET, ended(replicas)).await["wanted"],
             is_wanted
         );
     }
@@ -440,8 +440,8 @@ async fn assert_runs_no_programs(user: &Client, reason: &str) {
 }
 
 async fn grant_code_to_bob(admin: &Client) {
-    let grant = r#"{"right": "CODE", "to": "user:bob"}"#;
-    admin.post("/api/v1/rights", grant).await.assert_status(201);
+    let grant = r#"{"privilege": "CODE", "to": "user:bob"}"#;
+    admin.post("/api/v1/privileges", grant).await.assert_status(201);
 }
 
 #[tokio::test]
@@ -453,11 +453,11 @@ async fn only_who_may_run_code_can_submit_programs() {
     bob.post(BATCHES, PROGRAM).await.assert_status(201);
 
     let on = Settings {
-        rights: RightsMode::On.into(),
+        authorization: AuthorizationMode::On.into(),
         ..settings(Mode::Shared)
     };
     node.put_settings(on, 1).await;
-    assert_runs_no_programs(&bob, "libra admin rights grant CODE --to bob").await;
+    assert_runs_no_programs(&bob, "libra admin privileges grant CODE --to bob").await;
     node.client.post(BATCHES, PROGRAM).await.assert_status(201);
 
     grant_code_to_bob(&node.client).await;
@@ -467,7 +467,7 @@ async fn only_who_may_run_code_can_submit_programs() {
 }
 
 #[tokio::test]
-async fn a_program_beside_the_coordinator_needs_code_while_rights_are_off() {
+async fn a_program_beside_the_coordinator_needs_code_while_authorization_is_off() {
     for master in ["yarn", "k8s://https://127.0.0.1:1"] {
         let mut config = guarded();
         config.batches.master = Some(master.to_owned());

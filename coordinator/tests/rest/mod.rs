@@ -27,7 +27,7 @@ mod parameters;
 mod pools;
 mod profile;
 mod results;
-mod rights;
+mod privileges;
 mod secrets;
 mod server_groups;
 mod serving;

@@ -12,7 +12,7 @@ use libra_config::{Authentication, Config};
 use libra_coordinator::port_services;
 use libra_proto::registry::{
     Applied, Command, CreateSession, Finish, Incarnation, Mode, NodeRecord, OpenSession,
-    PoolRecord, PutSettings, RegisterNode, ResetSession, Retire, RightsMode, SchedulingMode,
+    PoolRecord, PutSettings, RegisterNode, ResetSession, Retire, AuthorizationMode, SchedulingMode,
     SeedPools, SessionClosed, SessionRecord, Settings, StatementError, StatementRecord,
     StatementState, applied, command::Kind,
 };
@@ -64,7 +64,7 @@ pub(crate) fn settings(mode: Mode) -> Settings {
         streaming_queries: 20,
         key_retention_ms: 86_400_000,
         user_share: 1_000,
-        rights: RightsMode::Off.into(),
+        authorization: AuthorizationMode::Off.into(),
         running_batches: 4,
         uploaded_bytes: 10 << 30,
         ..Settings::default()

@@ -54,7 +54,7 @@ async fn launch(node: &TestNode) -> ServerRecord {
         revision: 1,
         action: ServerAction::Started.into(),
         reason: "Ann waits".to_owned(),
-        need: 1,
+        desired_servers: 1,
         ..ScaleServerGroup::default()
     }))
     .await;
@@ -62,7 +62,7 @@ async fn launch(node: &TestNode) -> ServerRecord {
         .view(|it| it.launched_in("bi").last().unwrap().clone())
 }
 
-/// Makes the server ready, and puts the parked session `ann` on it.
+/// Makes the server ready, and puts the suspended session `ann` on it.
 async fn place_ann(node: &TestNode, server: ServerRecord) {
     let placement = PlaceSession {
         session_id: "ann".to_owned(),
@@ -244,7 +244,7 @@ async fn a_pool_names_a_group_that_exists_and_keeps_it_from_being_removed() {
 }
 
 #[tokio::test]
-async fn a_group_shows_how_a_parked_session_gets_its_server() {
+async fn a_group_shows_how_a_suspended_session_gets_its_server() {
     let node = node_with("{}").await;
     let client = &node.client;
     client.patch(POOL, r#"{"serverGroup": "bi"}"#).await;
@@ -258,11 +258,11 @@ async fn a_group_shows_how_a_parked_session_gets_its_server() {
     );
     let session = client.session("ann").await.json;
     assert_eq!(
-        json!([session["serverGroup"], session["parked"]]),
+        json!([session["serverGroup"], session["suspended"]]),
         json!(["bi", true])
     );
     let group = client.get(BI).await.json;
-    assert_eq!([&group["need"], &group["parkedSessions"]], [1, 1]);
+    assert_eq!([&group["desiredServers"], &group["suspendedSessions"]], [1, 1]);
 
     let failing = launch(&node).await;
     node.propose(end_failed_server(

@@ -70,7 +70,7 @@ async fn usage_is_summed_up_as_json_and_csv() {
     let csv = [("accept", "text/csv")];
     let csv = node.client.get_with("/api/v1/usage?by=tag", &csv).await;
     let lines = [
-        "name,statements,coreSeconds,readBytes,writtenBytes,shuffleBytes,spillBytes,tasks,failedTasks,coreWaitSeconds,preemptedTasks,preemptedCoreSeconds,reusedResults,savedCoreSeconds",
+        "name,statements,coreSeconds,readBytes,writtenBytes,shuffleBytes,spillBytes,tasks,failedTasks,coreWaitSeconds,preemptedTasks,preemptedCoreSeconds,cacheHits,savedCoreSeconds",
         "all,2,4.5,20,0,0,0,4,0,0.5,2,1.0,0,0.0",
         "\"a,b\",1,3.0,10,0,0,0,2,0,0.25,1,0.5,0,0.0",
         "nightly,1,1.5,10,0,0,0,2,0,0.25,1,0.5,0,0.0",

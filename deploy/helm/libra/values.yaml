@@ -23,7 +23,7 @@ spark:
   # Spark Connect servers, such as ["sc://spark-connect.spark.svc:15002"].
   # Without `launch`, one of these two is needed.
   # deploy/docs/runaways.md has settings for these servers. The servers of `launch` have them already.
-  # Give each one task slot more than it has processors (deploy/docs/reserves.md).
+  # Give each one task slot more than it has processors (deploy/docs/reservations.md).
   remote: []
   # A key of a Secret that holds them, comma separated, if they carry a token.
   remoteSecret:

@@ -75,7 +75,7 @@ impl FieldTable for PoolRecord {
         },
         Field {
             name: "maxStalenessSeconds",
-            label: "Oldest reused result (seconds)",
+            label: "Oldest cached result (seconds)",
             help: "Maximum age of a cached result. Such a result may not reflect writes in progress or writes \
                 made outside Libra",
             kind: Kind::Limit { max: MAX },
@@ -169,13 +169,13 @@ impl FieldTable for PoolRecord {
 impl PoolRecord {
     /// A new pool with the default of each setting.
     pub fn named(name: &str) -> Self {
-        let reserve = u32::from(name == "interactive");
+        let reservation = u32::from(name == "interactive");
         Self {
             name: name.to_owned(),
             weight: 1,
             scheduling_mode: SchedulingMode::Fair.into(),
-            reserved_slots: reserve,
-            reserved_cores: reserve,
+            reserved_slots: reservation,
+            reserved_cores: reservation,
             ..Self::default()
         }
     }

@@ -4,7 +4,7 @@
 mod blocks;
 mod effects;
 mod script;
-mod shortcuts;
+mod result_cache;
 
 pub(crate) use effects::words;
 pub use effects::{
@@ -12,7 +12,7 @@ pub use effects::{
     only_reads,
 };
 pub use script::{Script, split};
-pub use shortcuts::{is_connection_setup, query_hash};
+pub use result_cache::{is_connection_setup, query_hash};
 
 /// Keywords that auto-completion offers, separated by spaces.
 pub const KEYWORDS: &str = "\

@@ -20,7 +20,7 @@ pub struct PoolDemand {
     /// Number of the pool's queued statements that may start as soon as they get a slot.
     pub eligible: u32,
     /// Number of slots that are kept free for the pool.
-    pub unused_reserve: u32,
+    pub unused_reservation: u32,
 }
 
 /// The slots of one server, and the demand of all pools for them.
@@ -32,7 +32,7 @@ pub struct ServerDemand {
     pub taken: u32,
     /// The order in which the pools get slots.
     pub order: SchedulingMode,
-    /// The pools with statements or a reserve on this server, sorted by name.
+    /// The pools with statements or a reservation on this server, sorted by name.
     pub pools: Vec<PoolDemand>,
 }
 

@@ -1,4 +1,4 @@
-//! The shares of pools. The arbiter assigns slots by them, and the registry limits reserves by them.
+//! The shares of pools. The arbiter assigns slots by them, and the registry limits reservations by them.
 //!
 //! PURE: no runtime and no clock.
 

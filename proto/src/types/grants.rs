@@ -1,16 +1,16 @@
 //! Grants as texts, in the words of the SQL statement `GRANT SELECT ON sales.orders TO bob`.
 
-use crate::registry::{Grant, ObjectKind, Ownership, Right};
+use crate::registry::{Grant, ObjectKind, Ownership, Privilege};
 use crate::sql::quoted;
 
-/// The names that clients use for rights.
-pub const RIGHTS: [(&str, Right); 6] = [
-    ("SELECT", Right::Select),
-    ("MODIFY", Right::Modify),
-    ("CREATE", Right::Create),
-    ("OWN", Right::Own),
-    ("PATH", Right::Path),
-    ("CODE", Right::Code),
+/// The names that clients use for privileges.
+pub const PRIVILEGES: [(&str, Privilege); 6] = [
+    ("SELECT", Privilege::Select),
+    ("MODIFY", Privilege::Modify),
+    ("CREATE", Privilege::Create),
+    ("OWN", Privilege::Own),
+    ("PATH", Privilege::Path),
+    ("CODE", Privilege::Code),
 ];
 /// Other words for `MODIFY`.
 const WRITES: [&str; 3] = ["INSERT", "UPDATE", "DELETE"];
@@ -34,37 +34,37 @@ pub enum Naming {
 /// A part of a grant that cannot be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GrantError {
-    /// `right`, `object` or `to`.
+    /// `privilege`, `object` or `to`.
     pub field: &'static str,
     pub allowed: &'static str,
 }
 
-impl Right {
-    /// The name of the right in SQL and in the APIs.
+impl Privilege {
+    /// The name of the privilege in SQL and in the APIs.
     pub fn label(self) -> &'static str {
-        let found = RIGHTS.iter().find(|(_, right)| *right == self);
+        let found = PRIVILEGES.iter().find(|(_, privilege)| *privilege == self);
         found.map_or("", |(label, _)| label)
     }
 
-    /// Parses the name of a right, in any case.
+    /// Parses the name of a privilege, in any case.
     pub fn parse(text: &str) -> Option<Self> {
         if WRITES.iter().any(|word| word.eq_ignore_ascii_case(text)) {
             return Some(Self::Modify);
         }
-        let found = RIGHTS
+        let found = PRIVILEGES
             .iter()
             .find(|(label, _)| label.eq_ignore_ascii_case(text));
-        found.map(|(_, right)| *right)
+        found.map(|(_, privilege)| *privilege)
     }
 }
 
 impl ObjectKind {
-    /// The rights that `GRANT ALL` gives on such an object. `OWN` and `CODE` must be granted by name.
-    pub fn all_rights(self) -> &'static [Right] {
+    /// The privileges that `GRANT ALL` gives on such an object. `OWN` and `CODE` must be granted by name.
+    pub fn all_privileges(self) -> &'static [Privilege] {
         match self {
-            Self::Table => &[Right::Select, Right::Modify],
-            Self::Schema | Self::Catalog => &[Right::Select, Right::Modify, Right::Create],
-            Self::Path => &[Right::Path],
+            Self::Table => &[Privilege::Select, Privilege::Modify],
+            Self::Schema | Self::Catalog => &[Privilege::Select, Privilege::Modify, Privilege::Create],
+            Self::Path => &[Privilege::Path],
             Self::Code | Self::Unspecified => &[],
         }
     }
@@ -83,38 +83,38 @@ impl ObjectKind {
 impl Grant {
     /// Parses what a user has written. The name keeps its case, and may [lack its catalog](Self::lacks_catalog).
     ///
-    /// `object` is a path for the right `PATH`, empty for `CODE`, and otherwise a name. `CATALOG`, `SCHEMA` or `TABLE` can
-    /// stand before the name. `to` is `bob`, `user:bob`, `group analysts`, `group:analysts` or `everyone`.
+    /// `object` is a path for the privilege `PATH`, empty for `CODE`, and otherwise a name. `CATALOG`, `SCHEMA` or `TABLE`
+    /// can stand before the name. `to` is `bob`, `user:bob`, `group analysts`, `group:analysts` or `everyone`.
     ///
     /// # Errors
-    /// When `right`, `object` or `to` is not valid.
-    pub fn parse(right: &str, object: &str, to: &str, naming: Naming) -> Result<Self, GrantError> {
+    /// When `privilege`, `object` or `to` is not valid.
+    pub fn parse(privilege: &str, object: &str, to: &str, naming: Naming) -> Result<Self, GrantError> {
         let error = |field, allowed| GrantError { field, allowed };
-        let right = Right::parse(right).ok_or(error(
-            "right",
+        let privilege = Privilege::parse(privilege).ok_or(error(
+            "privilege",
             "one of SELECT, MODIFY (or INSERT, UPDATE, DELETE), CREATE, OWN, PATH and CODE",
         ))?;
-        let (kind, name) = match right {
-            Right::Code if object.trim().is_empty() => Ok((ObjectKind::Code, Vec::new())),
-            Right::Code => Err(error(
+        let (kind, name) = match privilege {
+            Privilege::Code if object.trim().is_empty() => Ok((ObjectKind::Code, Vec::new())),
+            Privilege::Code => Err(error(
                 "object",
-                "none; the right CODE takes no object, so remove the object",
+                "none; the privilege CODE takes no object, so remove the object",
             )),
-            Right::Path => {
+            Privilege::Path => {
                 parse_path(object).ok_or(error("object", "a path, such as `s3a://data/in`"))
             }
             _ => parse_object(object, naming).ok_or(error("object", naming.examples())),
         }?;
         let to = Self::parse_principal(to)?;
         Ok(Self {
-            right: right.into(),
+            privilege: privilege.into(),
             kind: kind.into(),
             name,
             to,
         })
     }
 
-    /// Parses who gets a right. Returns the name as SQL has it: `bob`, `group analysts` or `everyone`.
+    /// Parses who gets a privilege. Returns the name as SQL has it: `bob`, `group analysts` or `everyone`.
     ///
     /// # Errors
     /// When the name is empty or not allowed.
@@ -130,12 +130,12 @@ impl Grant {
         after(text.trim(), "user:").is_some()
     }
 
-    /// The group that has the right. `None` if a user or everyone has it.
+    /// The group that has the privilege. `None` if a user or everyone has it.
     pub fn group(&self) -> Option<&str> {
         self.to.strip_prefix(GROUP)
     }
 
-    /// The same right for the group that has the name of this grant's user.
+    /// The same privilege for the group that has the name of this grant's user.
     #[must_use]
     pub fn to_group_of_same_name(&self) -> Self {
         Self {
@@ -144,14 +144,14 @@ impl Grant {
         }
     }
 
-    /// Parses an object for a search, without a right. A text with a slash or a colon is a path.
+    /// Parses an object for a search, without a privilege. A text with a slash or a colon is a path.
     ///
     /// # Errors
     /// When the text is neither a name nor a path.
     pub fn parse_object(object: &str, naming: Naming) -> Result<Self, GrantError> {
         let is_path = object.contains(['/', ':']) && !object.contains('`');
-        let right = if is_path { Right::Path } else { Right::Select };
-        Self::parse(right.label(), object, EVERYONE, naming)
+        let privilege = if is_path { Privilege::Path } else { Privilege::Select };
+        Self::parse(privilege.label(), object, EVERYONE, naming)
     }
 
     /// The object as [`Naming::Full`] reads it. Empty for `CODE`.
@@ -165,7 +165,7 @@ impl Grant {
         }
     }
 
-    /// Who has the right: `user:bob`, `group:analysts` or `everyone`.
+    /// Who has the privilege: `user:bob`, `group:analysts` or `everyone`.
     pub fn principal(&self) -> String {
         match self.to.strip_prefix(GROUP) {
             Some(group) => format!("group:{group}"),
@@ -232,12 +232,12 @@ impl Grant {
             object if object.is_empty() => object,
             object => format!(" ON {object}"),
         };
-        format!("{}{object} TO {}", self.right().label(), self.to)
+        format!("{}{object} TO {}", self.privilege().label(), self.to)
     }
 
-    /// Whether this grant gives the right in `needed` to the user in `needed`. `groups` are that user's groups.
+    /// Whether this grant gives the privilege in `needed` to the user in `needed`. `groups` are that user's groups.
     pub fn covers(&self, needed: &Self, groups: &[String]) -> bool {
-        let gives = self.right == needed.right || self.right() == Right::Own;
+        let gives = self.privilege == needed.privilege || self.privilege() == Privilege::Own;
         gives && self.applies_to_user(&needed.to, groups) && self.applies_to_object(needed)
     }
 
@@ -276,7 +276,7 @@ impl Ownership {
     /// The privilege that the owner has.
     pub fn to_grant(&self) -> Grant {
         Grant {
-            right: Right::Own.into(),
+            privilege: Privilege::Own.into(),
             kind: self.kind,
             name: self.name.clone(),
             to: self.owner.clone(),
@@ -336,7 +336,7 @@ fn parse_principal(text: &str) -> Option<String> {
     let (prefix, name) = if let Some(group) = after(text, "group:").or(after(text, GROUP)) {
         (GROUP, group)
     } else if let Some(user) = after(text, "user:") {
-        // A user name must not look like `everyone` or a group, because the right would then go to many users.
+        // A user name must not look like `everyone` or a group, because the privilege would then go to many users.
         (
             "",
             Some(user).filter(|it| *it != EVERYONE && !it.starts_with(GROUP))?,
@@ -406,16 +406,16 @@ mod tests {
     use super::*;
 
     fn grant(text: &str) -> Grant {
-        let (right, rest) = text.split_once(" ON ").unwrap_or((text, ""));
+        let (privilege, rest) = text.split_once(" ON ").unwrap_or((text, ""));
         let (object, to) = rest.split_once(" TO ").unwrap();
-        Grant::parse(right, object, to, Naming::Sql)
+        Grant::parse(privilege, object, to, Naming::Sql)
             .unwrap()
             .with_guessed_name(SESSION_CATALOG)
     }
 
     #[test]
     fn grants_read_as_in_sql() {
-        for (right, object, to, expected) in [
+        for (privilege, object, to, expected) in [
             (
                 "select",
                 "Sales.Orders",
@@ -445,7 +445,7 @@ mod tests {
             ("CODE", "", "bob", "CODE TO bob"),
         ] {
             assert_eq!(
-                Grant::parse(right, object, to, Naming::Sql)
+                Grant::parse(privilege, object, to, Naming::Sql)
                     .unwrap()
                     .with_guessed_name(SESSION_CATALOG)
                     .text(),
@@ -453,8 +453,8 @@ mod tests {
                 "{object}"
             );
         }
-        for (right, object, to, field) in [
-            ("READ", "a.b", "bob", "right"),
+        for (privilege, object, to, field) in [
+            ("READ", "a.b", "bob", "privilege"),
             ("SELECT", "orders", "bob", "object"),
             ("SELECT", "a..b", "bob", "object"),
             ("SELECT", "", "bob", "object"),
@@ -467,18 +467,18 @@ mod tests {
             ("SELECT", "a.b", "user:everyone", "to"),
         ] {
             assert_eq!(
-                Grant::parse(right, object, to, Naming::Sql)
+                Grant::parse(privilege, object, to, Naming::Sql)
                     .unwrap_err()
                     .field,
                 field,
-                "{right} {object}"
+                "{privilege} {object}"
             );
         }
     }
 
     #[test]
     fn full_names_begin_with_the_catalog_and_are_written_as_they_are_read() {
-        for (right, object, to, expected) in [
+        for (privilege, object, to, expected) in [
             ("OWN", "ice", "user:bob", "OWN ON CATALOG ice TO bob"),
             (
                 "CREATE",
@@ -506,7 +506,7 @@ mod tests {
             ),
             ("CODE", "", "user:bob", "CODE TO bob"),
         ] {
-            let grant = Grant::parse(right, object, to, Naming::Full).unwrap();
+            let grant = Grant::parse(privilege, object, to, Naming::Full).unwrap();
             assert_eq!(grant.text(), expected);
             assert_eq!(
                 (grant.full_name(), grant.principal()),

@@ -13,7 +13,7 @@ pub struct CommitQuery {
     pub session: String,
     pub registry_id: String,
     pub receipt: String,
-    /// Minimum time since the death of the server, in milliseconds. `None` without proof of death.
+    /// Minimum time since the server terminated, in milliseconds. `None` if that is unconfirmed.
     pub dead_for_ms: Option<u64>,
 }
 

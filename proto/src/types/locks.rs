@@ -60,7 +60,7 @@ pub struct QueuedLock {
     pub waits_for: Vec<String>,
 }
 
-/// A commit that its process has begun and not finished. Its table may be half written.
+/// A commit that its process has begun and not finished. Its table may be incomplete.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AbandonedCommit {

@@ -17,12 +17,12 @@ mod lineage;
 mod locks;
 mod policies;
 mod pool_terms;
-mod reserves;
-mod reuse;
+mod reservations;
+mod result_cache;
 mod servers;
 mod session_state;
 mod setting;
-mod shortcuts;
+mod coordinator_cache;
 mod streams;
 mod totals;
 mod transitions;
@@ -36,7 +36,7 @@ pub use demand::{EntryState, PoolDemand, QueueEntry, QueueId, ServerDemand};
 pub use error_class::ErrorClass;
 pub use fair_share::{PoolShare, compare_pools, shares};
 pub use grants::{
-    DEFAULT_CATALOG_KEY, EVERYONE, GrantError, Naming, RIGHTS, SESSION_CATALOG, folded_name,
+    DEFAULT_CATALOG_KEY, EVERYONE, GrantError, Naming, PRIVILEGES, SESSION_CATALOG, folded_name,
     quoted_name,
 };
 pub use guarded_write::{CommitLookup, CommitQuery};
@@ -50,11 +50,11 @@ pub use limits::{MAX_STATEMENT_BYTES, admin_reserve, user_share};
 pub use lineage::{LineageRun, PARENT_TAG, ParentRun};
 pub use locks::{AbandonedCommit, LOCK_TIMEOUT, LockAnswer, LockReport, QueuedLock};
 pub use policies::RANGER_DECIDES;
-pub use reserves::{fit_reserves, free_for_pool};
-pub use reuse::ReuseRequest;
+pub use reservations::{fit_reservations, free_for_pool};
+pub use result_cache::CacheRequest;
 pub use servers::{
     AS_USER_PREFIX, DEFAULT_GROUP, FILE_HASH_KEY, MAX_FAILED_STARTS, exclusive_name, group_name,
-    parking_name, session_of_server, stored_group,
+    suspended_server_name, session_of_server, stored_group,
 };
 pub use session_state::{CACHE_OBJECT, LOST_OBJECT, MAX_SESSION_STATE_BYTES, UPLOAD_OBJECT};
 pub use upload::UploadReference;

@@ -1,7 +1,7 @@
 //! Row filters, column masks and hidden columns, in the words of the SQL statement `CREATE POLICY`.
 
 use super::grants::EVERYONE;
-use crate::registry::{Grant, ObjectKind, Policy, PolicyAction, PolicyKind, Right, Usage};
+use crate::registry::{Grant, ObjectKind, Policy, PolicyAction, PolicyKind, Privilege, Usage};
 
 /// Begins each answer that would otherwise come from Libra's own grants.
 pub const RANGER_DECIDES: &str = "Ranger decides who may use tables, schemas and catalogs";
@@ -28,18 +28,18 @@ impl PolicyAction {
     }
 }
 
-impl Right {
-    /// Whether Ranger, if it is on, decides about this right in place of Libra's grants.
+impl Privilege {
+    /// Whether Ranger, if it is on, decides about this privilege in place of Libra's grants.
     pub fn is_left_to_ranger(self) -> bool {
         !matches!(self, Self::Code | Self::Path)
     }
 }
 
 impl Policy {
-    /// The right to read the table, for a user, a group or everyone.
+    /// The privilege to read the table, for a user, a group or everyone.
     pub fn select_for(&self, to: &str) -> Grant {
         Grant {
-            right: Right::Select.into(),
+            privilege: Privilege::Select.into(),
             kind: ObjectKind::Table.into(),
             name: self.table.clone(),
             to: to.to_owned(),
@@ -96,7 +96,7 @@ impl Usage {
             core_ms: self.core_ms,
             core_wait_ms: self.core_wait_ms,
             preempted_core_ms: self.preempted_core_ms,
-            reused_results: self.reused_results,
+            cache_hits: self.cache_hits,
             saved_core_ms: self.saved_core_ms,
             ..Self::default()
         }

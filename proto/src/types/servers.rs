@@ -13,7 +13,7 @@ pub const DEFAULT_GROUP: &str = "default";
 /// After this many failed starts in a row, a group without a server gives Spark's error to those who wait.
 pub const MAX_FAILED_STARTS: u32 = 3;
 
-const PARKED_PREFIX: &str = "group/";
+const SUSPENDED_PREFIX: &str = "group/";
 const EXCLUSIVE_PREFIX: &str = "session/";
 /// How long a call of a client asks for a server. A call waits for 50 s, and clients pause up to 60 s before the next.
 const CALL_COUNTS_FOR_MS: u64 = 120_000;
@@ -35,8 +35,8 @@ pub fn stored_group(name: &str) -> String {
 }
 
 /// What stands for the server's name in the group's sessions that have no server.
-pub fn parking_name(group: &str) -> String {
-    format!("{PARKED_PREFIX}{group}")
+pub fn suspended_server_name(group: &str) -> String {
+    format!("{SUSPENDED_PREFIX}{group}")
 }
 
 /// The name of a session's exclusive server. It stays the same when the server is replaced.
@@ -117,8 +117,8 @@ impl SessionRecord {
     }
 
     /// Whether the session lives without a server. Its state is in the registry.
-    pub fn is_parked(&self) -> bool {
-        self.state() == SessionState::Starting && self.server.starts_with(PARKED_PREFIX)
+    pub fn is_suspended(&self) -> bool {
+        self.state() == SessionState::Starting && self.server.starts_with(SUSPENDED_PREFIX)
     }
 
     /// Whether a call of its client that is no statement waits for a server.

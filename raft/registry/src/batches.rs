@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    BatchRecord, BatchState, ContentRecord, FileRecord, Holder, LockOwner, NodeRecord, StoredFile,
+    BatchRecord, BatchState, ContentRecord, FileRecord, Replica, LockOwner, NodeRecord, StoredFile,
 };
 use libra_proto::types::{BatchId, NodeId, UserName, user_share};
 
@@ -20,17 +20,17 @@ const MAX_ENDED_BYTES: u64 = 128 << 20;
 /// Minimum time from the end of a batch until it can be removed early, in milliseconds.
 const MIN_RETENTION_MS: u64 = 3_600_000;
 
-/// A log or an uploaded file with too few copies.
+/// A log or an uploaded file with too few replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MissingCopy {
-    /// The batch and its ended attempt whose log lacks a copy. `None` = the content of an uploaded file lacks a copy.
+pub struct MissingReplica {
+    /// The batch and its ended attempt whose log lacks a replica. `None` = the content of an uploaded file lacks a replica.
     pub batch: Option<(BatchId, u32)>,
     /// The SHA-256 of a content. Empty for logs.
     pub sha256: Vec<u8>,
     pub length: u64,
-    /// The nodes that have a copy and can be reached.
-    pub holders: Vec<NodeId>,
-    /// A node that can store another copy.
+    /// The nodes that have a replica and can be reached.
+    pub replicas: Vec<NodeId>,
+    /// A node that can store another replica.
     pub target: NodeId,
 }
 
@@ -76,8 +76,8 @@ impl Registry {
             .split('/')
             .nth(1)
             .and_then(|it| it.parse::<u32>().ok());
-        // The end of a batch is no proof: its program can outlive a lost driver.
-        !batch.proof_of_death.is_empty()
+        // The end of a batch confirms no termination: its program can outlive a lost driver.
+        !batch.termination_evidence.is_empty()
             || attempt.is_some_and(|it| it < batch.attempts)
             || (batch.state().has_ended() && owner.locks.is_empty())
     }
@@ -194,7 +194,7 @@ impl Registry {
                 is_in_excess || is_due(*position, *at)
             })
             .map(|(_, (_, id))| *id)
-            // Without the record, no proof of death could free the locks.
+            // Without the record, no confirmed termination could free the locks.
             .filter(|id| !self.batch_has_locks(*id))
             .take(limit)
             .collect()
@@ -253,18 +253,18 @@ impl Registry {
         lengths.values().sum()
     }
 
-    /// Finds at most `limit` file contents and logs of ended attempts that have too few copies. A content or log without
-    /// a reachable copy is left out.
-    pub fn missing_copies(&self, limit: usize) -> Vec<MissingCopy> {
+    /// Finds at most `limit` file contents and logs of ended attempts that have too few replicas. A content or log without
+    /// a reachable replica is left out.
+    pub fn missing_replicas(&self, limit: usize) -> Vec<MissingReplica> {
         let up: Vec<NodeId> = self.up_nodes().map(|node| NodeId(node.node_id)).collect();
         let contents = self.records.contents.values().zip(0_u64..);
         let contents = contents.filter_map(|(content, turn)| {
-            let (holders, target) = self.shortage_of(&content.holders, &up, turn)?;
-            Some(MissingCopy {
+            let (replicas, target) = self.shortage_of(&content.replicas, &up, turn)?;
+            Some(MissingReplica {
                 batch: None,
                 sha256: content.sha256.clone(),
                 length: content.length,
-                holders,
+                replicas,
                 target,
             })
         });
@@ -276,28 +276,28 @@ impl Registry {
         let logs = logs
             .filter(|(_, log)| log.length > 0)
             .filter_map(|(batch, log)| {
-                let (holders, target) = self.shortage_of(&log.holders, &up, batch.batch)?;
-                Some(MissingCopy {
+                let (replicas, target) = self.shortage_of(&log.replicas, &up, batch.batch)?;
+                Some(MissingReplica {
                     batch: Some((BatchId(batch.batch), log.attempt)),
                     sha256: Vec::new(),
                     length: log.length,
-                    holders,
+                    replicas,
                     target,
                 })
             });
         contents.chain(logs).take(limit).collect()
     }
 
-    /// The reachable nodes among `holders`, and another node for a further copy. `None` if there are enough copies, if
-    /// no copy can be reached, or if no other node is up.
+    /// The reachable nodes among `replicas`, and another node for a further replica. `None` if there are enough replicas, if
+    /// no replica can be reached, or if no other node is up.
     fn shortage_of(
         &self,
-        holders: &[Holder],
+        replicas: &[Replica],
         up: &[NodeId],
         turn: u64,
     ) -> Option<(Vec<NodeId>, NodeId)> {
-        let reachable = holders.iter().filter(|holder| self.is_reachable(holder));
-        let reachable: Vec<_> = reachable.map(|holder| NodeId(holder.node_id)).collect();
+        let reachable = replicas.iter().filter(|replica| self.is_reachable(replica));
+        let reachable: Vec<_> = reachable.map(|replica| NodeId(replica.node_id)).collect();
         if reachable.is_empty() || reachable.len() >= self.wanted_replicas().min(up.len()) {
             return None;
         }
@@ -309,9 +309,9 @@ impl Registry {
 
     /// Chooses the nodes that store the log of a running batch. Keeps the reachable nodes of `so_far`, and adds other
     /// nodes up to the wanted number. `turn` selects the first node to try, which spreads the logs.
-    pub fn log_nodes_for(&self, so_far: &[Holder], turn: u64) -> Vec<u64> {
-        let kept = so_far.iter().filter(|holder| self.is_reachable(holder));
-        let mut chosen: Vec<u64> = kept.map(|holder| holder.node_id).collect();
+    pub fn log_nodes_for(&self, so_far: &[Replica], turn: u64) -> Vec<u64> {
+        let kept = so_far.iter().filter(|replica| self.is_reachable(replica));
+        let mut chosen: Vec<u64> = kept.map(|replica| replica.node_id).collect();
         let up: Vec<u64> = self.up_nodes().map(|node| node.node_id).collect();
         let skip = usize::try_from(turn).unwrap_or_default();
         let skip = skip.checked_rem(up.len()).unwrap_or_default();
@@ -327,14 +327,14 @@ impl Registry {
     }
 
     /// The present stores of these nodes. Nodes that are not registered are left out.
-    pub(super) fn holders(&self, nodes: &[u64]) -> Vec<Holder> {
+    pub(super) fn replicas_on(&self, nodes: &[u64]) -> Vec<Replica> {
         let distinct: BTreeSet<u64> = nodes.iter().copied().collect();
         let known = distinct.iter().filter_map(|id| self.node(NodeId(*id)));
-        let holder = |node: &NodeRecord| Holder {
+        let replica = |node: &NodeRecord| Replica {
             node_id: node.node_id,
             store_uuid: node.store_uuid.clone(),
         };
-        known.map(holder).collect()
+        known.map(replica).collect()
     }
 
     /// Adds a batch with a new id.
@@ -371,18 +371,18 @@ impl Registry {
         let Some(file) = record.file.clone() else {
             return;
         };
-        let holders = self.holders(nodes);
+        let replicas = self.replicas_on(nodes);
         let contents = &mut self.records.contents;
         let content = contents
             .entry(file.sha256.clone())
             .or_insert_with(|| ContentRecord {
                 sha256: file.sha256.clone(),
                 length: file.length,
-                holders: Vec::new(),
+                replicas: Vec::new(),
             });
-        for holder in holders {
-            content.holders.retain(|it| it.node_id != holder.node_id);
-            content.holders.push(holder);
+        for replica in replicas {
+            content.replicas.retain(|it| it.node_id != replica.node_id);
+            content.replicas.push(replica);
         }
         self.index.batches.mark_file(&record, true);
         let key = (record.user.clone(), file.name);
@@ -422,12 +422,12 @@ impl Registry {
     }
 
     /// Sets the nodes that have a content. Returns whether the registry has this content.
-    pub(super) fn set_content_holders(&mut self, sha256: &[u8], nodes: &[u64]) -> bool {
-        let holders = self.holders(nodes);
+    pub(super) fn set_content_replicas(&mut self, sha256: &[u8], nodes: &[u64]) -> bool {
+        let replicas = self.replicas_on(nodes);
         let content = self.records.contents.get_mut(sha256);
         let is_known = content.is_some();
         if let Some(content) = content {
-            content.holders = holders;
+            content.replicas = replicas;
         }
         is_known
     }

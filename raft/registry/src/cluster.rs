@@ -1,30 +1,30 @@
-//! Queries about nodes: their sessions, their copies of results, and which node gets the next session.
+//! Queries about nodes: their sessions, their replicas of results, and which node gets the next session.
 
 use std::collections::BTreeSet;
 
 use libra_proto::registry::{
-    Applied, Holder, NodeRecord, NodeState, ResultManifest, StatementRecord, Unreachable,
+    Applied, Replica, NodeRecord, NodeState, ResultManifest, StatementRecord, Unreachable,
 };
 use libra_proto::types::{JobId, NodeId};
 
-use super::copies::{self, ReplicaCandidates};
+use super::replica_placement::{self, ReplicaCandidates};
 use super::placement::{self, Load};
 use super::state::Registry;
 
-/// A result with too few copies.
+/// A result with too few replicas.
 #[derive(Debug, Clone, PartialEq)]
 pub struct UnderReplicated {
     pub job: JobId,
-    /// The manifest of the result. It lists the nodes that should have a copy.
+    /// The manifest of the result. It lists the nodes that should have a replica.
     pub manifest: ResultManifest,
-    /// The nodes that have a copy and can be reached.
-    pub reachable_holders: Vec<NodeId>,
-    /// Nodes that can store another copy. The list starts with a different node for each statement, which spreads the
-    /// copies.
+    /// The nodes that have a replica and can be reached.
+    pub reachable_replicas: Vec<NodeId>,
+    /// Nodes that can store another replica. The list starts with a different node for each statement, which spreads the
+    /// replicas.
     pub targets: Vec<NodeId>,
 }
 
-/// A page of a list of results with too few copies.
+/// A page of a list of results with too few replicas.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct UnderReplicatedPage {
     pub found: Vec<UnderReplicated>,
@@ -62,14 +62,14 @@ impl Registry {
         placement::place(&self.load(), barred).map(NodeId)
     }
 
-    /// Whether this copy of a result can be read: the holder is registered with the same store, and is not DOWN.
-    pub fn is_reachable(&self, holder: &Holder) -> bool {
-        self.node(NodeId(holder.node_id))
-            .is_some_and(|node| node.store_uuid == holder.store_uuid && node.state().is_working())
+    /// Whether this replica of a result can be read: its node is registered with the same store, and is not DOWN.
+    pub fn is_reachable(&self, replica: &Replica) -> bool {
+        self.node(NodeId(replica.node_id))
+            .is_some_and(|node| node.store_uuid == replica.store_uuid && node.state().is_working())
     }
 
-    /// Finds results with too few copies, in order of acceptance. Checks at most `max_checked` statements, beginning
-    /// with `from`, and returns at most `max_found` results. Results without a reachable copy are left out.
+    /// Finds results with too few replicas, in order of acceptance. Checks at most `max_checked` statements, beginning
+    /// with `from`, and returns at most `max_found` results. Results without a reachable replica are left out.
     pub fn under_replicated(
         &self,
         from: JobId,
@@ -101,15 +101,15 @@ impl Registry {
     ) -> Option<UnderReplicated> {
         let ended = statement.state().has_ended();
         let manifest = statement.result.as_ref().filter(|_| ended)?;
-        let holders = manifest.holders.iter();
-        let reachable_holders: Vec<NodeId> = holders
-            .filter(|holder| self.is_reachable(holder))
-            .map(|holder| NodeId(holder.node_id))
+        let replicas = manifest.replicas.iter();
+        let reachable_replicas: Vec<NodeId> = replicas
+            .filter(|replica| self.is_reachable(replica))
+            .map(|replica| NodeId(replica.node_id))
             .collect();
-        if reachable_holders.is_empty() || reachable_holders.len() >= wanted {
+        if reachable_replicas.is_empty() || reachable_replicas.len() >= wanted {
             return None;
         }
-        let free = up.iter().filter(|node| !reachable_holders.contains(node));
+        let free = up.iter().filter(|node| !reachable_replicas.contains(node));
         let mut targets: Vec<NodeId> = free.copied().collect();
         let turn = usize::try_from(job.0).unwrap_or_default();
         let turn = turn.checked_rem(targets.len())?;
@@ -117,12 +117,12 @@ impl Registry {
         Some(UnderReplicated {
             job,
             manifest: manifest.clone(),
-            reachable_holders,
+            reachable_replicas,
             targets,
         })
     }
 
-    /// The number of copies that each result should have, at least 1.
+    /// The number of replicas that each result should have, at least 1.
     pub fn wanted_replicas(&self) -> usize {
         let settings = self.records.settings.unwrap_or_default();
         settings.result_replicas.max(1) as usize
@@ -156,6 +156,6 @@ impl Registry {
             working: &ids(NodeState::is_working),
             wanted: self.wanted_replicas(),
         };
-        copies::choose(&candidates, before)
+        replica_placement::choose(&candidates, before)
     }
 }

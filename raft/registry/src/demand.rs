@@ -30,16 +30,16 @@ impl Registry {
         found.map_or(0, |server| server.taken)
     }
 
-    /// The demand for slots of a server: the pools with statements or a reserve on it, and the number of slots in use.
+    /// The demand for slots of a server: the pools with statements or a reservation on it, and the number of slots in use.
     pub fn demand(&self, server: &str) -> ServerDemand {
         let order = self.records.settings.map(|s| s.scheduler_mode());
         let found = self.index.servers.get(server);
-        let (reserves, idle) = (self.unused_reserves(server), PoolUsage::default());
+        let (reservations, idle) = (self.unused_reservations(server), PoolUsage::default());
         let pools = self.pools().filter_map(|pool| {
-            let reserve = reserves.get(pool.name.as_str()).copied();
+            let reservation = reservations.get(pool.name.as_str()).copied();
             let usage = found.and_then(|server| server.pools.get(&pool.name));
-            let usage = usage.or(reserve.map(|_| &idle))?;
-            Some(self.pool_demand(server, pool, usage, reserve.unwrap_or(0)))
+            let usage = usage.or(reservation.map(|_| &idle))?;
+            Some(self.pool_demand(server, pool, usage, reservation.unwrap_or(0)))
         });
         ServerDemand {
             slots: self.slots_of(server),
@@ -82,7 +82,7 @@ impl Registry {
         match statement.state() {
             StatementState::Running if holds_slot(statement) => EntryState::Holding,
             StatementState::Succeeded | StatementState::Failed | StatementState::Cancelled
-                if self.records.cleanups.contains_key(&job) =>
+                if self.records.orphaned_operations.contains_key(&job) =>
             {
                 EntryState::Holding
             }
@@ -98,12 +98,12 @@ impl Registry {
     /// The statements of a pool on one server: those that wait or hold a slot, and those that have ended recently
     /// (among the last [`RECENT_ENDS`] of the registry). The ended statements show which user was served last.
     pub fn backlog(&self, place: &QueueId) -> Vec<QueueEntry> {
-        let cleanups = self.records.cleanups.keys();
-        let active = self.index.active.iter().chain(cleanups).copied();
+        let orphaned_operations = self.records.orphaned_operations.keys();
+        let active = self.index.active.iter().chain(orphaned_operations).copied();
         let ended = self.index.ended.iter().rev().take(RECENT_ENDS);
         let ended = ended
             .map(|(_, job)| *job)
-            .filter(|job| !self.records.cleanups.contains_key(job));
+            .filter(|job| !self.records.orphaned_operations.contains_key(job));
         let ours = |job: &JobId| {
             self.statement(*job).is_some_and(|statement| {
                 statement.server == place.server && statement.pool == place.pool
@@ -198,7 +198,7 @@ impl Registry {
         server: &str,
         pool: &PoolRecord,
         usage: &PoolUsage,
-        unused_reserve: u32,
+        unused_reservation: u32,
     ) -> PoolDemand {
         let eligible = if pool.paused { 0 } else { usage.eligible.len() };
         let max_running = (pool.max_running != 0).then(|| {
@@ -212,7 +212,7 @@ impl Registry {
             max_running,
             order: pool.scheduling_mode(),
             running: usage.taken,
-            unused_reserve,
+            unused_reservation,
             eligible: u32::try_from(eligible).unwrap_or(u32::MAX),
         }
     }

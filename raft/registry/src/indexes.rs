@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use libra_proto::registry::{
-    BatchRecord, CleanupRecord, RequestRecord, SessionRecord, SessionStateRecord, StatementRecord,
+    BatchRecord, OrphanedOperationRecord, RequestRecord, SessionRecord, SessionStateRecord, StatementRecord,
     StatementState, TokenRecord,
 };
 use libra_proto::types::{BatchId, JobId};
@@ -36,7 +36,7 @@ pub(super) struct SessionJobs {
     /// Queued and running statements.
     pub(super) active: BTreeSet<JobId>,
     pub(super) running: BTreeSet<JobId>,
-    pub(super) cleanups: BTreeSet<JobId>,
+    pub(super) orphaned_operations: BTreeSet<JobId>,
     /// Number of queued and running statements that may change the session's state.
     pub(super) changing_state: u64,
 }
@@ -53,7 +53,7 @@ pub(super) struct Retained {
 /// The statements of one pool on one server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct PoolUsage {
-    /// Number of slots in use by running statements and clean-ups.
+    /// Number of slots in use by running statements and orphaned operations.
     pub(super) taken: u32,
     /// Running statements that hold a slot.
     pub(super) running: BTreeSet<JobId>,
@@ -132,7 +132,7 @@ pub(super) struct Indexes {
     pub(super) moving_sessions: BTreeSet<String>,
     /// Sessions of clients that are identified only by their connection, by user. Includes ended sessions.
     pub(super) connected: BTreeMap<String, BTreeSet<String>>,
-    /// Sessions by owner. Includes ended sessions only if they have clean-ups.
+    /// Sessions by owner. Includes ended sessions only if they have orphaned operations.
     pub(super) owned: BTreeMap<u64, BTreeSet<String>>,
     /// Closed and failed sessions by the time of their end.
     pub(super) ended_sessions: BTreeSet<(u64, String)>,
@@ -141,9 +141,9 @@ pub(super) struct Indexes {
     /// Idempotency-Keys of removed statements and batches, by their hash.
     pub(super) past_keys: BTreeMap<u128, PastSubmission>,
     pub(super) batches: BatchIndex,
-    /// The statements whose results can be reused, by the hash of their query.
-    pub(super) reusable: BTreeMap<String, BTreeSet<JobId>>,
-    /// For each statement, those that have got its result or its shortcut, or wait for it.
+    /// The statements whose results are cached, by the hash of their query.
+    pub(super) cached_results: BTreeMap<String, BTreeSet<JobId>>,
+    /// For each statement, those that have got its result or its cache entry, or wait for it.
     pub(super) dependents: BTreeMap<u64, BTreeSet<JobId>>,
     /// Size of all results that are stored in the registry itself, in bytes.
     pub(super) inline_bytes: u64,
@@ -157,11 +157,11 @@ pub(super) struct Indexes {
     pub(super) active: BTreeSet<JobId>,
     pub(super) running: BTreeSet<JobId>,
     pub(super) queued_bytes: u64,
-    /// Hits of shortcuts are retained apart, so that a flood of them displaces no other statement.
+    /// Coordinator cache hits are retained apart, so that a flood of them displaces no other statement.
     pub(super) retained_hits: Retained,
     pub(super) retained_others: Retained,
-    /// The statements that have left a shortcut, by its address.
-    pub(super) shortcuts: BTreeMap<Vec<u8>, BTreeSet<JobId>>,
+    /// The statements that have left a coordinator cache entry, by its cache key.
+    pub(super) cache_entries: BTreeMap<Vec<u8>, BTreeSet<JobId>>,
     /// The running statements that are writers.
     pub(super) writers: BTreeSet<JobId>,
     /// The ids of each user's tokens with the role `admin`, also of expired and revoked ones.
@@ -180,8 +180,8 @@ impl Indexes {
             index.mark_identity(statement, true);
             index.mark_progress(statement, open, true);
         }
-        for cleanup in records.cleanups.values() {
-            index.mark_cleanup(cleanup, true);
+        for orphan in records.orphaned_operations.values() {
+            index.mark_orphan(orphan, true);
         }
         for state in records.session_states.values() {
             index.mark_state(state, true);
@@ -293,8 +293,8 @@ impl Indexes {
             }
             StatementState::Unspecified => {}
         }
-        let source = statement.reused_from().or(statement.followed_job());
-        let confirmed = statement.shortcut_taken().filter(|it| Some(*it) != source);
+        let source = statement.cache_source().or(statement.followed_job());
+        let confirmed = statement.cache_entry_job().filter(|it| Some(*it) != source);
         for other in source.into_iter().chain(confirmed) {
             edit_at(&mut self.dependents, other.0, |jobs| {
                 put(jobs, job, present)
@@ -326,14 +326,14 @@ impl Indexes {
         });
     }
 
-    /// If `present` is true, adds a clean-up to the indexes, else removes it from them. The caller must first remove
-    /// the clean-up's session from the indexes, and add the session again afterwards.
-    pub(super) fn mark_cleanup(&mut self, cleanup: &CleanupRecord, present: bool) {
-        let job = JobId(cleanup.job);
-        self.with_session(&cleanup.session_id, |jobs| {
-            put(&mut jobs.cleanups, job, present)
+    /// If `present` is true, adds an orphaned operation to the indexes, else removes it. The caller must first remove
+    /// the operation's session from the indexes, and add the session again afterwards.
+    pub(super) fn mark_orphan(&mut self, orphan: &OrphanedOperationRecord, present: bool) {
+        let job = JobId(orphan.job);
+        self.with_session(&orphan.session_id, |jobs| {
+            put(&mut jobs.orphaned_operations, job, present)
         });
-        self.mark_slot(&cleanup.server, &cleanup.pool, present);
+        self.mark_slot(&orphan.server, &orphan.pool, present);
     }
 
     /// If `present` is true, adds a session to the indexes, else removes it from them.
@@ -371,11 +371,11 @@ impl Indexes {
             );
             count(&mut counts.of_thrift, is_of_thrift(session).into(), present);
         }
-        let has_cleanups = self
+        let has_orphans = self
             .sessions
             .get(id)
-            .is_some_and(|jobs| !jobs.cleanups.is_empty());
-        if !ended || has_cleanups {
+            .is_some_and(|jobs| !jobs.orphaned_operations.is_empty());
+        if !ended || has_orphans {
             edit_at(&mut self.owned, session.owner_node, |owned| {
                 put(owned, id.clone(), present);
             });
@@ -422,7 +422,7 @@ impl Indexes {
         let (end_ms, job, is_hit) = (
             statement.completed_at_ms,
             JobId(statement.job),
-            statement.is_shortcut_hit(),
+            statement.is_coordinator_hit(),
         );
         put(&mut self.ended, (end_ms, job), present);
         if statement.lineage_number != 0 {
@@ -443,15 +443,15 @@ impl Indexes {
     }
 
     fn mark_result(&mut self, statement: &StatementRecord, present: bool) {
-        if let Some(shortcut) = statement.shortcut_terms().and(statement.shortcut.as_ref()) {
-            edit_at(&mut self.shortcuts, shortcut.address.clone(), |jobs| {
+        if let Some(cache_entry) = statement.cache_entry_terms().and(statement.cache_entry.as_ref()) {
+            edit_at(&mut self.cache_entries, cache_entry.cache_key.clone(), |jobs| {
                 put(jobs, JobId(statement.job), present)
             });
         }
         let inline = statement.result.as_ref().map_or(0, |it| it.inline.len());
         count(&mut self.inline_bytes, inline as u64, present);
-        if let Some(reuse) = statement.active_reuse().filter(|it| !it.key.is_empty()) {
-            edit(&mut self.reusable, &reuse.query, |jobs| {
+        if let Some(cache) = statement.active_lookup().filter(|it| !it.key.is_empty()) {
+            edit(&mut self.cached_results, &cache.query, |jobs| {
                 put(jobs, JobId(statement.job), present)
             });
         }

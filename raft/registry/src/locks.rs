@@ -10,7 +10,7 @@ use libra_proto::types::{AbandonedCommit, BatchId, JobId, LockAnswer, LockReport
 use super::state::Registry;
 use super::writers::server_of;
 
-/// How long the record of a dead process stays, so that all nodes see its proof.
+/// How long the record of a dead process stays, so that all nodes see its termination.
 const KEEP_DEAD_MS: u64 = 600_000;
 
 impl Registry {
@@ -125,16 +125,16 @@ impl Registry {
     pub fn is_needed(&self, owner: &LockOwner) -> bool {
         !owner.locks.is_empty()
             || self.has_open_grant(owner)
-            || self.unproven_writers().any(|it| it == server_of(owner))
+            || self.writers_awaiting_termination().any(|it| it == server_of(owner))
     }
 
-    /// Whether a table or a statement must wait for proof of death if this process is lost.
-    pub fn needs_proof(&self, owner: &LockOwner) -> bool {
+    /// Whether a table or a statement must wait for confirmed termination if this process is lost.
+    pub fn needs_confirmed_termination(&self, owner: &LockOwner) -> bool {
         let blocks_table = owner
             .locks
             .iter()
             .any(|it| it.has_grant && !it.name.is_empty());
-        owner.death.is_none() && (blocks_table || self.has_open_grant(owner))
+        owner.termination.is_none() && (blocks_table || self.has_open_grant(owner))
     }
 
     fn has_open_grant(&self, owner: &LockOwner) -> bool {
@@ -186,8 +186,8 @@ impl Registry {
 
     /// Whether the record of a process can go: the process has certainly ended, or has left and holds nothing.
     pub fn is_gone(&self, owner: &LockOwner) -> bool {
-        if let Some(death) = &owner.death {
-            return self.clock_ms().saturating_sub(death.at_ms) > KEEP_DEAD_MS
+        if let Some(termination) = &owner.termination {
+            return self.clock_ms().saturating_sub(termination.at_ms) > KEEP_DEAD_MS
                 && !self.is_needed(owner);
         }
         if !owner.server_id.is_empty() {

@@ -45,7 +45,7 @@ pub(super) fn record_loss(session: &mut SessionRecord, reason: &str, now: u64) {
     }
 }
 
-/// Records that the session begins anew. So it also loses the state that only the registry has, because it is parked or
+/// Records that the session begins anew. So it also loses the state that only the registry has, because it is suspended or
 /// between two servers.
 pub(super) fn record_new_beginning(session: &mut SessionRecord, reason: &str, now: u64) {
     if session.incarnation.is_some() || session.keeps_state {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use libra_proto::admin::{PolicyStatus, RangerStatus};
 use libra_proto::registry::{
-    Ownership, Policy, PolicyRecord, RangerCopy, RangerPolls, RangerSource, Right, RightsMode,
+    Ownership, Policy, PolicyRecord, RangerCopy, RangerPolls, RangerSource, Privilege, AuthorizationMode,
 };
 
 use super::state::Registry;
@@ -30,12 +30,12 @@ impl Registry {
         !self.records.policies.is_empty() || self.ranger().is_some()
     }
 
-    /// Whether Spark checks rights. With Ranger, the setting `off` counts as `on`.
-    pub fn rights_mode(&self) -> RightsMode {
-        match self.settings().map(|it| it.rights()) {
-            Some(mode @ (RightsMode::On | RightsMode::Report)) => mode,
-            _ if self.ranger().is_some() => RightsMode::On,
-            _ => RightsMode::Off,
+    /// Whether Spark checks privileges. With Ranger, the setting `off` counts as `on`.
+    pub fn authorization_mode(&self) -> AuthorizationMode {
+        match self.settings().map(|it| it.authorization()) {
+            Some(mode @ (AuthorizationMode::On | AuthorizationMode::Report)) => mode,
+            _ if self.ranger().is_some() => AuthorizationMode::On,
+            _ => AuthorizationMode::Off,
         }
     }
 
@@ -67,23 +67,23 @@ impl Registry {
                 .map(|_| now_ms.saturating_sub(polls.succeeded_at_ms)),
             error: polls.error.clone(),
             differing_nodes: differing.map(|it| it.node_id).collect(),
-            only_reports: self.rights_mode() == RightsMode::Report,
+            only_reports: self.authorization_mode() == AuthorizationMode::Report,
         })
     }
 
     /// The facts for `doctor`. `None` without policies and without Ranger.
     pub fn policy_status(&self, now_ms: u64) -> Option<PolicyStatus> {
-        let holders = |right: Right| {
+        let holders = |privilege: Privilege| {
             let granted = self.grants().filter(|it| !it.is_missing);
             let grants = granted.filter_map(|it| it.grant.as_ref());
             let names = grants
-                .filter(|it| it.right() == right)
+                .filter(|it| it.privilege() == privilege)
                 .map(|it| it.to.clone());
             names.collect::<BTreeSet<_>>().into_iter().collect()
         };
         self.may_hide_data().then(|| PolicyStatus {
-            with_code: holders(Right::Code),
-            with_path: holders(Right::Path),
+            with_code: holders(Privilege::Code),
+            with_path: holders(Privilege::Path),
             ranger: self.ranger_status(now_ms),
         })
     }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use libra_proto::registry::{CleanupRecord, PoolRecord, SchedulingMode};
+use libra_proto::registry::{OrphanedOperationRecord, PoolRecord, SchedulingMode};
 use libra_proto::types::JobId;
 
 use super::indexes::PoolUsage;
@@ -44,8 +44,8 @@ impl Registry {
         &'a self,
         server: &'a str,
         pool: &'a str,
-    ) -> impl Iterator<Item = &'a CleanupRecord> {
-        let kept = self.records.cleanups.values();
+    ) -> impl Iterator<Item = &'a OrphanedOperationRecord> {
+        let kept = self.records.orphaned_operations.values();
         kept.filter(move |it| {
             it.pool == pool && (it.server == server || self.counts_everywhere(it))
         })
@@ -53,7 +53,7 @@ impl Registry {
 
     /// Whether a kept slot also counts on other servers. That ends when its session has left the Spark server. The
     /// server may be dead then, and would never confirm that the slot is free.
-    fn counts_everywhere(&self, kept: &CleanupRecord) -> bool {
+    fn counts_everywhere(&self, kept: &OrphanedOperationRecord) -> bool {
         let session = self.records.sessions.get(&kept.session_id);
         session.is_some_and(|session| is_open(session) && session.server == kept.server)
     }

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    ChosenSettings, CleanupRecord, Grant, GrantRecord, Incarnation, Mode, PoolRecord,
+    ChosenSettings, OrphanedOperationRecord, Grant, GrantRecord, Incarnation, Mode, PoolRecord,
     SessionRecord, SessionStateRecord, Settings, StatementRecord, TokenRecord,
 };
 use libra_proto::types::{JobId, NodeId, SessionId};
@@ -42,7 +42,7 @@ pub struct Totals {
     /// Size of the results that are stored in the registry itself, in bytes.
     pub inline_bytes: u64,
     /// Number of operations that hold a slot although their statement has ended.
-    pub cleanups: u64,
+    pub orphaned_operations: u64,
 }
 
 impl Registry {
@@ -103,12 +103,12 @@ impl Registry {
         self.records.tokens.get(id)
     }
 
-    /// The rights that were granted or are known to be missing, sorted by their texts.
+    /// The privileges that were granted or are known to be missing, sorted by their texts.
     pub fn grants(&self) -> impl Iterator<Item = &GrantRecord> {
         self.records.grants.values()
     }
 
-    /// Whether the right was granted, or is known to be missing.
+    /// Whether the privilege was granted, or is known to be missing.
     pub fn has_grant_record(&self, grant: &Grant) -> bool {
         self.records.grants.contains_key(&grant.text())
     }
@@ -193,7 +193,7 @@ impl Registry {
         self.unended_sessions().filter(|it| it.state().is_live())
     }
 
-    /// The sessions that the node owns, by id: starting, open and closing sessions, and ended ones with clean-ups.
+    /// The sessions that the node owns, by id: starting, open and closing sessions, and ended ones with orphaned operations.
     pub fn sessions_owned_by(&self, node: NodeId) -> impl Iterator<Item = &SessionRecord> {
         let ids = self.index.owned.get(&node.0).into_iter().flatten();
         ids.filter_map(|id| self.records.sessions.get(id))
@@ -253,23 +253,23 @@ impl Registry {
     }
 
     /// Operations of the session that may still run although their statement has ended.
-    pub fn cleanups_of(&self, id: &SessionId) -> impl Iterator<Item = &CleanupRecord> + use<'_> {
-        let jobs = self.jobs_of(id).map(|jobs| &jobs.cleanups);
+    pub fn orphaned_operations_of(&self, id: &SessionId) -> impl Iterator<Item = &OrphanedOperationRecord> + use<'_> {
+        let jobs = self.jobs_of(id).map(|jobs| &jobs.orphaned_operations);
         jobs.into_iter()
             .flatten()
-            .filter_map(|job| self.records.cleanups.get(job))
+            .filter_map(|job| self.records.orphaned_operations.get(job))
     }
 
     /// Operations on the server that keep their slots although their statements have ended, because Spark may still
     /// run them.
-    pub fn kept_slots<'a>(&'a self, server: &'a str) -> impl Iterator<Item = &'a CleanupRecord> {
-        let cleanups = self.records.cleanups.values();
-        cleanups.filter(move |cleanup| cleanup.server == server)
+    pub fn kept_slots<'a>(&'a self, server: &'a str) -> impl Iterator<Item = &'a OrphanedOperationRecord> {
+        let orphaned_operations = self.records.orphaned_operations.values();
+        orphaned_operations.filter(move |orphan| orphan.server == server)
     }
 
     /// Whether the statement has ended, and keeps its slot because Spark may still run its operation.
     pub fn keeps_slot(&self, job: JobId) -> bool {
-        self.records.cleanups.contains_key(&job)
+        self.records.orphaned_operations.contains_key(&job)
     }
 
     /// The statement with this id; `None` if the registry has no such statement.
@@ -336,9 +336,9 @@ impl Registry {
     pub fn jobs_of_operations(&self, operations: &[String]) -> BTreeSet<JobId> {
         let running = self.running_statements();
         let running = running.map(|statement| (statement.job, &statement.operation_id));
-        let cleanups = self.records.cleanups.values();
-        let cleanups = cleanups.map(|cleanup| (cleanup.job, &cleanup.operation_id));
-        let all = running.chain(cleanups);
+        let orphaned_operations = self.records.orphaned_operations.values();
+        let orphaned_operations = orphaned_operations.map(|orphan| (orphan.job, &orphan.operation_id));
+        let all = running.chain(orphaned_operations);
         all.filter(|(_, operation)| operations.contains(operation))
             .map(|(job, _)| JobId(job))
             .collect()
@@ -389,7 +389,7 @@ impl Registry {
             queued_bytes: self.index.queued_bytes,
             inline_bytes: self.index.inline_bytes,
             ended: self.index.ended.len() as u64,
-            cleanups: self.records.cleanups.len() as u64,
+            orphaned_operations: self.records.orphaned_operations.len() as u64,
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    BatchRecord, ChosenSettings, CleanupRecord, ContentRecord, FileRecord, DirectoryVersions,
+    BatchRecord, ChosenSettings, OrphanedOperationRecord, ContentRecord, FileRecord, DirectoryVersions,
     GrantRecord, LineageProgress, LockOwner, NodeRecord, Ownership, PastKey as PastKeyRecord,
     PolicyRecord, PoolRecord, RangerCopy, RangerPolls, RequestRecord, Revisions, ServerGroupRecord,
     ServerRecord, SessionRecord, SessionState, SessionStateRecord, Settings, SnapshotRecord,
@@ -55,7 +55,7 @@ pub(super) struct Records {
     pub(super) tokens: BTreeMap<String, TokenRecord>,
     /// By principal.
     pub(super) used_kerberos_tokens: BTreeMap<String, UsedKerberosTokens>,
-    /// Granted and missing rights, by their texts.
+    /// Granted and missing privileges, by their texts.
     pub(super) grants: BTreeMap<String, GrantRecord>,
     /// By name and kind.
     pub(super) owners: BTreeMap<(Vec<String>, i32), Ownership>,
@@ -83,7 +83,7 @@ pub(super) struct Records {
     pub(super) contents: BTreeMap<Vec<u8>, ContentRecord>,
     /// Idempotency-Keys of removed statements and batches, by their end time.
     pub(super) past_keys: BTreeMap<PastSubmission, PastKey>,
-    pub(super) cleanups: BTreeMap<JobId, CleanupRecord>,
+    pub(super) orphaned_operations: BTreeMap<JobId, OrphanedOperationRecord>,
     /// The Spark processes that have asked for locks of tables, by their ids.
     pub(super) lock_owners: BTreeMap<String, LockOwner>,
     /// `None` until the first node has registered.
@@ -237,7 +237,7 @@ pub(super) fn text_bytes(statement: &StatementRecord) -> u64 {
 /// The key under which the registry's index lists an operation in Spark. Clients choose the ids of forwarded
 /// operations, so these ids are only unique within a session.
 pub(super) fn operation_key(statement: &StatementRecord) -> Cow<'_, str> {
-    let first = statement.reuse.as_ref().map(|it| &it.first_operation_id);
+    let first = statement.cache.as_ref().map(|it| &it.first_operation_id);
     let id = first
         .filter(|it| !it.is_empty())
         .unwrap_or(&statement.operation_id);

@@ -20,8 +20,8 @@ const MIN_CODE_RETENTION_MS: u64 = 3_600_000;
 /// another client.
 const MIN_ABANDONED_IDLE_MS: u64 = 600_000;
 
-/// A parked session costs Spark nothing, so in SHARED mode it outlasts a night.
-const MIN_PARKED_TIMEOUT_MS: u64 = 86_400_000;
+/// A suspended session costs Spark nothing, so in SHARED mode it outlasts a night.
+const MIN_SUSPENDED_TIMEOUT_MS: u64 = 86_400_000;
 
 impl Registry {
     /// Returns at most `limit` overdue statements. Statements whose timeout has passed come first, starting with the
@@ -104,8 +104,8 @@ impl Registry {
         let shared = session.mode() == Mode::Shared && is_shared_default(&session.session_id);
         let may_time_out = !shared && session.idle_timeout_ms != 0;
         let mut timeout_ms = session.idle_timeout_ms;
-        if session.is_parked() && session.mode() == Mode::Shared {
-            timeout_ms = timeout_ms.max(MIN_PARKED_TIMEOUT_MS);
+        if session.is_suspended() && session.mode() == Mode::Shared {
+            timeout_ms = timeout_ms.max(MIN_SUSPENDED_TIMEOUT_MS);
         }
         may_time_out.then(|| session.last_activity_ms.saturating_add(timeout_ms))
     }
@@ -139,17 +139,17 @@ impl Registry {
         self.index.ended.first().copied()
     }
 
-    /// Returns the statements that outlast their retention once they have ended: those with a clean-up, and those whose
+    /// Returns the statements that outlast their retention after their end: those with an orphaned operation, and those whose
     /// result another statement uses. A dashboard can use one cached result for months.
     pub fn ended_in_use(&self) -> BTreeSet<JobId> {
         let sources = self.index.dependents.keys().map(|job| JobId(*job));
         sources
-            .chain(self.records.cleanups.keys().copied())
+            .chain(self.records.orphaned_operations.keys().copied())
             .collect()
     }
 
     /// Returns the earliest end time among the statements that are not [in use](Self::ended_in_use), in ms since the Unix
-    /// epoch. `is_hit` selects the hits of shortcuts, or all other statements.
+    /// epoch. `is_hit` selects the coordinator cache hits, or all other statements.
     pub fn first_unused_end(&self, is_hit: bool) -> Option<u64> {
         let retained = if is_hit {
             &self.index.retained_hits
@@ -227,9 +227,9 @@ impl Registry {
             .take_while(move |job| !self.is_kept_for_lineage(*job, now_ms))
     }
 
-    /// Whether an ended statement must stay: it has a clean-up, or other statements refer to its result.
+    /// Whether an ended statement must stay: it has an orphaned operation, or other statements refer to its result.
     pub(super) fn is_in_use(&self, job: JobId) -> bool {
-        self.records.cleanups.contains_key(&job) || self.index.dependents.contains_key(&job.0)
+        self.records.orphaned_operations.contains_key(&job) || self.index.dependents.contains_key(&job.0)
     }
 
     /// Returns a function that says whether an ended statement or session has exceeded its retention. The function

@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    BatchRecord, BatchState, CleanupRecord, Incarnation, RangerCopy, Rejection, RejectionCode,
+    BatchRecord, BatchState, OrphanedOperationRecord, Incarnation, RangerCopy, Rejection, RejectionCode,
     Restored, ServerGroupRecord, ServerRecord, ServerState, SessionRecord, SessionReset,
     SessionState, Settings, Sharing, StatementRecord, StatementState, TokenRecord, Unreachable,
     UserRecord, Written,
 };
 use libra_proto::types::{
-    BatchId, DEFAULT_GROUP, ErrorClass, JobId, parking_name, session_of_server, sorted_names,
+    BatchId, DEFAULT_GROUP, ErrorClass, JobId, suspended_server_name, session_of_server, sorted_names,
 };
 use uuid::Uuid;
 
@@ -56,13 +56,13 @@ pub(super) fn revive(
     };
     let server_groups = server_groups(present, &backup);
     let moved = moved_servers(present, &backup, &server_groups, plan);
-    let cleanups = cleanups(&backup, &moved);
+    let orphaned_operations = orphaned_operations(&backup, &moved);
     let mut revival = Revival {
         present,
         plan,
         load: up_nodes(present),
         moved,
-        busy: cleanups.values().map(|c| c.session_id.clone()).collect(),
+        busy: orphaned_operations.values().map(|c| c.session_id.clone()).collect(),
     };
     let mut sessions = present.sessions.clone();
     let mut servers = present.servers.clone();
@@ -124,7 +124,7 @@ pub(super) fn revive(
         contents: BTreeMap::new(),
         past_keys: backup.past_keys,
         lineage: lineage::restored(backup.lineage, JOBS_SKIPPED, plan.now),
-        cleanups,
+        orphaned_operations,
         staged: None,
         ..present.clone()
     };
@@ -243,11 +243,11 @@ fn moved_servers(
     // An exclusive server is launched anew under its old name, so its guests stay with their host.
     let shared = sessions
         .filter(|it| it.exclusive_server_id.is_empty() && session_of_server(&it.server).is_none());
-    let parked = shared.clone().filter_map(|session| {
+    let suspended = shared.clone().filter_map(|session| {
         let settings = groups.get(session.group())?.settings.as_ref()?;
         settings
             .is_elastic()
-            .then(|| (session.server.clone(), parking_name(session.group())))
+            .then(|| (session.server.clone(), suspended_server_name(session.group())))
     });
     let all: BTreeMap<&String, &str> = shared.map(|it| (&it.server, it.group())).collect();
     let gone = all
@@ -263,13 +263,13 @@ fn moved_servers(
         let in_group = plan.servers.iter().filter(|it| group_of(it) == group);
         Some((name.clone(), in_group.cycle().nth(turn)?.clone()))
     });
-    replaced.chain(parked).collect()
+    replaced.chain(suspended).collect()
 }
 
-/// Returns the clean-ups for all operations that may still run in Spark: those in the backup, and one for each
+/// Returns the orphaned operations, which may still run in Spark: those in the backup, and one for each
 /// statement that was running. Operations on servers that the new cluster does not have cannot be cleaned up, so
 /// they hold no slot.
-fn cleanups(backup: &Records, moved: &BTreeMap<String, String>) -> BTreeMap<JobId, CleanupRecord> {
+fn orphaned_operations(backup: &Records, moved: &BTreeMap<String, String>) -> BTreeMap<JobId, OrphanedOperationRecord> {
     let running = backup.statements.values();
     let running = running.filter(|statement| statement.state() == StatementState::Running);
     let left = running.filter_map(|statement| {
@@ -278,11 +278,11 @@ fn cleanups(backup: &Records, moved: &BTreeMap<String, String>) -> BTreeMap<JobI
         session.exclusive_server_id.is_empty().then_some(())?;
         Some((
             JobId(statement.job),
-            cleanup(statement, session, incarnation),
+            orphan(statement, session, incarnation),
         ))
     });
-    let known = backup.cleanups.iter();
-    let known = known.map(|(job, cleanup)| (*job, cleanup.clone()));
+    let known = backup.orphaned_operations.iter();
+    let known = known.map(|(job, orphan)| (*job, orphan.clone()));
     known
         .chain(left)
         .filter(|(_, it)| {
@@ -291,17 +291,17 @@ fn cleanups(backup: &Records, moved: &BTreeMap<String, String>) -> BTreeMap<JobI
                 .get(&it.server)
                 .is_some_and(ServerRecord::is_elastic)
         })
-        .filter(|(_, cleanup)| session_of_server(&cleanup.server).is_none())
-        .filter(|(_, cleanup)| !moved.contains_key(&cleanup.server))
+        .filter(|(_, orphan)| session_of_server(&orphan.server).is_none())
+        .filter(|(_, orphan)| !moved.contains_key(&orphan.server))
         .collect()
 }
 
-fn cleanup(
+fn orphan(
     statement: &StatementRecord,
     session: &SessionRecord,
     incarnation: Incarnation,
-) -> CleanupRecord {
-    CleanupRecord {
+) -> OrphanedOperationRecord {
+    OrphanedOperationRecord {
         job: statement.job,
         session_id: session.session_id.clone(),
         server: statement.server.clone(),
@@ -319,16 +319,16 @@ fn end_of(
     now: u64,
     summary: &mut Restored,
 ) -> StatementRecord {
-    if let Some(reuse) = &mut statement.reuse {
+    if let Some(cache) = &mut statement.cache {
         // The tables may have been restored too, so their versions say nothing.
-        reuse.key.clear();
-        reuse.followed_job = 0;
+        cache.key.clear();
+        cache.followed_job = 0;
     }
     // Its revision is one of the old cluster.
-    statement.shortcut = None;
-    let is_own = statement.reused_from().is_none();
+    statement.cache_entry = None;
+    let is_own = statement.cache_source().is_none();
     if let Some(result) = statement.result.as_mut().filter(|_| is_own) {
-        result.holders.clear();
+        result.replicas.clear();
         let is_lost = result.inline.is_empty() && result.rows > 0;
         summary.results_lost += u64::from(is_lost);
     }
@@ -386,7 +386,7 @@ struct Revival<'a> {
     /// Number of restored sessions that each node has got so far. Contains only nodes that are UP.
     load: Load,
     moved: BTreeMap<String, String>,
-    /// Ids of the sessions that have clean-ups.
+    /// Ids of the sessions that have orphaned operations.
     busy: BTreeSet<String>,
 }
 

@@ -7,7 +7,7 @@ use libra_proto::registry::{
     NodeState, PoolRecord, ServerGroupRecord, ServerGroupSettings, ServerRecord, ServerState,
     SessionRecord, Sharing,
 };
-use libra_proto::types::{DEFAULT_GROUP, JobId, NodeId, fit_reserves, session_of_server};
+use libra_proto::types::{DEFAULT_GROUP, JobId, NodeId, fit_reservations, session_of_server};
 
 use super::records::{holds_slot, waits_for_other, waits_for_slot};
 use super::state::Registry;
@@ -190,7 +190,7 @@ impl Registry {
     }
 
     /// The reserved slots of each pool of the group that wants some, on a server with so many slots.
-    pub fn reserves_in_group(&self, group: &str, slots: u32) -> Vec<(&PoolRecord, u32)> {
+    pub fn reservations_in_group(&self, group: &str, slots: u32) -> Vec<(&PoolRecord, u32)> {
         let pools = self
             .pools()
             .filter(|it| it.reserved_slots > 0 && it.group() == group);
@@ -198,7 +198,7 @@ impl Registry {
         let configured: Vec<u32> = pools.iter().map(|it| it.reserved_slots).collect();
         pools
             .into_iter()
-            .zip(fit_reserves(slots, &configured))
+            .zip(fit_reservations(slots, &configured))
             .collect()
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use libra_proto::registry::snapshot_record::Entity;
 use libra_proto::registry::{
-    self, BatchRecord, BatchState, CleanupRecord, RequestRecord, SessionRecord, SessionState,
+    self, BatchRecord, BatchState, OrphanedOperationRecord, RequestRecord, SessionRecord, SessionState,
     SnapshotHeader, SnapshotRecord, StagedPart, StatementRecord, StatementState,
 };
 use libra_proto::safety::{self, Safety};
@@ -42,7 +42,7 @@ impl Registry {
         let files = records.files.into_values().map(Entity::File);
         let contents = records.contents.into_values().map(Entity::Content);
         let past_keys = records.past_keys.into_iter().map(past_key);
-        let cleanups = records.cleanups.into_values().map(Entity::Cleanup);
+        let orphaned_operations = records.orphaned_operations.into_values().map(Entity::OrphanedOperation);
         let requests = records.requests.into_values();
         let staged = staged_parts(records.staged).map(Entity::Staged);
         std::iter::once(header)
@@ -64,7 +64,7 @@ impl Registry {
             .chain(files)
             .chain(contents)
             .chain(past_keys)
-            .chain(cleanups)
+            .chain(orphaned_operations)
             .chain(requests.map(|request| Entity::Request(Arc::unwrap_or_clone(request))))
             .chain(records.lock_owners.into_values().map(Entity::LockOwner))
             .chain(records.directory_versions.map(Entity::DirectoryVersions))
@@ -337,11 +337,11 @@ fn add(records: &mut Records, position: usize, record: SnapshotRecord) -> Result
                 .insert((key.ended_at_ms, submission), known);
             earlier.map_or(Ok(()), |_| Err(RestoreError::Duplicate { what }))
         }
-        Entity::Cleanup(cleanup) => insert(
-            &mut records.cleanups,
-            JobId(cleanup.job),
-            cleanup,
-            "clean-up of",
+        Entity::OrphanedOperation(orphan) => insert(
+            &mut records.orphaned_operations,
+            JobId(orphan.job),
+            orphan,
+            "orphaned operation of",
         ),
         Entity::Request(request) => {
             check_request(&request, records)?;
@@ -441,13 +441,13 @@ fn check_references(records: &Records) -> Result<(), RestoreError> {
         let what = format!("the request of entry {}", again.index);
         return Err(inconsistent(what, "has the id of another"));
     }
-    let belongs = |cleanup: &CleanupRecord| {
-        let statement = records.statements.get(&JobId(cleanup.job));
-        statement.is_some_and(|statement| statement.session_id == cleanup.session_id)
+    let belongs = |orphan: &OrphanedOperationRecord| {
+        let statement = records.statements.get(&JobId(orphan.job));
+        statement.is_some_and(|statement| statement.session_id == orphan.session_id)
     };
-    match records.cleanups.values().find(|cleanup| !belongs(cleanup)) {
-        Some(cleanup) => {
-            let what = format!("clean-up of {}", JobId(cleanup.job));
+    match records.orphaned_operations.values().find(|orphan| !belongs(orphan)) {
+        Some(orphan) => {
+            let what = format!("orphaned operation of {}", JobId(orphan.job));
             Err(inconsistent(what, "has no statement of that session"))
         }
         None => Ok(()),

@@ -20,7 +20,7 @@ pub struct Violation {
 }
 
 impl Registry {
-    /// Compares the indexes with newly built ones, and checks that sessions, statements and clean-ups fit together.
+    /// Compares the indexes with rebuilt ones, and checks that sessions, statements and orphaned operations fit together.
     /// Reads all records, so it is only for tests.
     ///
     /// # Errors
@@ -34,7 +34,7 @@ impl Registry {
             .values()
             .try_for_each(|session| self.check_session(session))?;
         self.check_statements()?;
-        self.check_cleanups()?;
+        self.check_orphans()?;
         self.check_owners()?;
         self.check_servers()?;
         self.check_levels()?;
@@ -163,15 +163,15 @@ impl Registry {
         statement.is_some_and(|found| self.by_operation(&operation_key(found)) == Some(job))
     }
 
-    fn check_cleanups(&self) -> Result<(), Violation> {
-        for (job, cleanup) in &self.records.cleanups {
+    fn check_orphans(&self) -> Result<(), Violation> {
+        for (job, orphan) in &self.records.orphaned_operations {
             let Some(statement) = self.records.statements.get(job) else {
                 return violation(job, "is cleaned up after but unknown");
             };
             if !statement.state().has_ended() {
                 return violation(job, "is cleaned up after before its end");
             }
-            if cleanup.incarnation.is_none() {
+            if orphan.incarnation.is_none() {
                 return violation(job, "is cleaned up after without an incarnation");
             }
         }

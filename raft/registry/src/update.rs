@@ -1,12 +1,12 @@
 //! Functions that change records together with their indexes.
 //!
-//! **Invariant:** only these functions change the records of sessions, statements, clean-ups and requests. Afterwards,
+//! **Invariant:** only these functions change sessions, statements, orphaned operations and requests. Afterwards,
 //! the indexes are equal to those that [`super::indexes::Indexes::build`] would create.
 
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    CleanupRecord, RequestRecord, SessionRecord, SessionStateRecord, StatementRecord,
+    OrphanedOperationRecord, RequestRecord, SessionRecord, SessionStateRecord, StatementRecord,
 };
 use libra_proto::types::JobId;
 
@@ -133,7 +133,7 @@ impl Registry {
     pub(super) fn remove_statement(&mut self, job: JobId) {
         if let Some(statement) = self.records.statements.remove(&job) {
             // A hit may be repeated, and a flood of their keys would displace those of writes.
-            if !statement.is_shortcut_hit() {
+            if !statement.is_coordinator_hit() {
                 self.keep_key(&statement);
             }
             let open = self.lets_start(&statement);
@@ -142,16 +142,16 @@ impl Registry {
         }
     }
 
-    /// Adds a clean-up record. The clean-up holds a slot.
-    pub(super) fn insert_cleanup(&mut self, cleanup: CleanupRecord) {
-        self.mark_cleanup(&cleanup, true);
-        self.records.cleanups.insert(JobId(cleanup.job), cleanup);
+    /// Records an orphaned operation, which holds a slot.
+    pub(super) fn insert_orphan(&mut self, orphan: OrphanedOperationRecord) {
+        self.mark_orphan(&orphan, true);
+        self.records.orphaned_operations.insert(JobId(orphan.job), orphan);
     }
 
-    /// Removes a clean-up record. This frees the slot of the clean-up.
-    pub(super) fn remove_cleanup(&mut self, job: JobId) {
-        if let Some(cleanup) = self.records.cleanups.remove(&job) {
-            self.mark_cleanup(&cleanup, false);
+    /// Removes an orphaned operation, which frees its slot.
+    pub(super) fn remove_orphan(&mut self, job: JobId) {
+        if let Some(orphan) = self.records.orphaned_operations.remove(&job) {
+            self.mark_orphan(&orphan, false);
         }
     }
 
@@ -170,12 +170,12 @@ impl Registry {
         }
     }
 
-    fn mark_cleanup(&mut self, cleanup: &CleanupRecord, present: bool) {
-        let session = self.records.sessions.get(&cleanup.session_id);
+    fn mark_orphan(&mut self, orphan: &OrphanedOperationRecord, present: bool) {
+        let session = self.records.sessions.get(&orphan.session_id);
         if let Some(session) = session {
             self.index.mark_session(session, false);
         }
-        self.index.mark_cleanup(cleanup, present);
+        self.index.mark_orphan(orphan, present);
         if let Some(session) = session {
             self.index.mark_session(session, true);
         }

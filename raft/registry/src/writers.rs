@@ -5,7 +5,7 @@
 
 use std::ops::Bound::{Included, Unbounded};
 
-use libra_proto::admin::ShortcutBlocker;
+use libra_proto::admin::CacheBlocker;
 use libra_proto::registry::{BatchState, LockOwner, Revisions, StatementRecord};
 use libra_proto::safety::{self, Safety};
 use libra_proto::types::{BatchId, JobId};
@@ -25,7 +25,7 @@ impl Registry {
         self.settings().is_some_and(|it| it.sole_writer)
     }
 
-    /// Ends the shortcuts that read in `scope`.
+    /// Invalidates the coordinator cache entries that read in `scope`.
     pub(super) fn raise_revision(&mut self, scope: &str) {
         let revisions = &mut self.records.revisions;
         revisions.latest += 1;
@@ -67,9 +67,9 @@ impl Registry {
             .next()
     }
 
-    /// The writers that suspend exact shortcuts for long. Empty unless `results.sole-writer` is on.
-    pub fn shortcut_blockers(&self, now_ms: u64) -> Vec<ShortcutBlocker> {
-        if !self.is_sole_writer() || !self.reuses_results() {
+    /// The writers that suspend exact hits in the coordinator cache for long. Empty unless `results.sole-writer` is on.
+    pub fn cache_blockers(&self, now_ms: u64) -> Vec<CacheBlocker> {
+        if !self.is_sole_writer() || !self.caches_results() {
             return Vec::new();
         }
         let statements = self.writing_statements().filter(|it| {
@@ -78,15 +78,15 @@ impl Registry {
         let running = statements
             .map(|it| JobId(it.job).to_string())
             .chain(self.writing_batches());
-        let running = running.map(|writer| ShortcutBlocker {
+        let running = running.map(|writer| CacheBlocker {
             writer,
             lost_with: String::new(),
         });
         let detached = self.records.revisions.detached_writers.iter();
-        let detached = detached.filter(|(_, it)| it.needs_proof || it.until_ms > now_ms);
-        let detached = detached.map(|(owner, it)| ShortcutBlocker {
+        let detached = detached.filter(|(_, it)| it.needs_confirmed_termination || it.until_ms > now_ms);
+        let detached = detached.map(|(owner, it)| CacheBlocker {
             writer: it.name.clone(),
-            lost_with: if it.needs_proof {
+            lost_with: if it.needs_confirmed_termination {
                 owner.clone()
             } else {
                 String::new()
@@ -101,10 +101,10 @@ impl Registry {
     }
 
     /// The servers and batches whose lost work counts as a writer until they are known to be dead.
-    pub fn unproven_writers(&self) -> impl Iterator<Item = &str> {
+    pub fn writers_awaiting_termination(&self) -> impl Iterator<Item = &str> {
         let writers = self.records.revisions.detached_writers.iter();
         writers
-            .filter(|(_, it)| it.needs_proof)
+            .filter(|(_, it)| it.needs_confirmed_termination)
             .map(|(owner, _)| owner.as_str())
     }
 

@@ -15,7 +15,7 @@ use super::Inner;
 use crate::type_config::RaftMetrics;
 
 /// Pause before a new leader requests a read index again. Without the pause, the leader would repeat the request all
-/// the time while leadership is being handed over, because openraft then refuses at once.
+/// the time while leadership is being transferred, because openraft then refuses at once.
 pub(crate) const READ_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Keeps [`Inner::leadership`] up to date until the node stops.

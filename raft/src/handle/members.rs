@@ -59,7 +59,7 @@ impl Handle {
         self.change(Change::Promote(node_id.0)).await
     }
 
-    /// Removes a node from the group. If the node is the leader, it first hands over leadership. Does nothing if the
+    /// Removes a node from the group. If the node is the leader, it first transfers leadership. Does nothing if the
     /// node is not in the group.
     ///
     /// # Errors

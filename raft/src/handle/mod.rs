@@ -213,7 +213,7 @@ impl Handle {
         self.inner.leader()
     }
 
-    /// Whether the disk is full. While it is full, this node refuses proposals and hands over leadership.
+    /// Whether the disk is full. While it is full, this node refuses proposals and transfers leadership.
     pub fn is_disk_full(&self) -> bool {
         self.inner.space.is_full()
     }

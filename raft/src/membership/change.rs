@@ -141,7 +141,7 @@ impl Inner {
             return ChangeResponse::Refused(reason);
         }
         if node_id == self.me() {
-            // The node to remove is this leader, so it first hands over leadership. The next leader removes this node.
+            // The node to remove is this leader, so it first transfers leadership. The next leader removes this node.
             return match successor(&metrics) {
                 Some(next) => match self.transfer_here(NodeId(next), deadline).await {
                     ChangeResponse::Index(_) => self.not_leading(),

@@ -1,4 +1,4 @@
-//! Hands over leadership if the leader's disk is full, because such a leader refuses all commands.
+//! Transfers leadership if the leader's disk is full, because such a leader refuses all commands.
 //!
 //! **Invariant:** the leader tries one voter at a time, with a pause after each attempt, until it has tried all of
 //! them. So a voter with free disk space becomes the leader even if several disks are full. If there is no such voter,
@@ -19,13 +19,13 @@ use crate::type_config::RaftMetrics;
 
 /// Interval at which this node checks whether its disk is full. The free space itself is measured once a second.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// Pause between two attempts to hand over leadership.
+/// Pause between two attempts to transfer leadership.
 const ATTEMPT_INTERVAL: Duration = Duration::from_secs(3);
-/// Timeout of one attempt to hand over leadership.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout of one attempt to transfer leadership.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Hands over leadership while this node's disk is full, until the node stops.
-pub(crate) async fn hand_over_when_full(inner: Arc<Inner>) {
+/// Transfers leadership while this node's disk is full, until the node stops.
+pub(crate) async fn transfer_leadership_when_full(inner: Arc<Inner>) {
     let mut tried = inner.me().0;
     let mut is_logged = false;
     while !inner.is_stopped() {
@@ -49,17 +49,17 @@ pub(crate) async fn hand_over_when_full(inner: Arc<Inner>) {
                 node_id,
                 free_bytes,
                 to,
-                "the disk is full: handing over leadership"
+                "the disk is full: transferring leadership"
             );
         }
-        let deadline = Instant::now() + HANDOVER_TIMEOUT;
+        let deadline = Instant::now() + TRANSFER_TIMEOUT;
         match inner
             .change_here(&Change::TransferLeader(to), deadline)
             .await
         {
             ChangeResponse::Index(_) | ChangeResponse::NotLeader(_) => {}
             ChangeResponse::Refused(reason) | ChangeResponse::Later(reason) => {
-                tracing::debug!(to, reason, "cannot hand over leadership");
+                tracing::debug!(to, reason, "cannot transfer leadership");
             }
         }
         sleep(ATTEMPT_INTERVAL).await;

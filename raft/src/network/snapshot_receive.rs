@@ -112,7 +112,7 @@ pub(crate) async fn install(
             }
             Some(Part::End(end)) => {
                 let temporary = blocking(move || reception.finish(&end)).await?;
-                return hand_over(raft, snapshots, info, temporary).await;
+                return pass_to_raft(raft, snapshots, info, temporary).await;
             }
             Some(Part::Start(_)) | None => {
                 return Err(Status::data_loss("the snapshot is cut short"));
@@ -150,7 +150,7 @@ impl Download {
 
 /// Passes the snapshot file to openraft. This happens in a separate task, because the file must exist until it is
 /// installed, even if the sender no longer waits.
-async fn hand_over(
+async fn pass_to_raft(
     raft: Raft,
     snapshots: Arc<SnapshotDir>,
     info: SnapshotInfo,

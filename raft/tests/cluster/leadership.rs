@@ -73,7 +73,7 @@ async fn a_command_of_the_leaders_role_counts_in_its_term_only() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_term_that_was_handed_over_is_over() {
+async fn a_term_that_was_transferred_is_over() {
     let group = Group::formed(3).await;
     let old = group.leader().await;
     let handle = group.handle(old);
@@ -99,7 +99,7 @@ async fn a_term_that_was_handed_over_is_over() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_whose_disk_is_full_hands_over() {
+async fn a_leader_whose_disk_is_full_transfers_leadership() {
     let mut group = Group::new(3);
     group.adjust = |options| {
         if options.node_id == NodeId(1) {

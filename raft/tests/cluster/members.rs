@@ -74,7 +74,7 @@ async fn every_change_may_be_asked_for_twice() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_removed_hands_over() {
+async fn a_leader_that_is_removed_transfers_leadership() {
     let mut group = Group::formed(3).await;
     let first = group.leader().await;
     group.handle(first).remove(NodeId(first)).await.unwrap();

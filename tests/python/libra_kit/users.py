@@ -40,7 +40,7 @@ def tool(user, name, headers=None, **arguments):
 
 
 def check_query_only_reads(sql, grants):
-    """An administrator's agent may run the statement as a query only if it needs no right but SELECT."""
+    """An administrator's agent may run the statement as a query only if it needs no privilege but SELECT."""
     text = tool("admin", "query", sql=sql)
     only_reads = all(grant.startswith("SELECT") for grant in grants)
     assert (" succeeded" if only_reads else DENIED) in text or "creates no session state" in text, f"query of {sql}: {text}"

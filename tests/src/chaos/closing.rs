@@ -83,7 +83,7 @@ async fn collect(
     }
     ended?;
     let history = clients.recorder().look(History::clone);
-    let first = if fault.copies_all_anew() {
+    let first = if fault.loses_replicas() {
         UNREAD_RESULTS_AFTER_DISK_LOSS
     } else {
         UNREAD_RESULTS
@@ -264,10 +264,10 @@ async fn shows_statements(api: &Api, finals: &[Statement]) -> bool {
 /// # Errors
 /// If they do not all run at the same time.
 async fn check_all_slots(api: &Api, session: &str, slots: usize, dialect: Dialect) -> Result<()> {
-    // Only the pool with the reserve can take all slots.
+    // Only the pool with the reservation can take all slots.
     let pools = api.pools().await?.pools;
-    let with_reserve = pools.iter().find(|it| it.settings.reserved_slots > 0);
-    let pool = with_reserve.map_or("default", |it| &it.name);
+    let with_reservation = pools.iter().find(|it| it.settings.reserved_slots > 0);
+    let pool = with_reservation.map_or("default", |it| &it.name);
     let mut jobs = BTreeSet::new();
     for _ in 0..slots {
         let submit = Submit::sql(match dialect {

@@ -33,10 +33,10 @@ const SESSION_MOVES: usize = 20;
 const FORGED_REPORTS: usize = 20;
 /// Durations of a slow fsync, in ms: one shorter and one longer than a lease.
 const SLOW_FSYNC_MS: [u64; 2] = [300, 3_000];
-/// Fsync duration that delays copies of results, in ms. The two fsyncs of a copy (name and bytes)
+/// Fsync duration that delays replicas of results, in ms. The two fsyncs of a replica (name and bytes)
 /// together take longer than the time between a statement's end and the power cut, but each stays
-/// within the timeout of a copy.
-const SLOW_COPY_FSYNC_MS: u64 = 600;
+/// within the timeout of a replica.
+const SLOW_REPLICA_FSYNC_MS: u64 = 600;
 
 /// Duration of a SIGSTOP, in ms: about as long as sessions take to move, or much longer.
 fn stop_duration_ms(dice: &mut Dice) -> u64 {
@@ -66,7 +66,7 @@ pub(super) fn acts(
             let others = roles.without(&[lost, roles.leader]);
             let slow = dice.one_of(&others).copied().unwrap_or(roles.leader);
             vec![
-                Action::SlowSync(slow, SLOW_COPY_FSYNC_MS),
+                Action::SlowSync(slow, SLOW_REPLICA_FSYNC_MS),
                 Action::Lose(roles.nodes.clone(), lost),
             ]
         }

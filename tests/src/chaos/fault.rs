@@ -178,9 +178,9 @@ impl Fault {
         )
     }
 
-    /// Whether a disk is lost together with its copies of results. They must be replicated again
+    /// Whether a disk is lost together with its replicas of results. They must be replicated again
     /// before the next disk is lost.
-    pub(super) fn copies_all_anew(self) -> bool {
+    pub(super) fn loses_replicas(self) -> bool {
         matches!(self, Self::DiskLoss | Self::Membership)
     }
 

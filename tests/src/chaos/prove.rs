@@ -1,5 +1,5 @@
 //! Proves that the checkers work: with one safety check turned off, a run must be found to break a
-//! promise.
+//! guarantee.
 //!
 //! Needs a build with the feature `safety-switches`, which `failpoints` includes.
 //!
@@ -43,7 +43,7 @@ const FSYNC: &str = "fsync";
 const CASES: &[Case] = &[
     case(FSYNC, Fault::PowerCutAll, 2, 2),
     case("sync-before-ack", Fault::PowerCutAll, 4, 3),
-    case("copies-before-end", Fault::DiskLoss, 4, 3),
+    case("replicas-before-end", Fault::DiskLoss, 4, 3),
     case("read-index", Fault::LeaderKill, 2, 2),
     case("operation-id-first", Fault::OwnerKill, 5, 3),
     case("monotonic-lease", Fault::ClockCut, 4, 3),
@@ -133,15 +133,15 @@ mod tests {
     fn every_safety_has_a_case_that_finds_it_out() {
         // The stub of `cluster` has no guarded writes. The simulation notices these two.
         let of_writes = [Safety::WriteGate, Safety::CommitBarrier];
-        // `libra-chaos shortcuts --without-rules` notices these.
-        let of_shortcuts = [
+        // `libra-chaos coordinator-cache --without-rules` notices these.
+        let of_cache = [
             Safety::RevisionAtEnd,
             Safety::BatchIsWriter,
-            Safety::HandOverIsWriter,
+            Safety::ReassignOwnedIsWriter,
             Safety::SessionReport,
             Safety::ReplicatedRevision,
         ];
-        let is_elsewhere = |it: &Safety| of_writes.contains(it) || of_shortcuts.contains(it);
+        let is_elsewhere = |it: &Safety| of_writes.contains(it) || of_cache.contains(it);
         for safety in Safety::ALL.into_iter().filter(|it| !is_elsewhere(it)) {
             let name = safety.name();
             assert!(CASES.iter().any(|case| case.off == name), "{name}");

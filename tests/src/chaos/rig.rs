@@ -80,7 +80,7 @@ impl Rig {
             .isolated(MAX_SESSIONS)
             .set("libra.scheduler.slots", slots);
         if fault == Fault::Membership {
-            // A removed node takes its copies of results with it, and the next node is removed soon
+            // A removed node takes its replicas of results with it, and the next node is removed soon
             // after.
             builder = builder.set("libra.results.replicas", 3);
         }

@@ -43,12 +43,12 @@ const LONG_FAULT_INTERVAL: Duration = Duration::from_millis(1_500);
 const AVAILABLE_WITHIN: Duration = Duration::from_secs(20);
 /// Time limit for full recovery after a fault, including restart, election and leases.
 const RECOVERED_WITHIN: Duration = Duration::from_secs(60);
-/// Time limit for a node without a majority to refuse a request. The API promises 2 s.
+/// Time limit for a node without a majority to refuse a request. The API guarantees 2 s.
 const REFUSED_WITHIN: Duration = Duration::from_secs(10);
 /// Pause between two reads of a metric.
 const METRIC_INTERVAL: Duration = Duration::from_millis(50);
-/// Results count as replicated if no copy was missing for `REPLICATED_FOR`, which is longer than the
-/// interval of the repair task. `PROGRESS_WITHIN` is the time limit for the number of missing copies
+/// Results count as replicated if no replica was missing for `REPLICATED_FOR`, which is longer than the
+/// interval of the repair task. `PROGRESS_WITHIN` is the time limit for the number of missing replicas
 /// to go down.
 const REPLICATED_FOR: Duration = Duration::from_secs(7);
 const PROGRESS_WITHIN: Duration = Duration::from_secs(90);
@@ -213,7 +213,7 @@ impl Run<'_> {
         self.referee.look().await?;
         let up = |nodes: &[crate::harness::Node]| nodes.iter().all(|n| n.state == NodeState::Up);
         self.rig.cluster.until_all_see("all nodes up", up).await?;
-        if self.fault.copies_all_anew() {
+        if self.fault.loses_replicas() {
             self.until_replicated().await?;
         }
         sleep_for(PAUSE_AFTER_RECOVERY).await;
@@ -286,15 +286,15 @@ impl Run<'_> {
         Ok(seen)
     }
 
-    /// Waits until every result has all its copies again. Until then, the next lost disk might hold
-    /// the only copy.
+    /// Waits until every result has all its replicas again. Until then, the next lost disk might hold
+    /// the only replica.
     async fn until_replicated(&self) -> Result<()> {
         let (mut fewest, mut fewer_since) = (f64::INFINITY, Instant::now());
         let mut whole_since = Instant::now();
         while whole_since.elapsed() < REPLICATED_FOR {
             ensure!(
                 fewer_since.elapsed() < PROGRESS_WITHIN,
-                "{fewest} results are without their copies, and no fewer for {PROGRESS_WITHIN:?}"
+                "{fewest} results are without their replicas, and no fewer for {PROGRESS_WITHIN:?}"
             );
             let leader = self.rig.cluster.leader().await?;
             let left = self

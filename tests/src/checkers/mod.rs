@@ -1,4 +1,4 @@
-//! Finds broken promises in the [`Evidence`] of a run.
+//! Finds broken guarantees in the [`Evidence`] of a run.
 //!
 //! - [`works`]: no acknowledged statement is lost, none runs twice, and each ends as expected (I2,
 //!   I3, I8).
@@ -42,7 +42,7 @@ use std::collections::BTreeMap;
 
 use crate::evidence::{Answer, Evidence, History, Micros};
 
-/// Finds broken promises to clients.
+/// Finds broken guarantees to clients.
 fn judge(evidence: &Evidence) -> Vec<Violation> {
     let mut violations = works::check(evidence);
     violations.extend(writes::check(evidence));
@@ -58,13 +58,13 @@ fn judge(evidence: &Evidence) -> Vec<Violation> {
 
 /// Runs all checks for a cluster of several nodes.
 pub(crate) fn findings(evidence: &Evidence, minimums: &Minimums) -> Vec<Finding> {
-    let promises = Finding::of(judge(evidence))
+    let guarantees = Finding::of(judge(evidence))
         .unless(evidence.log.is_empty(), "nothing was read of the log")
         .unless(
             evidence.slots_whole.is_none(),
             "not tried whether a slot was leaked",
         );
-    let mut findings = vec![promises, reads::check(evidence)];
+    let mut findings = vec![guarantees, reads::check(evidence)];
     if !evidence.shares.is_empty() {
         findings.push(pools::check(evidence));
     }

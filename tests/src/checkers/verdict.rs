@@ -5,10 +5,10 @@ use std::fmt;
 /// The judgement of a check, or of a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Verdict {
-    /// All promises were kept, and there was enough evidence.
+    /// All guarantees held, and there was enough evidence.
     #[default]
     Pass,
-    /// A promise was broken.
+    /// A guarantee was broken.
     Violated,
     /// There was not enough evidence. Holds the reason.
     Unknown(String),
@@ -81,7 +81,7 @@ pub enum Class {
     Odd,
 }
 
-/// One broken promise.
+/// One broken guarantee.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
     pub class: Class,
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_broken_promise_outweighs_all_and_unknown_is_no_pass() {
+    fn a_broken_guarantee_outweighs_all_and_unknown_is_no_pass() {
         let unknown = || Verdict::Unknown("x".to_owned());
         assert_eq!(Verdict::Pass.and(&Verdict::Pass), Verdict::Pass);
         assert_eq!(Verdict::Pass.and(&unknown()), unknown());

@@ -143,6 +143,6 @@ impl Metastore {
             .set("spark.launch.master", "local[2]")
             .set("spark.launch.spark-home", self.home.display())
             // Servers outlive a killed coordinator, but must not outlive the test for long.
-            .set("spark.launch.outlives-minutes", "0.5")
+            .set("spark.launch.orphan-timeout-minutes", "0.5")
     }
 }

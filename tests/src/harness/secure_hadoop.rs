@@ -235,7 +235,7 @@ impl SecureHadoop {
             ("spark.launch.spark-home", required("SPARK_HOME")?),
             ("spark.launch.config", self.spark_conf().to_string()),
             // Servers outlive a killed coordinator, but must not outlive the test for long.
-            ("spark.launch.outlives-minutes", "0.5".to_owned()),
+            ("spark.launch.orphan-timeout-minutes", "0.5".to_owned()),
             ("spark.launch.hadoop.run-as", "user".to_owned()),
             ("spark.launch.hadoop.principal", principal("libra")),
             (

@@ -71,8 +71,8 @@ impl SparkBuilder {
         settings.fold(self, |spark, (key, value)| spark.conf(key, value.trim()))
     }
 
-    /// Runs Spark Standalone with two executors: two cores, and a third task slot for the reserve. The master and the two
-    /// workers run in the driver's process.
+    /// Runs Spark Standalone with two executors: two cores, and a third task slot for the reservation. The master and the
+    /// two workers run in the driver's process.
     #[must_use]
     pub fn with_two_executors(self) -> Self {
         self.master("local-cluster[2,2,1024]")
@@ -104,7 +104,7 @@ impl SparkBuilder {
         self
     }
 
-    /// Sets a time zone in which it is noon. The date is in the key of each reused result, so it must not change in a test.
+    /// Sets a time zone in which it is noon. The date is in the key of each cached result, so it must not change in a test.
     #[must_use]
     pub fn at_noon(self) -> Self {
         let offset = 12 - i64::from(Utc::now().hour());
@@ -232,7 +232,7 @@ pub struct SparkServer {
 }
 
 impl SparkServer {
-    /// A server with two cores and 1 GB. With the plug-in it has a third task slot for the reserve, as in `libra dev`.
+    /// A server with two cores and 1 GB. With the plug-in it has a third task slot for the reservation, as in `libra dev`.
     #[must_use]
     pub fn builder() -> SparkBuilder {
         SparkBuilder::default()

@@ -1,4 +1,4 @@
-//! The scenarios of `libra-chaos`. Each injects faults while users work, and then checks Libra's promises.
+//! The scenarios of `libra-chaos`. Each injects faults while users work, and then checks Libra's guarantees.
 //!
 //! A scenario is a struct with its own options that implements [`Scenario`]. It gets the shared [`Options`], runs a
 //! [`FaultLoop`] with the common [`steps`], and fills in a [`Report`].
@@ -20,7 +20,7 @@ pub mod preemption;
 mod restarts;
 mod run_as;
 pub mod server_groups;
-pub mod shortcuts;
+pub mod coordinator_cache;
 mod soak;
 mod steps;
 mod thrift;
@@ -58,13 +58,13 @@ const SCENARIOS: &[Entry] = &[
     entry::<restarts::Restarts>("restarts"),
     entry::<run_as::RunAs>("run-as"),
     entry::<server_groups::ServerGroups>("server-groups"),
-    entry::<shortcuts::Shortcuts>("shortcuts"),
+    entry::<coordinator_cache::CoordinatorCache>("coordinator-cache"),
     entry::<soak::Soak>("soak"),
     entry::<thrift::Thrift>("thrift"),
 ];
 
 const HELP: &str = "\
-Exit codes: 0 = all promises were kept, 1 = a promise was broken, 2 = the run saw too little or ended early.
+Exit codes: 0 = all guarantees held, 1 = a guarantee was broken, 2 = the run saw too little or ended early.
 
 Needs `libra` and `stub-spark` beside it: cargo build --workspace --bins";
 
@@ -156,7 +156,7 @@ fn command() -> Command {
     let scenarios =
         scenarios.map(|it| (it.arguments)(Options::augment_args(Command::new(it.name))));
     Tool::augment_subcommands(Command::new("libra-chaos").subcommands(scenarios))
-        .about("Injects faults into real processes of Libra, and checks its promises")
+        .about("Injects faults into real processes of Libra, and checks its guarantees")
         .after_help(HELP)
         .subcommand_value_name("SCENARIO")
         .subcommand_required(true)

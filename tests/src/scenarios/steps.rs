@@ -52,7 +52,7 @@ pub(super) fn printed_steps(program: &GroupProcess) -> Result<Vec<String>> {
     Ok(steps.map(str::to_owned).collect())
 }
 
-/// Adds the counts and the broken promises that a script has printed as its last line of JSON.
+/// Adds the counts and the broken guarantees that a script has printed as its last line of JSON.
 pub(super) fn add_outcome(printed: &str, report: &mut Report) -> Result<()> {
     #[derive(Deserialize)]
     struct Outcome {
@@ -64,8 +64,8 @@ pub(super) fn add_outcome(printed: &str, report: &mut Report) -> Result<()> {
     for (name, count) in outcome.counts {
         report.add(name, count);
     }
-    for promise in outcome.broken {
-        report.broken(promise);
+    for guarantee in outcome.broken {
+        report.broken(guarantee);
     }
     Ok(())
 }
@@ -104,7 +104,7 @@ pub(super) fn number(value: &serde_json::Value) -> Option<u64> {
     value.as_u64().or_else(|| value.as_str()?.parse().ok())
 }
 
-/// Records how a part of a scenario has ended. An error is a broken promise.
+/// Records how a part of a scenario has ended. An error is a broken guarantee.
 pub(super) fn note_end(part: &str, ended: Result<()>, report: &mut Report) {
     match ended {
         Ok(()) => report.note(format!("the {part} have passed")),

@@ -200,7 +200,7 @@ impl Driver {
             exit_code,
             error: last.filter(|_| exit_code.is_some_and(|code| code != 0)),
             log_length: Some(self.log.len() as u64),
-            log_copies: vec![1],
+            replicas_with_full_log: vec![1],
             streams: Vec::new(),
             usage: None,
             reads: Vec::new(),

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{Libra, SparkServer, Statement, Submit, until_some};
 use libra_tests::scene::TIME_LIMIT;
 
-use crate::rights::admin;
+use crate::privileges::admin;
 
 #[tokio::test]
 async fn long_real_a_version_mismatch_is_reported_with_its_fix() -> Result<()> {

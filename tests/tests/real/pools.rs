@@ -96,7 +96,7 @@ async fn real_pools_share_sparks_cores_by_weight_and_min_share() -> Result<()> {
 
     api.submit("default", &Submit::sql(WIDE).pool("light"))
         .await?;
-    until_cores("a pool alone to have all cores but the reserve", 0, 8).await?;
+    until_cores("a pool alone to have all cores but the reservation", 0, 8).await?;
     api.submit("default", &Submit::sql(WIDE).pool("heavy"))
         .await?;
     until_cores("the cores to be shared by weight", 6, 2).await?;

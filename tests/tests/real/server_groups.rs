@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use libra_tests::harness::{ADMIN_TOKEN, Metastore};
 use libra_tests::scenarios::{self, server_groups::script_for};
 
-use crate::rights::launching_node;
+use crate::privileges::launching_node;
 
 /// The servers run in local mode, which is much cheaper than the scenario's Standalone cluster.
 #[tokio::test]

@@ -48,7 +48,7 @@ async fn one_user_who_floods_a_node_disturbs_nobody_else() -> Result<()> {
     });
     let refused = refused.await?;
     let problem = refused.problem(429)?;
-    ensure!(problem.code == "share-reached", "{problem:?}");
+    ensure!(problem.code == "quota-exceeded", "{problem:?}");
     let retry_after = refused.header("retry-after").unwrap_or_default();
     ensure!(
         (10..=20).contains(&retry_after.parse::<u64>()?),

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::security::policies::{ask, filter, stub_with_rights, submit};
+use crate::security::policies::{ask, filter, stub_with_authorization, submit};
 use crate::support::{Admin, Client};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
@@ -25,7 +25,7 @@ const WRITE: &str = r#"POST sessions/default/statements?wait=30 idempotency-key:
 /// What is compared, and the fields that differ from one start to the next.
 const READS: [&str; 8] = [
     "pools",
-    "rights",
+    "privileges",
     "policies",
     "groups",
     "statements?state=cancelled&text=hang",
@@ -58,7 +58,7 @@ fn node_in(home: &Path) -> LibraBuilder {
     Libra::on(&format!("sc://{SPARK}"))
         .process_options(options)
         .with_logins()
-        .set("libra.rights", "on")
+        .set("libra.authorization", "on")
         .set("libra.results.retention-statements", 3)
         .set("libra.session.timeout-minutes", 0)
         .set("libra.history.days", 3_650)
@@ -78,7 +78,7 @@ async fn record(directory: &Path, stub: &StubProcess) -> Result<()> {
     submit(&alice, "hang").await?;
     ensure!(ask(stub, "policy", "CREATE", filter()).await?["error"] == "");
     alice.json("POST statements/job-1/cancel").await?;
-    admin.script("$ rights grant SELECT hr.pay --to alice $ pools set kept --weight 7 $ pools pause kept").await?;
+    admin.script("$ privileges grant SELECT hr.pay --to alice $ pools set kept --weight 7 $ pools pause kept").await?;
     for directive in ["rows=1", "rows=3000", "error=DIVIDE_BY_ZERO"] {
         let body = json!({"code": format!("/* stub: {directive} */ SELECT 1"), "tags": ["kept"]});
         alice
@@ -290,7 +290,7 @@ fn an_api_may_grow_but_lose_nothing_and_require_no_more() {
 /// Also records this build, so that the next release can.
 #[tokio::test]
 async fn the_data_the_backup_and_the_api_of_each_release_still_work() -> Result<()> {
-    let (stub, directory) = (stub_with_rights().await?, tempfile::tempdir()?);
+    let (stub, directory) = (stub_with_authorization().await?, tempfile::tempdir()?);
     // The archived sessions are of another Spark. With this, they are restored.
     stub.configure(json!({"keeps_state": true})).await?;
     let address = stub.connection_string().replace("sc://", "");

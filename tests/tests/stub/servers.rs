@@ -206,8 +206,8 @@ async fn sessions_leave_drained_servers_with_their_state_also_if_the_server_is_d
         &Submit::sql(format!("SET long = {}", "x".repeat(3 << 20))),
     )
     .await?;
-    assert_eq!(api.session("small").await?.stays, []);
-    assert_eq!(api.session("large").await?.stays.len(), 1);
+    assert_eq!(api.session("small").await?.move_blockers, []);
+    assert_eq!(api.session("large").await?.move_blockers.len(), 1);
     let until_moved = async |session| {
         until("the session to move", TIME_LIMIT, || async {
             let session = api.session(session).await?;
@@ -233,7 +233,7 @@ async fn sessions_leave_drained_servers_with_their_state_also_if_the_server_is_d
     until_moved("large").await?;
     let refused = api.run("large", &read, TIME_LIMIT).await?;
     assert_eq!(refused.error_class(), Some("LIBRA_SESSION_RESET"));
-    assert_eq!(api.session("large").await?.stays, []);
+    assert_eq!(api.session("large").await?.move_blockers, []);
     Ok(())
 }
 

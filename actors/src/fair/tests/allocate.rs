@@ -21,7 +21,7 @@ fn pool(share: PoolShare, running: u32, jobs: impl IntoIterator<Item = u64>) -> 
         oldest: JobId(job),
     };
     Contender {
-        unused_reserve: 0,
+        unused_reservation: 0,
         share,
         running,
         candidates: jobs.into_iter().map(candidate).collect(),
@@ -294,7 +294,7 @@ proptest! {
 fn a_reserved_slot_goes_only_to_its_pool() {
     let share = share(1, 0);
     let reserving = |jobs: &[u64]| Contender {
-        unused_reserve: 1,
+        unused_reservation: 1,
         ..pool(share, 5, jobs.to_vec())
     };
     for order in [SchedulingOrder::Fair, SchedulingOrder::Fifo] {
@@ -302,7 +302,7 @@ fn a_reserved_slot_goes_only_to_its_pool() {
         assert_eq!(assigned(1, reserving(&[])), []);
         assert_eq!(assigned(3, reserving(&[])), [1, 2].map(JobId));
         assert_eq!(assigned(3, reserving(&[8, 9])), [1, 2, 8].map(JobId));
-        // Two reserves do not block each other.
+        // Two reservations do not block each other.
         assert_eq!(
             assignments(order, 1, &[reserving(&[]), reserving(&[9])]),
             [JobId(9)]

@@ -83,7 +83,7 @@ impl Round {
             .map(|pool| Contender {
                 share: PoolShare::from(pool),
                 running: pool.running,
-                unused_reserve: pool.unused_reserve,
+                unused_reservation: pool.unused_reservation,
                 candidates: self.offers.get(&pool.name).cloned().unwrap_or_default(),
             })
             .collect();
@@ -106,8 +106,8 @@ impl Round {
 
     fn wanted(&self, pool: &PoolDemand) -> u32 {
         let room = PoolShare::from(pool).room(pool.running);
-        let all_reserves = self.demand.pools.iter().map(|it| it.unused_reserve).sum();
-        free_for_pool(self.free(), pool.unused_reserve, all_reserves)
+        let all_reservations = self.demand.pools.iter().map(|it| it.unused_reservation).sum();
+        free_for_pool(self.free(), pool.unused_reservation, all_reservations)
             .min(room)
             .min(pool.eligible)
     }

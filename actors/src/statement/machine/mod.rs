@@ -402,14 +402,14 @@ impl Machine {
 fn finish(end: End) -> Action {
     Action::Finish {
         end,
-        needs_cleanup: false,
+        leaves_orphan: false,
     }
 }
 
 fn stop_in_spark(end: End) -> Action {
     Action::Finish {
         end,
-        needs_cleanup: true,
+        leaves_orphan: true,
     }
 }
 

@@ -44,7 +44,7 @@ pub struct RecoveryState {
     /// Whether Spark refuses to run an operation id twice, even after the first operation was released.
     pub remembers_operations: bool,
     /// Whether a stored response was found, which proves that Spark has received the statement. `false` proves
-    /// nothing: a dead node can have had the only copy.
+    /// nothing: a dead node can have had the only replica.
     pub seen: bool,
     /// Whether the stored result is complete, or was cut at a limit. If so, nothing more is read from Spark.
     pub stored_whole: bool,
@@ -219,7 +219,7 @@ pub enum Action {
     Finish {
         end: End,
         /// Whether the operation is possibly still running in Spark, so that it must be stopped and released.
-        needs_cleanup: bool,
+        leaves_orphan: bool,
     },
     /// Tell the registry that the query was skipped. The registry decides how it goes on.
     ReportSkip,

@@ -65,7 +65,7 @@ fn assert_unknown_with_kept_slot(action: &Action) {
     assert!(matches!(
         action,
         Action::Finish {
-            needs_cleanup: true,
+            leaves_orphan: true,
             ..
         }
     ));

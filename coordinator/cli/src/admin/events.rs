@@ -385,8 +385,8 @@ impl EventView {
             Kind::ServerGroupChanged(it) => match it.server.as_str() {
                 "" => format!("server group {} was {}: {}", it.name, it.action, it.reason),
                 server => format!(
-                    "server group {} (need {}, servers {}): {} {server}: {}",
-                    it.name, it.need, it.servers, it.action, it.reason
+                    "server group {} (desired {}, servers {}): {} {server}: {}",
+                    it.name, it.desired_servers, it.servers, it.action, it.reason
                 ),
             },
             Kind::TokenCreated(it) => format!(

@@ -28,7 +28,7 @@ mod groups;
 mod locks;
 mod nodes;
 mod pools;
-mod rights;
+mod privileges;
 mod server_groups;
 mod servers;
 mod sessions;
@@ -93,7 +93,8 @@ struct ConnectionArguments {
         default_value = "127.0.0.1:9090"
     )]
     endpoint: Vec<Address>,
-    /// How long to wait for an answer, such as 30s or 2m; during a backup, for more data [default: 30s; hand-over: 10m].
+    /// How long to wait for an answer, such as 30s or 2m; during a backup, for more data
+    /// [default: 30s; reassign-owned: 10m].
     #[arg(
         long,
         global = true,
@@ -144,7 +145,7 @@ enum AdminCommand {
     /// The groups of Spark servers: list, show, set, replace, remove.
     #[command(subcommand)]
     ServerGroups(server_groups::ServerGroupsCommand),
-    /// The Spark servers: list, promises, add, set, drain, undrain, remove.
+    /// The Spark servers: list, guarantees, add, set, drain, undrain, remove.
     #[command(subcommand)]
     Servers(servers::ServersCommand),
     /// The locks of tables: list, release.
@@ -153,7 +154,7 @@ enum AdminCommand {
     /// The settings of the cluster: list, set, reset.
     #[command(subcommand)]
     Settings(settings::SettingsCommand),
-    /// The users: list, show, disable, enable, hand-over.
+    /// The users: list, show, disable, enable, reassign-owned.
     #[command(subcommand)]
     Users(users::UsersCommand),
     /// The groups of users: list, add, remove.
@@ -162,9 +163,9 @@ enum AdminCommand {
     /// The tokens: list, create, revoke.
     #[command(subcommand)]
     Tokens(tokens::TokensCommand),
-    /// The rights (privileges) on tables: list, missing, grant, revoke.
+    /// The privileges on tables: list, missing, grant, revoke.
     #[command(subcommand)]
-    Rights(rights::RightsCommand),
+    Privileges(privileges::PrivilegesCommand),
     /// The certificates of nodes and users: create.
     #[command(subcommand)]
     Certificates(certificates::CertificatesCommand),
@@ -186,7 +187,7 @@ enum AdminCommand {
     /// Checks every node of a running cluster, and explains each problem and what to do about it.
     ///
     /// It checks nodes, quorum, leader, replication lag, leases, disk space and sync times, clocks,
-    /// versions, Spark servers, server groups, the plug-in, the promises and locks of tables, differing
+    /// versions, Spark servers, server groups, the plug-in, the guarantees and locks of tables, differing
     /// settings, and limits that are nearly reached or can be avoided.
     ///
     /// Exit codes: 0 no problems, 1 problems found, 2 the check failed.
@@ -216,7 +217,7 @@ pub(super) async fn admin(arguments: AdminArguments) -> Result<(), Failure> {
     }
     let security = Security::new(&connection.token.credential()?);
     let timeout = connection.timeout.unwrap_or(match command {
-        AdminCommand::Users(users::UsersCommand::HandOver { .. }) => Duration::from_secs(600),
+        AdminCommand::Users(users::UsersCommand::ReassignOwned { .. }) => Duration::from_secs(600),
         _ => Duration::from_secs(30),
     });
     let mut client = Client::new(connection.endpoint, timeout, security);
@@ -250,7 +251,7 @@ async fn dispatch(
         AdminCommand::Users(command) => users::users(client, sink, command).await,
         AdminCommand::Groups(command) => groups::groups(client, sink, command).await,
         AdminCommand::Tokens(command) => tokens::tokens(client, sink, command).await,
-        AdminCommand::Rights(command) => rights::rights(client, sink, command).await,
+        AdminCommand::Privileges(command) => privileges::privileges(client, sink, command).await,
         AdminCommand::Snapshot(arguments) => nodes::snapshot(client, sink, arguments).await,
         AdminCommand::Events(arguments) => events::events(client, sink, arguments).await,
         AdminCommand::Backup(arguments) => backup::backup(client, sink, arguments).await,

@@ -375,8 +375,8 @@ impl Printable for ClusterStatusResponse {
             ("sessions", Cell::text(sessions)),
             ("statements", Cell::text(statements)),
         ];
-        if totals.cleanups > 0 {
-            let held = format!("{} held for clean-up", totals.cleanups);
+        if totals.orphaned_operations > 0 {
+            let held = format!("{} held by orphaned operations", totals.orphaned_operations);
             facts.push(("slots", Cell::text(held).toned(Tone::Warn)));
         }
         if totals.waiting_for_lock > 0 {

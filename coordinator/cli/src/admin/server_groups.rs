@@ -256,12 +256,12 @@ fn group_row(group: &ServerGroup) -> Fields {
     vec![
         ("SERVERGROUP", Cell::key(&group.name)),
         ("KIND", Cell::key(json_name(group.kind()))),
-        ("NEED", Cell::number(group.need)),
+        ("DESIRED", Cell::number(group.desired_servers)),
         ("SERVERS", Cell::number(group.servers.len())),
         ("READY", Cell::number(ready.count())),
         ("MIN", Cell::number(or_empty(settings.map(|it| it.min)))),
         ("MAX", Cell::number(or_empty(settings.map(|it| it.max)))),
-        ("PARKED", Cell::number(group.parked_sessions)),
+        ("SUSPENDED", Cell::number(group.suspended_sessions)),
         ("FAILEDSTARTS", Cell::number(or_empty(failed)).optional()),
         ("WHY", Cell::text(&group.why).optional()),
     ]
@@ -272,10 +272,10 @@ fn facts(group: &ServerGroup) -> Vec<(&'static str, Cell)> {
         ("server group", Cell::text(&group.name)),
         ("kind", Cell::text(json_name(group.kind()))),
         ("pools", Cell::text(group.pools.join(", "))),
-        ("need", Cell::text(format!("{}: {}", group.need, group.why))),
+        ("desired servers", Cell::text(format!("{}: {}", group.desired_servers, group.why))),
     ];
     if let Some(it) = &group.settings {
-        facts.push(("parked sessions", Cell::text(group.parked_sessions)));
+        facts.push(("suspended sessions", Cell::text(group.suspended_sessions)));
         facts.extend(
             it.shown_fields()
                 .map(|field| (field.label, Cell::text(field.text(it)))),
@@ -341,7 +341,7 @@ fn change_row(change: &ServerGroupChange) -> Fields {
         ("TIME", Cell::key(utc_time(change.at_ms))),
         ("CHANGE", Cell::key(&change.action)),
         ("SERVER", Cell::key(&change.server)),
-        ("NEED", Cell::number(change.need).optional()),
+        ("DESIRED", Cell::number(change.desired_servers).optional()),
         ("SERVERS", Cell::number(change.servers).optional()),
         ("REASON", Cell::text(&change.reason)),
     ]

@@ -3,8 +3,8 @@
 use chrono::{DateTime, Utc};
 use clap::{Args, Subcommand};
 use libra_proto::admin::{
-    AddServerRequest, ChangeServerRequest, ChangeServerResponse, ListPromisesRequest,
-    ListServersRequest, ListServersResponse, Promise, RemoveServerRequest, ServerState,
+    AddServerRequest, ChangeServerRequest, ChangeServerResponse, ListGuaranteesRequest,
+    ListServersRequest, ListServersResponse, Guarantee, RemoveServerRequest, ServerState,
 };
 use serde::Serialize;
 
@@ -21,7 +21,7 @@ pub(super) enum ServersCommand {
     /// Lists the servers of all groups.
     List(WatchArguments),
     /// Shows which guarantees hold on each Spark server. `libra admin doctor` says what to do about the others.
-    Promises,
+    Guarantees,
     /// Adds a server: new sessions can be placed there at once.
     ///
     /// The cluster stores no secrets. If the server needs a token or headers, first add it to
@@ -88,10 +88,10 @@ pub(super) async fn servers(
             let read = async || call!(client, "list servers", list_servers(request));
             return watch(sink, every.every, "libra admin servers list", read).await;
         }
-        ServersCommand::Promises => {
-            let request = ListPromisesRequest::default();
-            let promises = call!(client, "list promises", list_promises(request))?.promises;
-            return sink.show(&Promises { promises });
+        ServersCommand::Guarantees => {
+            let request = ListGuaranteesRequest::default();
+            let guarantees = call!(client, "list guarantees", list_guarantees(request))?.guarantees;
+            return sink.show(&Guarantees { guarantees });
         }
         ServersCommand::Add {
             connection,
@@ -172,21 +172,21 @@ fn show(sink: &Sink, response: ChangeServerResponse, done: &str) -> Result<(), A
 }
 
 #[derive(Debug, Clone, Serialize)]
-struct Promises {
-    promises: Vec<Promise>,
+struct Guarantees {
+    guarantees: Vec<Guarantee>,
 }
 
-impl Printable for Promises {
+impl Printable for Guarantees {
     fn page(&self, _now: DateTime<Utc>) -> Page {
-        Page::default().grid("no servers", self.promises.iter().map(promise_row))
+        Page::default().grid("no servers", self.guarantees.iter().map(guarantee_row))
     }
 }
 
-pub(super) fn promise_row(promise: &Promise) -> Fields {
+pub(super) fn guarantee_row(guarantee: &Guarantee) -> Fields {
     vec![
-        ("SERVER", Cell::key(&promise.server)),
-        ("PROMISE", Cell::text(&promise.promise)),
-        ("STATE", state(promise.state())),
+        ("SERVER", Cell::key(&guarantee.server)),
+        ("GUARANTEE", Cell::text(&guarantee.guarantee)),
+        ("STATE", state(guarantee.state())),
     ]
 }
 

@@ -264,8 +264,8 @@ impl Printable for RebalanceSessionsResponse {
 impl Printable for ListSessionsResponse {
     fn page(&self, now: DateTime<Utc>) -> Page {
         let row = |session: &Session| {
-            let server = if session.parked {
-                "parked"
+            let server = if session.suspended {
+                "suspended"
             } else {
                 &session.server
             };

@@ -421,8 +421,8 @@ pub(super) fn error_text(error: &StatementError) -> String {
 }
 
 fn result_text(result: &StatementResult) -> String {
-    let nodes: Vec<String> = result.holders.iter().map(ToString::to_string).collect();
-    let holders = if nodes.is_empty() {
+    let nodes: Vec<String> = result.replicas.iter().map(ToString::to_string).collect();
+    let replicas = if nodes.is_empty() {
         "lost: no node holds it".to_owned()
     } else {
         format!("on nodes {}", nodes.join(", "))
@@ -433,5 +433,5 @@ fn result_text(result: &StatementResult) -> String {
         ""
     };
     let (rows, size) = (count(result.rows, "row"), bytes(result.bytes));
-    format!("{rows}, {size}{cut}, {holders}")
+    format!("{rows}, {size}{cut}, {replicas}")
 }

@@ -109,7 +109,7 @@ pub(super) async fn tokens(
                 sure.yes,
                 &action,
                 "Requests with this token will be refused. If it is the user's last admin token, SQL views that the \
-                 user owns can stop working: transfer them first with `libra admin users hand-over`.",
+                 user owns can stop working: transfer them first with `libra admin users reassign-owned`.",
             )?;
             let request = RevokeTokenRequest { id: id.clone() };
             let response = call!(client, &action, revoke_token(request))?;

@@ -3,8 +3,8 @@
 use chrono::{DateTime, Utc};
 use clap::Subcommand;
 use libra_proto::admin::{
-    DisableUserRequest, EnableUserRequest, GetUserRequest, GetUserResponse, HandOverRequest,
-    HandOverResponse, ListUsersRequest, ListUsersResponse, User, UserWork,
+    DisableUserRequest, EnableUserRequest, GetUserRequest, GetUserResponse, ReassignOwnedRequest,
+    ReassignOwnedResponse, ListUsersRequest, ListUsersResponse, User, UserWork,
 };
 
 use super::arguments::WatchArguments;
@@ -42,8 +42,8 @@ pub(super) enum UsersCommand {
         user: String,
     },
     /// Transfers the ownership of all tables, views and schemas of a user to another user.
-    #[command(after_help = "Example: libra admin users hand-over ann --to ben")]
-    HandOver {
+    #[command(after_help = "Example: libra admin users reassign-owned ann --to ben")]
+    ReassignOwned {
         /// The present owner.
         user: String,
         /// The new owner.
@@ -72,7 +72,7 @@ pub(super) async fn users(
         }
         UsersCommand::Disable { user, force, .. } => disable(client, sink, &user, force).await,
         UsersCommand::Enable { user } => enable(client, sink, &user).await,
-        UsersCommand::HandOver { user, to, .. } => hand_over(client, sink, &user, &to).await,
+        UsersCommand::ReassignOwned { user, to, .. } => reassign_owned(client, sink, &user, &to).await,
     }
 }
 
@@ -125,18 +125,18 @@ async fn enable(client: &mut Client, sink: &Sink, name: &str) -> Result<(), Admi
     ))
 }
 
-async fn hand_over(
+async fn reassign_owned(
     client: &mut Client,
     sink: &Sink,
     from: &str,
     to: &str,
 ) -> Result<(), AdminError> {
-    let action = format!("hand over what {from} owns");
-    let request = HandOverRequest {
+    let action = format!("reassign what {from} owns");
+    let request = ReassignOwnedRequest {
         from: from.to_owned(),
         to: to.to_owned(),
     };
-    let response = call!(client, &action, hand_over(request))?;
+    let response = call!(client, &action, reassign_owned(request))?;
     let (objects, failures) = (response.objects.len() as u64, response.failures.clone());
     let done = if objects == 0 && failures.is_empty() {
         format!("nothing was changed: {from} owns nothing")
@@ -151,7 +151,7 @@ async fn hand_over(
     }
 }
 
-impl Printable for HandOverResponse {
+impl Printable for ReassignOwnedResponse {
     fn page(&self, _now: DateTime<Utc>) -> Page {
         let mut page = Page::default();
         if !self.objects.is_empty() {
@@ -218,7 +218,7 @@ impl Printable for GetUserResponse {
             page = with_tokens(page, &self.tokens, now);
         }
         page.line(format!(
-            "Rights on tables: libra sql -e 'SHOW GRANTS FOR USER `{}`'",
+            "Privileges on tables: libra sql -e 'SHOW GRANTS FOR USER `{}`'",
             user.name
         ))
     }

@@ -118,12 +118,13 @@ pub(super) fn footer(statement: &Statement) -> String {
         .as_ref()
         .map_or(0, |result| result.row_count);
     let millis = statement.execution_time_ms.unwrap_or_default();
-    let reused = match statement.result_age_seconds {
-        Some(age) => format!(", reused, {age:.0} s old"),
-        None => statement.reused.map_or("", |_| ", reused").to_owned(),
+    let cached = match statement.cache.age_seconds {
+        Some(age) => format!(", cached, {age:.0} s old"),
+        None if statement.cache.hit => ", cached".to_owned(),
+        None => String::new(),
     };
     format!(
-        "{} ({}.{:03} s{reused})",
+        "{} ({}.{:03} s{cached})",
         count(rows, "row"),
         millis / 1000,
         millis % 1000

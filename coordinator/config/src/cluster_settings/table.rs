@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 pub use libra_proto::admin::Setting as SettingView;
-use libra_proto::registry::{Mode, RightsMode, SchedulingMode, Settings};
+use libra_proto::registry::{Mode, AuthorizationMode, SchedulingMode, Settings};
 
-use crate::settings::RIGHTS_MODES;
+use crate::settings::AUTHORIZATION_MODES;
 use crate::{Config, Key, show_bytes};
 
 /// One setting of the cluster.
@@ -46,7 +46,7 @@ pub(super) const SETTINGS: &[Setting] = &[
         minutes(c.results.key_retention)
     }),
     setting("results.replicas", |c| c.results.replicas.to_string()),
-    setting("results.reuse", |c| c.results.reuse.to_string()),
+    setting("results.cache", |c| c.results.cache.to_string()),
     setting("results.sole-writer", |c| c.results.sole_writer.to_string()),
     setting("history.days", |c| {
         (c.history.time.as_secs() / 86_400).to_string()
@@ -79,7 +79,7 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("limits.statements-per-user", |c| {
         c.limits.statements_per_user.to_string()
     }),
-    setting("rights", |c| rights(c.security.rights)),
+    setting("authorization", |c| authorization(c.security.authorization)),
     setting("spark.scheduler.mode", |c| {
         scheduling(c.spark.scheduler_mode)
     }),
@@ -142,10 +142,10 @@ pub fn settings_of(config: &Config) -> Settings {
         streaming_queries: config.limits.streaming_queries,
         key_retention_ms: millis(config.results.key_retention),
         user_share: config.limits.user_share.into(),
-        rights: config.security.rights.into(),
+        authorization: config.security.authorization.into(),
         running_batches: config.batches.max_running,
         uploaded_bytes: config.batches.upload_bytes,
-        reuse_results: config.results.reuse,
+        result_cache: config.results.cache,
         sole_writer: config.results.sole_writer,
     }
 }
@@ -153,7 +153,7 @@ pub fn settings_of(config: &Config) -> Settings {
 /// Copies the settings that the registry uses into a configuration: the reverse of [`settings_of`].
 pub(super) fn apply_settings(config: &mut Config, settings: &Settings) {
     config.session.mode = settings.mode();
-    config.results.reuse = settings.reuse_results;
+    config.results.cache = settings.result_cache;
     config.results.sole_writer = settings.sole_writer;
     config.scheduler.slots = settings.slots;
     config.scheduler.max_queued = settings.max_queued;
@@ -170,7 +170,7 @@ pub(super) fn apply_settings(config: &mut Config, settings: &Settings) {
     config.results.key_retention = Duration::from_millis(settings.key_retention_ms);
     config.batches.max_running = settings.running_batches;
     config.batches.upload_bytes = settings.uploaded_bytes;
-    config.security.rights = settings.rights();
+    config.security.authorization = settings.authorization();
     config.limits.user_share = u16::try_from(settings.user_share).unwrap_or(u16::MAX);
 }
 
@@ -191,8 +191,8 @@ fn scheduling(mode: SchedulingMode) -> String {
     .to_owned()
 }
 
-fn rights(mode: RightsMode) -> String {
-    let found = RIGHTS_MODES.iter().find(|(_, it)| *it == mode);
+fn authorization(mode: AuthorizationMode) -> String {
+    let found = AUTHORIZATION_MODES.iter().find(|(_, it)| *it == mode);
     found.map_or("off", |(word, _)| word).to_owned()
 }
 
@@ -212,8 +212,8 @@ mod tests {
         match name {
             "session.mode" => "ISOLATED",
             "spark.scheduler.mode" => "FIFO",
-            "rights" => "report",
-            "results.reuse" => "false",
+            "authorization" => "report",
+            "results.cache" => "false",
             "results.sole-writer" => "true",
             name if name.ends_with("-minutes") => "7.5",
             "results.replicas" => "3",

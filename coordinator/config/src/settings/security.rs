@@ -6,14 +6,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use libra_config_derive::Section;
-use libra_proto::registry::{Members, RangerSource, RightsMode};
+use libra_proto::registry::{Members, RangerSource, AuthorizationMode};
 use libra_proto::types::UserName;
 
 use crate::declaration::Stored;
 use crate::parse::{
     Allowed, TEN_YEARS, flag, minutes, names, path, read, seconds, some, text, whole, word,
 };
-use crate::proxies::{Proxy, hosts};
+use crate::proxy_users::{ProxyUser, hosts};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.security")]
@@ -36,10 +36,10 @@ pub struct Security {
     pub pools: BTreeMap<String, Members>,
     /// Proxy users, with the users that each may impersonate: `{hue: {users: [u], groups: [g], hosts: [h]}}`.
     #[key(default = "{}", lists = insert_proxy_list)]
-    pub proxies: BTreeMap<String, Proxy>,
+    pub proxy_users: BTreeMap<String, ProxyUser>,
     /// Authorization on tables: off, report (only records missing privileges) or on (enforces privileges).
-    #[key(path = "libra.rights", default = "off", one = rights_mode)]
-    pub rights: RightsMode,
+    #[key(path = "libra.authorization", default = "off", one = authorization_mode)]
+    pub authorization: AuthorizationMode,
     /// Allows /actuator/prometheus and /actuator/metrics without authentication.
     #[key(default = "false", one = flag)]
     pub open_metrics: bool,
@@ -72,11 +72,11 @@ impl Security {
     }
 }
 
-/// The values of `libra.rights`.
-pub(crate) const RIGHTS_MODES: [(&str, RightsMode); 3] = [
-    ("off", RightsMode::Off),
-    ("report", RightsMode::Report),
-    ("on", RightsMode::On),
+/// The values of `libra.authorization`.
+pub(crate) const AUTHORIZATION_MODES: [(&str, AuthorizationMode); 3] = [
+    ("off", AuthorizationMode::Off),
+    ("report", AuthorizationMode::Report),
+    ("on", AuthorizationMode::On),
 ];
 
 /// An authentication method.
@@ -362,12 +362,12 @@ fn insert_pool_members(
 }
 
 fn insert_proxy_list(
-    proxies: &mut BTreeMap<String, Proxy>,
+    proxy_users: &mut BTreeMap<String, ProxyUser>,
     path: &str,
     items: &[String],
 ) -> Stored {
     let (account, list) = path.rsplit_once('.').unwrap_or((path, ""));
-    let proxy = proxies.entry(account.to_owned()).or_default();
+    let proxy = proxy_users.entry(account.to_owned()).or_default();
     match list {
         "users" => proxy.members.users = names(items)?,
         "groups" if items.iter().any(|it| it == "*") => {
@@ -384,10 +384,10 @@ fn insert_proxy_list(
     Ok(())
 }
 
-/// Parses a rights mode. Also accepts `true` and `false`, which YAML treats as synonyms of `on` and `off`.
-fn rights_mode(value: &str) -> Result<RightsMode, Allowed> {
-    let yaml = [("true", RightsMode::On), ("false", RightsMode::Off)];
-    word(value, &yaml).or_else(|_| word(value, &RIGHTS_MODES))
+/// Parses an authorization mode. Also accepts `true` and `false`, which YAML treats as synonyms of `on` and `off`.
+fn authorization_mode(value: &str) -> Result<AuthorizationMode, Allowed> {
+    let yaml = [("true", AuthorizationMode::On), ("false", AuthorizationMode::Off)];
+    word(value, &yaml).or_else(|_| word(value, &AUTHORIZATION_MODES))
 }
 
 fn ldap_filter(value: &str) -> Result<String, Allowed> {

@@ -76,7 +76,7 @@ pub struct Results {
     pub replicas: u32,
     /// Enables the result cache: equal queries share a result until their tables change.
     #[key(default = "true", one = flag)]
-    pub reuse: bool,
+    pub cache: bool,
     /// Declares that only this cluster writes the tables, so that the result cache can answer without Spark.
     #[key(default = "false", one = flag)]
     pub sole_writer: bool,

@@ -252,13 +252,13 @@ const FILES: &[(&str, &[&str])] = &[
         &["a full principal"],
     ),
     ("libra.security.kerberos.protection: []", &["auth-conf"]),
-    ("libra.security.proxies.hue.hosts: [a]", &["has no users"]),
+    ("libra.security.proxy-users.hue.hosts: [a]", &["has no users"]),
     (
-        "libra.security.proxies.hue.hosts: [10.0.0.0/33]",
+        "libra.security.proxy-users.hue.hosts: [10.0.0.0/33]",
         &["networks"],
     ),
-    ("libra.security.proxies.hue.hosts: []", &["networks"]),
-    ("libra.security.proxies.hue.user: [a]", &["`users`"]),
+    ("libra.security.proxy-users.hue.hosts: []", &["networks"]),
+    ("libra.security.proxy-users.hue.user: [a]", &["`users`"]),
     (
         "libra.security.ldap.group-filter: (cn=a)",
         &["names the user"],

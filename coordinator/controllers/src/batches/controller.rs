@@ -19,7 +19,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::decide::{self, Act, Observed};
 use super::launch::{end_failed_batch, launch, put_launch};
-use super::restarts::{end_pauses, prove_deaths};
+use super::restarts::{end_pauses, confirm_terminations};
 use crate::launches::Launches;
 
 /// Interval between two checks of all drivers.
@@ -67,7 +67,7 @@ pub async fn run(
     };
     tokio::join!(
         controller.watch(),
-        prove_deaths(&launches),
+        confirm_terminations(&launches),
         end_pauses(&launches)
     );
 }
@@ -194,7 +194,7 @@ impl Controller {
                 .collect();
             let fitting = records.take_while(|batch| {
                 with_drivers.push(batch);
-                decide::leaves_room(&self.machines, &with_drivers, defaults)
+                decide::leaves_capacity(&self.machines, &with_drivers, defaults)
             });
             fitting.map(Arc::clone).collect()
         });

@@ -28,8 +28,8 @@ pub(super) const LAST_REPORT_TIMEOUT: Duration = Duration::from_secs(45);
 const MAX_UNKNOWN_SILENCE: Duration = Duration::from_secs(600);
 /// If a batch must stop, its driver is killed after this time without a report.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
-const WAITS_FOR_PROOF: &str =
-    "a report from its unresponsive driver, or proof that its program has ended";
+const WAITS_FOR_TERMINATION: &str =
+    "a report from its unresponsive driver, or confirmation that its program has ended";
 /// Spark's settings for the memory of a program's processes, and their default in MiB.
 const MEMORY: [&str; 2] = ["spark.driver.memory", "spark.executor.memory"];
 const DEFAULT_MEMORY: u64 = 1_024;
@@ -89,7 +89,7 @@ fn has_submission(batch: &BatchRecord) -> bool {
 pub(crate) fn next_act(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
     match batch.state() {
         BatchState::Starting => starting(batch, observed),
-        BatchState::Running if batch.may_restart() => awaiting_proof(batch, observed),
+        BatchState::Running if batch.may_restart() => awaiting_termination(batch, observed),
         BatchState::Running => running(batch, observed),
         BatchState::Queued
         | BatchState::Succeeded
@@ -135,10 +135,10 @@ fn starting(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
     (waits_for != launch.waits_for).then(|| Act::RecordWait(waits_for.to_owned()))
 }
 
-/// A batch that can restart is never given up: its driver may come back, or the proof of its death may come.
-fn awaiting_proof(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
+/// A batch that can restart is never given up: its driver may come back, or its termination may be confirmed.
+fn awaiting_termination(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
     let is_silent = observed.silence > LAST_REPORT_TIMEOUT;
-    let waits_for = if is_silent { WAITS_FOR_PROOF } else { "" };
+    let waits_for = if is_silent { WAITS_FOR_TERMINATION } else { "" };
     (batch.launch.as_ref()?.waits_for != waits_for).then(|| Act::RecordWait(waits_for.to_owned()))
 }
 
@@ -200,7 +200,7 @@ pub(crate) fn next_launches<'a>(
         let contender = contenders.entry(&batch.pool).or_insert_with(|| Contender {
             share: share_of(pools, &batch.pool),
             running: 0,
-            unused_reserve: 0,
+            unused_reservation: 0,
             candidates: Vec::new(),
         });
         let is_queued = batch.state() == BatchState::Queued;
@@ -219,9 +219,9 @@ pub(crate) fn next_launches<'a>(
     assigned.map(|job| BatchId(job.0)).collect()
 }
 
-/// Whether the cluster has room for an executor if all these batches have drivers. `machines` has each machine's memory
+/// Whether the cluster has capacity for an executor if all these batches have drivers. `machines` has each machine's memory
 /// in MiB. `defaults` has the settings that hold unless a batch has its own; the first takes precedence.
-pub(crate) fn leaves_room(
+pub(crate) fn leaves_capacity(
     machines: &[u64],
     batches: &[&BatchRecord],
     defaults: [&BTreeMap<String, String>; 2],
@@ -242,7 +242,7 @@ pub(crate) fn leaves_room(
     max.is_none_or(|max| batches.len() as u64 <= max)
 }
 
-/// How many drivers can run at once and still leave room for an executor. Without that room, each program would wait
+/// How many drivers can run at once and still leave capacity for an executor. Without that capacity, each program would wait
 /// forever for memory that the other programs hold. `None` if no machine is known.
 ///
 /// `machines` has each machine's memory in MiB. `largest` is the memory of the largest driver or executor in MiB.

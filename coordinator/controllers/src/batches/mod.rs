@@ -5,7 +5,7 @@
 //! step: the registry admits only one driver for a batch, and the driver asks before the program starts.
 //!
 //! - `decide` has the rules: which batch is next, and what follows from the state of a driver.
-//! - `restarts` gets the proof that a program has ended, and ends the pauses before restarts.
+//! - `restarts` confirms that a program has ended, and ends the pauses before restarts.
 //! - The driver is the class `BatchDriver` of `coordinator/spark-plugin`.
 
 mod controller;

@@ -1,4 +1,4 @@
-//! What follows the death of a program: its proof, which frees the program's locks, and the restart.
+//! Confirms the termination of a program, which frees its locks, and restarts it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,12 +15,12 @@ use tokio::time::{Instant, sleep};
 use super::decide::LAST_REPORT_TIMEOUT;
 use crate::launches::Launches;
 
-const PROOF_INTERVAL: Duration = Duration::from_secs(2);
+const TERMINATION_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const RESTART_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Records the death of programs whose drivers cannot report it. Runs on each node, because a driver on a coordinator's
-/// machine is only seen from there. Never returns.
-pub(super) async fn prove_deaths(launches: &Launches) {
+/// Records the termination of programs whose drivers cannot report it. Runs on each node, because a driver on a
+/// coordinator's machine is only seen from there. Never returns.
+pub(super) async fn confirm_terminations(launches: &Launches) {
     let Launches {
         service,
         registry,
@@ -29,10 +29,10 @@ pub(super) async fn prove_deaths(launches: &Launches) {
     } = launches;
     let mut leads_since = None;
     loop {
-        sleep(PROOF_INTERVAL).await;
+        sleep(TERMINATION_CHECK_INTERVAL).await;
         let leads = registry.leadership().borrow().is_some();
         leads_since = leads.then(|| leads_since.unwrap_or_else(Instant::now));
-        for batch in registry.view(without_proof) {
+        for batch in registry.view(awaiting_termination) {
             let (id, submission) = (
                 BatchId(batch.batch),
                 batch.launch.clone().unwrap_or_default().submission,
@@ -47,29 +47,29 @@ pub(super) async fn prove_deaths(launches: &Launches) {
                     && !submission.is_empty()
                     && silent_since.is_some_and(|it| it.elapsed() > LAST_REPORT_TIMEOUT)
             };
-            if is_suspect && let Some(proof) = launcher.proof_of_death(&name, &submission).await {
+            if is_suspect && let Some(evidence) = launcher.termination_evidence(&name, &submission).await {
                 tracing::info!(
                     batch = name,
-                    proof,
+                    evidence,
                     "confirmed that the batch's program has ended"
                 );
-                service.end_lost_batch(&batch, &proof, true).await;
+                service.end_lost_batch(&batch, &evidence, true).await;
             }
         }
     }
 }
 
-/// The running batches, and the ended ones whose programs may still run, and have locks or suspend shortcuts.
-fn without_proof(registry: &Registry) -> Vec<Arc<BatchRecord>> {
+/// The running batches, and the ended ones whose programs may still run, and have locks or suspend the coordinator cache.
+fn awaiting_termination(registry: &Registry) -> Vec<Arc<BatchRecord>> {
     let owners = registry.lock_owners().map(|it| it.server.as_str());
-    let owners: BTreeSet<_> = owners.chain(registry.unproven_writers()).collect();
+    let owners: BTreeSet<_> = owners.chain(registry.writers_awaiting_termination()).collect();
     let owners = owners
         .into_iter()
         .filter_map(|it| registry.batch(it.parse().ok()?));
     let all = registry
         .unfinished_batches()
         .chain(owners.filter(|it| it.state().has_ended()));
-    all.filter(|it| it.driver.is_some() && it.proof_of_death.is_empty())
+    all.filter(|it| it.driver.is_some() && it.termination_evidence.is_empty())
         .cloned()
         .collect()
 }

@@ -232,7 +232,7 @@ fn ready(server: &ServerRecord, observed: &Observed) -> Option<Act> {
         _ => {}
     }
     let is_cold = server.session_id.is_empty() && !server.warm;
-    // Without the id nobody could prove its death, and its locks would wait for an operator.
+    // Without the id nobody could confirm its termination, and its locks would wait for an operator.
     if is_cold && !observed.is_launcher_up && recorded_submission(server).is_empty() {
         return Some(Act::Replace(LOST_SUBMISSION));
     }
@@ -322,8 +322,8 @@ pub(super) fn spares<'a>(
     let wanted = (group.spare as usize).max((group.min as usize).saturating_sub(taken));
     let current = servers.iter().filter(|it| it.is_spare() && is_current(it));
     let kept: Vec<&str> = current.take(wanted).map(|it| it.id.as_str()).collect();
-    let room = (group.max as usize).saturating_sub(servers.len());
-    let missing = room.min(wanted - kept.len());
+    let headroom = (group.max as usize).saturating_sub(servers.len());
+    let missing = headroom.min(wanted - kept.len());
     (kept, missing)
 }
 
@@ -444,7 +444,7 @@ mod tests {
         let rows = [
             ("it starts", "submit age=999 other-controller", None),
             ("it has an id", "submit prints-id=d-1", record("d-1", "")),
-            ("it waits", "submit prints-wait=room", record("", "room")),
+            ("it waits", "submit prints-wait=capacity", record("", "capacity")),
             ("nothing is new", "submit id=d-1 prints-id=d-1", None),
             ("the driver starts", "submit unreported=180", None),
             ("it cannot report", "submit unreported=181", Some(Act::FailUnreported)),

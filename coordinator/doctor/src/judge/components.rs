@@ -113,7 +113,7 @@ fn judge_hadoop(node: u64, hadoop: &ComponentDiagnosis, findings: &mut Findings)
                  any user"
             ),
             "grant the CODE privilege only to trusted users. Run the servers' drivers in the Spark cluster, or set \
-             `rights` to `on`",
+             `authorization` to `on`",
         );
     }
 }

@@ -10,7 +10,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     // Nodes that lag may have an old value.
     let diagnoses = facts.diagnosed().map(|(_, diagnosis)| diagnosis);
     let newest = diagnoses.max_by_key(|diagnosis| diagnosis.settings_version);
-    let has_rights = newest.is_some_and(|it| in_force(it, "libra.rights") == "on");
+    let has_authorization = newest.is_some_and(|it| in_force(it, "libra.authorization") == "on");
     let default = facts
         .server_groups
         .iter()
@@ -31,13 +31,13 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                 format!("no action needed if other clients use these servers; otherwise: {cure}"),
             );
         }
-        if level == Sharing::Shared && has_rights {
+        if level == Sharing::Shared && has_authorization {
             findings.add(
                 Check::Settings,
                 Severity::Problem,
                 None,
                 format!(
-                    "rights are on, but the sharing level is shared in the server group {name}: any user can change \
+                    "authorization is on, but the sharing level is shared in the server group {name}: any user can change \
                      other users' query results in the session `default` with a temporary view, USE or SET"
                 ),
                 format!("give each user a session of their own: {cure}"),

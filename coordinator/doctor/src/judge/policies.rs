@@ -12,7 +12,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     let Some(status) = &facts.policies else {
         return;
     };
-    for (right, holders, how) in [
+    for (privilege, holders, how) in [
         ("CODE", &status.with_code, "with their own programs"),
         (
             "PATH",
@@ -26,8 +26,8 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                 Check::Policies,
                 if is_public { Severity::Warning } else { Severity::Note },
                 None,
-                format!("users with the right {right} can bypass policies {how}: {}", listed(holders)),
-                format!("revoke {right} from users who must not see hidden rows and values. `libra admin rights list` \
+                format!("users with the privilege {privilege} can bypass policies {how}: {}", listed(holders)),
+                format!("revoke {privilege} from users who must not see hidden rows and values. `libra admin privileges list` \
                 shows the grants"),
             );
         }
@@ -83,8 +83,8 @@ fn judge_ranger(ranger: &RangerStatus, findings: &mut Findings) {
     if ranger.only_reports {
         add(
             Severity::Warning,
-            "the setting `rights` is `report`, so Ranger's policies are not enforced".to_owned(),
-            "libra admin settings set rights on",
+            "the setting `authorization` is `report`, so Ranger's policies are not enforced".to_owned(),
+            "libra admin settings set authorization on",
         );
     }
 }

@@ -32,7 +32,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
         if let Some(FailedStarts {
             count: starts,
             reason,
-            lacked_room,
+            no_capacity,
             ..
         }) = &group.failed_starts
         {
@@ -45,7 +45,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                     "{starts} {} of the server group {name} failed to start. Last error: {reason}",
                     if *starts == 1 { "server" } else { "servers" }
                 ),
-                if *lacked_room { &unblock } else { &correct },
+                if *no_capacity { &unblock } else { &correct },
             );
         }
         for server in &group.servers {
@@ -54,7 +54,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                 let what = format!(
                     "Spark's cluster cannot run {id} of the server group {name}: the server waits for {waits_for}"
                 );
-                add(problem_if(group.need > 0), what, &unblock);
+                add(problem_if(group.desired_servers > 0), what, &unblock);
             }
             // The check `spark` asks each node about the fixed servers.
             if server.unreachable && group.kind() != ServerGroupKind::Fixed {

@@ -259,18 +259,18 @@ fn safeguards(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
     }
 }
 
-/// Checks whether users can avoid the rights on tables by calling the Spark server `name` directly.
+/// Checks whether users can avoid the privileges on tables by calling the Spark server `name` directly.
 fn token(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
     if by_node.values().any(|it| it.lacks_token) {
         findings.add(
             Check::Spark,
             Severity::Note,
             None,
-            format!("Libra enforces rights, but {name} asks for no token: anyone who can reach its port can act as any \
+            format!("Libra enforces privileges, but {name} asks for no token: anyone who can reach its port can act as any \
                 user"),
             "no action needed if a firewall lets only Libra reach the port; otherwise set \
              SPARK_CONNECT_AUTHENTICATE_TOKEN \
-             (deploy/docs/rights.md)",
+             (deploy/docs/privileges.md)",
         );
     }
 }

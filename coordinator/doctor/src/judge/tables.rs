@@ -1,24 +1,24 @@
-//! Checks the promises about tables, and their locks.
+//! Checks the guarantees about tables, and their locks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use libra_proto::admin::{PromiseState, TableLock};
+use libra_proto::admin::{GuaranteeState, TableLock};
 
 use super::{Check, Facts, Findings, Severity, listed};
 
 pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
-    promises(facts, findings);
+    guarantees(facts, findings);
     stuck_locks(facts, findings);
     abandoned_checkpoints(facts, findings);
-    shortcut_blockers(facts, findings);
+    cache_blockers(facts, findings);
 }
 
-fn shortcut_blockers(facts: &Facts, findings: &mut Findings) {
-    let blockers = facts.shortcut_blockers.iter();
+fn cache_blockers(facts: &Facts, findings: &mut Findings) {
+    let blockers = facts.cache_blockers.iter();
     let (running, lost): (Vec<_>, Vec<_>) = blockers.partition(|it| it.lost_with.is_empty());
     if !running.is_empty() {
         let what = format!(
-            "{} may be writing to tables, so only pools that allow stale results can use the result cache (shortcuts)",
+            "{} may be writing to tables, so only pools that allow stale results can use the coordinator cache",
             listed(running.iter().map(|it| &it.writer))
         );
         findings.add(
@@ -26,14 +26,14 @@ fn shortcut_blockers(facts: &Facts, findings: &mut Findings) {
             Severity::Note,
             None,
             what,
-            "give the pools of dashboards a maxStalenessSeconds (deploy/docs/shortcuts.md)",
+            "give the pools of dashboards a maxStalenessSeconds (deploy/docs/coordinator-cache.md)",
         );
     }
     for blocker in lost {
         let (writer, owner) = (&blocker.writer, &blocker.lost_with);
         let what = format!(
             "{writer} is out of contact and may still be writing to tables, so only pools that allow stale \
-             results can use the result cache (shortcuts)"
+             results can use the coordinator cache"
         );
         let cure = format!(
             "make sure that the process of {owner} has ended, and run: libra admin locks release {owner}"
@@ -60,20 +60,20 @@ fn abandoned_checkpoints(facts: &Facts, findings: &mut Findings) {
 }
 
 /// Servers with the same limit share a finding.
-fn promises(facts: &Facts, findings: &mut Findings) {
+fn guarantees(facts: &Facts, findings: &mut Findings) {
     let mut servers: BTreeMap<_, Vec<&str>> = BTreeMap::new();
-    for it in &facts.promises {
-        let key = (it.state(), &it.promise, &it.reason, &it.cure);
+    for it in &facts.guarantees {
+        let key = (it.state(), &it.guarantee, &it.reason, &it.cure);
         servers.entry(key).or_default().push(&it.server);
     }
-    for ((state, promise, reason, cure), servers) in servers {
+    for ((state, guarantee, reason, cure), servers) in servers {
         let (severity, verb) = match state {
-            PromiseState::Holds => continue,
-            PromiseState::Unspecified => (Severity::Note, "cannot be checked"),
-            PromiseState::Limited => (Severity::Note, "has a limit"),
-            PromiseState::Off => (Severity::Warning, "does not hold"),
+            GuaranteeState::Holds => continue,
+            GuaranteeState::Unspecified => (Severity::Note, "cannot be checked"),
+            GuaranteeState::Limited => (Severity::Note, "has a limit"),
+            GuaranteeState::Off => (Severity::Warning, "does not hold"),
         };
-        let what = format!("\"{promise}\" {verb} on {}: {reason}", listed(servers));
+        let what = format!("\"{guarantee}\" {verb} on {}: {reason}", listed(servers));
         findings.add(Check::Tables, severity, None, what, cure);
     }
 }

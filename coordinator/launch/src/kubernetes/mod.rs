@@ -33,7 +33,7 @@ const NAMESPACE: (&str, &str) = ("spark.kubernetes.namespace", "default");
 const TOKEN_FILE: &str = "spark.kubernetes.authenticate.submission.oauthTokenFile";
 const TOKEN: &str = "spark.kubernetes.authenticate.submission.oauthToken";
 const CA_FILE: &str = "spark.kubernetes.authenticate.submission.caCertFile";
-/// Kubernetes refuses a pod with these words if the namespace has too little room.
+/// Kubernetes refuses a pod with these words if the namespace has too little capacity.
 const NO_QUOTA: &str = "exceeded quota";
 const DELETED: &str = "its pod was deleted";
 
@@ -46,7 +46,7 @@ pub(super) struct Kubernetes {
     url: String,
     namespace: String,
     /// A submission holds this lock from its check of the quota until its pod exists. So two drivers never count on the
-    /// same room.
+    /// same capacity.
     quota: Mutex<()>,
 }
 
@@ -187,12 +187,12 @@ impl Launcher for Kubernetes {
         }
     }
 
-    async fn proof_of_death(&self, _: &str, submission: &str) -> Option<String> {
+    async fn termination_evidence(&self, _: &str, submission: &str) -> Option<String> {
         // The driver may be from a time with another cluster manager.
         if !submission.starts_with("libra-") && !submission.contains(':') {
             return None;
         }
-        proof(&self.ask_pod(Method::GET, submission).await.ok()?.1)
+        evidence(&self.ask_pod(Method::GET, submission).await.ok()?.1)
     }
 
     async fn kill(&self, id: &str, submission: &str) -> bool {
@@ -234,8 +234,8 @@ fn refusal(status: StatusCode, message: &str) -> SubmitError {
     let text = format!("Kubernetes answers {status}: {message}");
     match status {
         StatusCode::FORBIDDEN => SubmitError::NotYet(match message.find(NO_QUOTA) {
-            Some(at) => format!("room for the driver and an executor: {}", &message[at..]),
-            // An administrator can still grant a missing right, or create a missing account.
+            Some(at) => format!("capacity for the driver and an executor: {}", &message[at..]),
+            // An administrator can still grant a missing permission, or create a missing account.
             None => format!("Kubernetes to allow the driver's pod: {message}"),
         }),
         StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND | StatusCode::UNPROCESSABLE_ENTITY => {
@@ -260,7 +260,7 @@ fn driver_container(pod: &Value) -> &Value {
 ///
 /// A pod on a silent machine stays, even if it is deleted. It goes when the machine confirms its end, or when somebody
 /// vouches for that by removing the machine or forcing the deletion. A `StatefulSet` relies on the same rule.
-fn proof(answer: &Value) -> Option<String> {
+fn evidence(answer: &Value) -> Option<String> {
     if answer["reason"] == "NotFound" {
         return Some("Kubernetes has removed its pod".to_owned());
     }

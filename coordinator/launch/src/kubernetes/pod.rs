@@ -153,7 +153,7 @@ impl Pod {
         set(&mut self.spec["serviceAccountName"], account);
         // Libra itself decides whether a driver may start again.
         self.spec["restartPolicy"] = "Never".into();
-        // With 0, a deleted pod would vanish before its processes have ended, and that counts as proof of death.
+        // With 0, a deleted pod would vanish before its processes have ended, and that counts as confirmed termination.
         if self.spec["terminationGracePeriodSeconds"] == 0 {
             self.spec["terminationGracePeriodSeconds"] = 1.into();
         }

@@ -19,8 +19,8 @@ pub(super) const DIALECT: Dialect = Dialect {
     id_mark: "submission ID ",
     state_mark: "phase: ",
     waiting: ("Pending", WAITS_FOR),
-    death_mark: None,
-    proof: |_| None,
+    termination_mark: None,
+    evidence: |_| None,
     status: None,
     kill: r#""$SPARK_HOME/bin/spark-submit" --master "$2" --load-spark-defaults --properties-file "$3" --kill "$1""#,
     gone_mark: None,
@@ -158,7 +158,7 @@ impl Kubernetes {
             self.namespace
         );
         match self.create(&path, &policy).await {
-            // An account that was made for an older Spark lacks this right.
+            // An account that was made for an older Spark lacks this permission.
             Err(SubmitError::NotYet(reason)) => {
                 tracing::warn!(
                     reason,

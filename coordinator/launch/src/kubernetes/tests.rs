@@ -7,7 +7,7 @@ use tokio::net::TcpListener;
 
 use super::*;
 
-const NO_ROOM: &str =
+const NO_CAPACITY: &str =
     "exceeded quota: q, requested: memory=3Gi, used: memory=2Gi, limited: memory=4Gi";
 
 /// Reads lines of the form `key=value`. A key that begins with a dot belongs below `spark.kubernetes`.
@@ -59,7 +59,7 @@ async fn api_server(listener: TcpListener, statuses: &[u16]) -> Vec<String> {
                 .replace("/api/v1/namespaces/etl/", ""),
         );
         let reason = if *status == 409 { "AlreadyExists" } else { "" };
-        let body = json!({ "status": { "phase": "Running" }, "reason": reason, "message": format!("forbidden: {NO_ROOM}") });
+        let body = json!({ "status": { "phase": "Running" }, "reason": reason, "message": format!("forbidden: {NO_CAPACITY}") });
         let response = format!("HTTP/1.1 {status} X\r\nconnection: close\r\n\r\n{body}");
         connection.write_all(response.as_bytes()).await.unwrap();
         connection.shutdown().await.unwrap();
@@ -86,7 +86,7 @@ async fn a_pod_is_created_once_and_only_if_an_executor_fits_beside_it() {
         crate::for_batches(&Config::default(), &launch, None),
         batch("").spec,
     );
-    let waits_for = format!("room for the driver and an executor: {NO_ROOM}");
+    let waits_for = format!("capacity for the driver and an executor: {NO_CAPACITY}");
     assert_eq!(
         target.submit(&spec).await,
         Err(SubmitError::NotYet(waits_for))
@@ -322,17 +322,17 @@ fn the_status_of_a_pod_tells_what_its_driver_does() {
 }
 
 #[test]
-fn a_pod_on_a_silent_machine_is_not_proven_dead() {
+fn a_pod_on_a_silent_machine_is_not_confirmed_as_terminated() {
     let of = |name: &str, state: Value| {
         let status =
             json!({ "phase": "Failed", "containerStatuses": [{ "name": name, "state": state }] });
-        proof(&json!({ "metadata": { "deletionTimestamp": "2026" }, "status": status })).is_some()
+        evidence(&json!({ "metadata": { "deletionTimestamp": "2026" }, "status": status })).is_some()
     };
     let ended = |reason: &str| json!({ "terminated": { "exitCode": 137, "reason": reason } });
     assert!(of(pod::CONTAINER, ended("OOMKilled")));
     assert!(!of("sidecar", ended("OOMKilled")));
     assert!(!of(pod::CONTAINER, ended("ContainerStatusUnknown")));
     assert!(!of(pod::CONTAINER, json!({ "running": {} })));
-    assert!(proof(&json!({ "reason": "NotFound" })).is_some());
-    assert_eq!(proof(&json!({ "reason": "Forbidden" })), None);
+    assert!(evidence(&json!({ "reason": "NotFound" })).is_some());
+    assert_eq!(evidence(&json!({ "reason": "Forbidden" })), None);
 }

@@ -40,7 +40,7 @@ pub(super) enum CallKind {
     Restores,
 }
 
-/// The role that a call needs. The service also checks the caller's rights on each object.
+/// The role that a call needs. The service also checks the caller's privileges on each object.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum RequiredRole {
     User,

@@ -145,7 +145,7 @@ calls! {
             services.servers.change_server(caller, request).await?;
         here Changes Admin remove_server(RemoveServerRequest) -> RemoveServerResponse =
             services.servers.remove_server(caller, request).await?;
-        here Diagnoses Observer list_promises(ListPromisesRequest) -> ListPromisesResponse;
+        here Diagnoses Observer list_guarantees(ListGuaranteesRequest) -> ListGuaranteesResponse;
         here Reads Observer list_locks(ListLocksRequest) -> ListLocksResponse =
             ListLocksResponse { locks: services.servers.locks(caller).await? };
         here Changes Admin release_locks(ReleaseLocksRequest) -> ReleaseLocksResponse =
@@ -163,8 +163,8 @@ calls! {
             services.users.disable_user(caller, &request.name, request.force).await?;
         here Changes Admin enable_user(EnableUserRequest) -> ChangeUserResponse =
             services.users.enable_user(caller, &request.name).await?;
-        here Changes Admin hand_over(HandOverRequest) -> HandOverResponse =
-            services.rights.hand_over(caller, &request.from, &request.to).await?;
+        here Changes Admin reassign_owned(ReassignOwnedRequest) -> ReassignOwnedResponse =
+            services.privileges.reassign_owned(caller, &request.from, &request.to).await?;
         here Reads Observer list_groups(ListGroupsRequest) -> ListGroupsResponse =
             ListGroupsResponse { groups: services.users.groups(caller).await? };
         here Changes Admin change_group(ChangeGroupRequest) -> ChangeGroupResponse;

@@ -25,7 +25,7 @@ use std::task::{Context, Poll};
 use libra_middleware::Middleware;
 use libra_proto::admin::admin_server::{AdminServer, SERVICE_NAME};
 use libra_service::{
-    AuthService, BatchService, ClusterService, Core, PoolService, ResultService, RightsService,
+    AuthService, BatchService, ClusterService, Core, PoolService, ResultService, PrivilegeService,
     ServerService, SessionService, StatementService, UserService,
 };
 use libra_storage::peer::Peers;
@@ -42,7 +42,7 @@ pub struct Services {
     pub core: Arc<Core>,
     pub auth: Arc<AuthService>,
     pub servers: Arc<ServerService>,
-    pub rights: Arc<RightsService>,
+    pub privileges: Arc<PrivilegeService>,
     pub pools: Arc<PoolService>,
     pub users: Arc<UserService>,
     pub sessions: Arc<SessionService>,

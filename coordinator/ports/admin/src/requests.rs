@@ -324,16 +324,16 @@ impl AdminService {
             .await?)
     }
 
-    pub(super) async fn list_promises(
+    pub(super) async fn list_guarantees(
         &self,
         caller: &Caller,
-        request: ListPromisesRequest,
-    ) -> Result<ListPromisesResponse, Failure> {
-        let mut promises = self.services.servers.promises(caller).await?;
+        request: ListGuaranteesRequest,
+    ) -> Result<ListGuaranteesResponse, Failure> {
+        let mut guarantees = self.services.servers.guarantees(caller).await?;
         if request.check_views {
-            promises.extend(self.services.rights.views_at_risk(caller).await?);
+            guarantees.extend(self.services.privileges.views_at_risk(caller).await?);
         }
-        Ok(ListPromisesResponse { promises })
+        Ok(ListGuaranteesResponse { guarantees })
     }
 
     pub(super) async fn list_grants(
@@ -346,7 +346,7 @@ impl AdminService {
             user: request.user.as_deref(),
             object: request.object.as_deref().map(|it| (it, Naming::Sql)),
         };
-        let grants = self.services.rights.grants(caller, filter).await?;
+        let grants = self.services.privileges.grants(caller, filter).await?;
         let grants = grants.into_iter().map(|it| it.view(Naming::Sql)).collect();
         Ok(ListGrantsResponse { grants })
     }
@@ -357,9 +357,9 @@ impl AdminService {
         request: ChangeGrantsRequest,
     ) -> Result<ChangeGrantsResponse, Failure> {
         let mut grants = Vec::new();
-        for right in &request.rights {
+        for privilege in &request.privileges {
             for to in &request.to {
-                grants.extend(parse_grants(right, &request.on, to, Naming::Sql)?);
+                grants.extend(parse_grants(privilege, &request.on, to, Naming::Sql)?);
             }
         }
         let change = match request.revoke {
@@ -368,8 +368,8 @@ impl AdminService {
         };
         let outcome = self
             .services
-            .rights
-            .change_rights(caller, grants, change)
+            .privileges
+            .change_privileges(caller, grants, change)
             .await?;
         Ok(ChangeGrantsResponse {
             changed: outcome.changed,

@@ -21,7 +21,7 @@ pub(super) fn session(snapshot: SessionSnapshot) -> Session {
         owner_node: record.owner_node,
         epoch: record.epoch,
         server_group: record.group().to_owned(),
-        parked: record.is_parked(),
+        suspended: record.is_suspended(),
         app_id: incarnation.app_id,
         spark_version: incarnation.spark_version,
         spark_ui_url: incarnation.spark_ui_url,
@@ -76,7 +76,7 @@ pub(super) fn statement(services: &Services, snapshot: &StatementSnapshot) -> St
         rows: manifest.rows,
         bytes: manifest.bytes,
         truncated: manifest.truncated,
-        holders: services.results.holders(manifest),
+        replicas: services.results.replicas(manifest),
     };
     Statement {
         job_id: snapshot.job().to_string(),

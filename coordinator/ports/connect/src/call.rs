@@ -30,7 +30,7 @@ use tonic::body::Body;
 use super::frames::{Messages, body_of, one_message, with_prefix};
 use super::lost_writes;
 use super::operations::{OperationStream, Operations, is_reattachable};
-use super::parked;
+use super::suspended;
 use super::reads::{copied_to, is_valid_upload};
 use super::request::{Defaults, EXECUTE_PLAN, Method, RequestIds, replace_user};
 use super::status::{malformed, session_moves};
@@ -113,7 +113,7 @@ pub(super) struct Call {
     pub(super) ids: RequestIds,
     pub(super) upstream: Arc<Upstream>,
     /// What the caller may do in Spark.
-    pub(super) rights: StatementAccess,
+    pub(super) privileges: StatementAccess,
     /// The client's request, if it may have to be sent again after the loss of its Spark server.
     pub(super) query: Option<Bytes>,
     /// True while it is certain that no Spark server has received the call's operation.
@@ -162,10 +162,10 @@ impl Connect {
         let caller = caller.with_unchecked_name(claimed);
         if method == Method::ReleaseSession {
             return Ok(one_message(
-                parked::release_session(&self.services, &caller, &ids).await?,
+                suspended::release_session(&self.services, &caller, &ids).await?,
             ));
         }
-        if let Some(answer) = parked::answer(&self.services, &caller, method, &ids, &first).await? {
+        if let Some(answer) = suspended::answer(&self.services, &caller, method, &ids, &first).await? {
             return Ok(one_message(answer));
         }
         let new = NewClientSession {
@@ -178,7 +178,7 @@ impl Connect {
         let (query, stream) = self
             .query_before_rows(method, &caller, &ids, &first)
             .unzip();
-        let stream = stream.or_else(|| self.stream_while_parked(&caller, &ids));
+        let stream = stream.or_else(|| self.stream_while_suspended(&caller, &ids));
         let response = async {
             if method == Method::ExecutePlan
                 && let Some(session) = client_session_id(caller.user(), &ids.session_id)
@@ -198,7 +198,7 @@ impl Connect {
                 method,
                 path: parts.uri,
                 headers: parts.headers,
-                rights: self.services.rights.statement_access(&caller),
+                privileges: self.services.privileges.statement_access(&caller),
                 caller,
                 ids,
                 query,
@@ -245,9 +245,9 @@ impl Connect {
 
     /// Opens a stream if the call is about an operation that waits for a server. Without it, the operation would count as
     /// abandoned during a long start.
-    fn stream_while_parked(&self, caller: &Caller, ids: &RequestIds) -> Option<OperationStream> {
+    fn stream_while_suspended(&self, caller: &Caller, ids: &RequestIds) -> Option<OperationStream> {
         let session = client_session_id(caller.user(), &ids.session_id)
-            .filter(|it| self.services.sessions.is_parked(it))?;
+            .filter(|it| self.services.sessions.is_suspended(it))?;
         let record = self
             .services
             .operations
@@ -300,7 +300,7 @@ impl Connect {
                     return Err(session_moves().into());
                 }
                 sleep(MOVE_PAUSE).await;
-                let answer = parked::answer(
+                let answer = suspended::answer(
                     &self.services,
                     &call.caller,
                     call.method,
@@ -399,15 +399,15 @@ impl Connect {
         may_copy: bool,
     ) -> Result<http::Response<Body>, Failure> {
         // An upload commits nothing, and its messages cannot be sent again. So the plug-in must get the latest grants
-        // before the upload starts. The plug-in must also learn if rights are no longer checked.
-        let checks_rights = self.services.rights.checks_rights(&call.caller);
-        if checks_rights {
+        // before the upload starts. The plug-in must also learn if privileges are no longer checked.
+        let checks_privileges = self.services.privileges.checks_privileges(&call.caller);
+        if checks_privileges {
             self.services.core.read_index(&call.caller).await?;
         }
         let client = &call.upstream.client;
         if let Some(state) = client
             .state()
-            .filter(|_| checks_rights || call.upstream.keeps_state)
+            .filter(|_| checks_privileges || call.upstream.keeps_state)
         {
             let pushed = client.push(&state).await;
             pushed.map_err(|error| Status::unavailable(error.to_string()))?;
@@ -443,7 +443,7 @@ impl Connect {
     /// Cancels the operations that the client selects, here and in Spark. Spark does not know the queued operations,
     /// and may already have stopped the running ones. So Libra adds the ids that are missing in Spark's response.
     async fn interrupt(&self, call: Call, request: Bytes) -> Result<http::Response<Body>, Failure> {
-        let which = parked::interrupt_target(&request)?;
+        let which = suspended::interrupt_target(&request)?;
         let interrupted =
             self.services
                 .operations
@@ -563,7 +563,7 @@ impl Call {
         let client = &self.upstream.client;
         let response = match self.method {
             Method::ExecutePlan | Method::AnalyzePlan => {
-                client.forward_statement(&self.rights, request).await?
+                client.forward_statement(&self.privileges, request).await?
             }
             _ => client.forward(request()).await?,
         };
@@ -605,7 +605,7 @@ impl Call {
         let grpc = HeaderValue::from_static("application/grpc");
         headers.insert(header::CONTENT_TYPE, grpc);
         if let Some(state) = self.upstream.client.state() {
-            headers.extend([state.caller_header(&self.rights)]);
+            headers.extend([state.caller_header(&self.privileges)]);
         }
         let named = [
             (POOL_HEADER, pool),

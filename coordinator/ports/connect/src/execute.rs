@@ -356,7 +356,7 @@ impl Connect {
         let Some(plan) = self.operations.take_plan(job) else {
             return Err(status::operation_not_found(&record.operation_id).into());
         };
-        call.rights.runs_again =
+        call.privileges.runs_again =
             record.has_run_again && (record.write.is_some() || !call.is_unsent);
         let response = call.send(plan, Some(&record.pool)).await?;
         Ok(self.watch(&call, response, stream, reattachable))

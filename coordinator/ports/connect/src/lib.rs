@@ -7,7 +7,7 @@
 //! - `frames`, `wire`, `request`, `plan`, `reads`: decode requests. `status`: errors in Spark's format.
 //! - `upstreams`: connections to the Spark servers. `operations`: the operations whose clients are connected here.
 //! - `execute`: operations. `recorded`: other calls that may write. `call`: all remaining calls.
-//! - `watched`: reads events of an operation from its response stream. `parked`: calls that need no Spark server.
+//! - `watched`: reads events of an operation from its response stream. `suspended`: calls that need no Spark server.
 //!
 //! **Invariant:** Spark gets each request in the name of the verified user. A request that may write is sent only
 //! while the registry lists its statement as running.
@@ -19,7 +19,7 @@ mod frames;
 mod lost_writes;
 mod moved;
 mod operations;
-mod parked;
+mod suspended;
 mod plan;
 mod plan_names;
 mod queries;
@@ -42,7 +42,7 @@ use libra_config::Port;
 use libra_middleware::tls::Connections;
 use libra_middleware::{Middleware, PortServer, grpc_routes, serve_grpc};
 use libra_service::{
-    AuthService, Core, OperationService, PoolService, RightsService, ServerService, SessionService,
+    AuthService, Core, OperationService, PoolService, PrivilegeService, ServerService, SessionService,
 };
 use libra_storage::live::LiveStatuses;
 use operations::Operations;
@@ -65,7 +65,7 @@ pub struct Services {
     pub core: Arc<Core>,
     pub auth: Arc<AuthService>,
     pub servers: Arc<ServerService>,
-    pub rights: Arc<RightsService>,
+    pub privileges: Arc<PrivilegeService>,
     pub pools: Arc<PoolService>,
     pub sessions: Arc<SessionService>,
     pub operations: Arc<OperationService>,

@@ -35,7 +35,7 @@ impl Connect {
     ) -> Result<http::Response<Body>, Failure> {
         if only_reads(message.clone()).await {
             let _turn = call.upstream.analyses.acquire().await;
-            if self.services.rights.checks_rights(&call.caller) {
+            if self.services.privileges.checks_privileges(&call.caller) {
                 // An analysis reveals columns, so it needs the latest grants. The analysis commits nothing, so this
                 // node may not know these grants yet.
                 self.services.core.read_index(&call.caller).await?;

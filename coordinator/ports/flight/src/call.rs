@@ -5,7 +5,7 @@ use http::{HeaderMap, HeaderValue, header};
 use libra_middleware::tls::Peer;
 use libra_middleware::{
     Access, SESSION, authorization, login_name, named_pool, parse_header, statement_tags,
-    wants_reuse,
+    wants_cache,
 };
 use libra_proto::registry::{SessionRecord, SessionState};
 use libra_proto::trace::{self, TraceContext};
@@ -35,8 +35,8 @@ pub(super) struct Call {
     pub(super) pool: String,
     /// The tags of the statement.
     pub(super) tags: Vec<String>,
-    /// The header `x-libra-reuse`.
-    pub(super) reuse: Option<bool>,
+    /// The header `x-libra-cache`.
+    pub(super) cache: Option<bool>,
     /// The client's trace and span.
     pub(super) trace: Option<TraceContext>,
     /// Whether the client reads the schema that comes with a prepared statement.
@@ -79,7 +79,7 @@ impl Call {
             services,
             caller,
             tags: statement_tags(headers),
-            reuse: wants_reuse(headers)?,
+            cache: wants_cache(headers)?,
             trace: trace::extract(headers),
             reads_prepared_schema: !is_adbc,
             reads_all_endpoints: is_adbc,
@@ -124,9 +124,9 @@ impl Call {
     pub(super) async fn session(&self) -> Result<SessionId, ServiceError> {
         let id = self.session_id()?;
         let known = self.services.sessions.client_session(&id);
-        // While a session is parked or moves, its statements queue.
+        // While a session is suspended or moves, its statements queue.
         let takes_statements = |it: SessionRecord| match it.state() {
-            SessionState::Starting => it.is_parked() || it.keeps_state,
+            SessionState::Starting => it.is_suspended() || it.keeps_state,
             state => state == SessionState::Open,
         };
         if !known.is_some_and(takes_statements) {

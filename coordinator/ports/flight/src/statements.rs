@@ -98,7 +98,7 @@ impl Call {
             request: SubmitRequest {
                 pool: Some(self.pool.clone()),
                 tags: self.tags.clone(),
-                reuse: self.reuse,
+                cache: self.cache,
                 ..query
             },
             idempotency_key: String::new(),

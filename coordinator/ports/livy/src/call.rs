@@ -12,7 +12,7 @@ use http::{Method, header};
 use libra_middleware::tls::Peer;
 use libra_middleware::{
     Access, ForeignUsers, Middleware, LEADER_WAIT, authorization, check_header_size, check_query,
-    login_name, named_pool, named_user, proxied_user, statement_tags, wants_reuse,
+    login_name, named_pool, named_user, proxied_user, statement_tags, wants_cache,
     with_leader_wait,
 };
 use libra_proto::types::{BatchId, JobId};
@@ -33,8 +33,8 @@ pub(crate) struct Call {
     pool: Option<String>,
     /// The tags in the header `x-libra-tags`.
     pub(crate) tags: Vec<String>,
-    /// The header `x-libra-reuse`.
-    pub(crate) reuse: Option<bool>,
+    /// The header `x-libra-cache`.
+    pub(crate) cache: Option<bool>,
     foreign_users: ForeignUsers,
 }
 
@@ -156,7 +156,7 @@ async fn handle(
         caller: caller.with_unchecked_name(login.and_then(login_name)),
         pool: named_pool(headers)?,
         tags: statement_tags(headers),
-        reuse: wants_reuse(headers)?,
+        cache: wants_cache(headers)?,
         foreign_users: ForeignUsers::of(headers, uri),
     };
     // The user of a POST is known only when its body or its session is.

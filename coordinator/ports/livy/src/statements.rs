@@ -60,7 +60,7 @@ pub(crate) async fn run(
             code: body.code,
             pool: Some(call.pool(of_session)),
             tags: call.tags.clone(),
-            reuse: call.reuse,
+            cache: call.cache,
             ..SubmitRequest::default()
         },
         idempotency_key: String::new(),

@@ -1,4 +1,4 @@
-//! The access rights of one request: its sender, how long the credential stays valid, and error responses.
+//! The permissions of one request: its sender, how long the credential stays valid, and error responses.
 //!
 //! All ports treat expired credentials alike. After a credential has expired, its client can still read, reattach to,
 //! release and cancel the statements that were submitted with it, for as long as
@@ -223,7 +223,7 @@ impl Access {
             ..
         } = &*self.inner;
         if let Some(limit) = error.limit {
-            middleware.count_limit_met(limit);
+            middleware.count_limit_rejection(limit);
         }
         let core = &middleware.core;
         core.audit_refusal(self.identity(), *address, operation, error);

@@ -225,7 +225,7 @@ mod tests {
         }
         for key in [
             "spark.sql.ansi.enabled",
-            "spark.libra.reuseResults",
+            "spark.libra.resultCache.enabled",
             "hive.exec.dynamic.partition",
             "größe",
         ] {

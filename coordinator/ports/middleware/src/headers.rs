@@ -51,12 +51,12 @@ pub fn statement_tags(headers: &HeaderMap) -> Vec<String> {
     tags
 }
 
-/// Whether the client's queries may get stored results: the header `x-libra-reuse`. `None` without this header.
+/// Whether the client's queries may get stored results: the header `x-libra-cache`. `None` without this header.
 ///
 /// # Errors
 /// When the value is not `true` or `false`.
-pub fn wants_reuse(headers: &HeaderMap) -> Result<Option<bool>, ServiceError> {
-    const NAME: &str = "x-libra-reuse";
+pub fn wants_cache(headers: &HeaderMap) -> Result<Option<bool>, ServiceError> {
+    const NAME: &str = "x-libra-cache";
     let value = headers
         .get(NAME)
         .map(|it| String::from_utf8_lossy(it.as_bytes()));

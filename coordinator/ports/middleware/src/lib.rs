@@ -44,7 +44,7 @@ pub use grpc_server::{grpc_routes, serve_grpc};
 pub use headers::{
     DO_AS, ForeignUsers, POOL, SESSION, USER, authorization, check_header_size, check_query,
     claimed_user, login_name, named_pool, named_user, parse_header, parse_user, proxied_user,
-    statement_tags, wants_reuse,
+    statement_tags, wants_cache,
 };
 pub use http_server::{HttpServerOptions, serve_http};
 pub use port_server::PortServer;
@@ -73,20 +73,20 @@ pub struct Middleware {
     /// `None` if Kerberos is off.
     kerberos: Option<Arc<Acceptor>>,
     // Counts how often each limit was reached. `None` if this metric could not be registered.
-    limits_met: Option<IntCounterVec>,
+    limit_rejections: Option<IntCounterVec>,
 }
 
 impl Middleware {
-    /// Also registers the metric `libra_limits_met_total`.
+    /// Also registers the metric `libra_limit_rejections_total`.
     pub fn new(core: Arc<Core>, auth: Arc<AuthService>, metrics: &Registry) -> Self {
-        let limits_met = limits_met(metrics).inspect_err(|error| {
-            tracing::error!(%error, "cannot register the metric libra_limits_met_total");
+        let limit_rejections = limit_rejections(metrics).inspect_err(|error| {
+            tracing::error!(%error, "cannot register the metric libra_limit_rejections_total");
         });
         Self {
             core,
             auth,
             kerberos: None,
-            limits_met: limits_met.ok(),
+            limit_rejections: limit_rejections.ok(),
         }
     }
 
@@ -181,19 +181,19 @@ impl Middleware {
         pages::check(request, &self.core.options().config)
     }
 
-    fn count_limit_met(&self, limit: Limit) {
-        if let Some(limits_met) = &self.limits_met {
-            limits_met.with_label_values(&[limit.setting()]).inc();
+    fn count_limit_rejection(&self, limit: Limit) {
+        if let Some(limit_rejections) = &self.limit_rejections {
+            limit_rejections.with_label_values(&[limit.setting()]).inc();
         }
     }
 }
 
-fn limits_met(metrics: &Registry) -> Result<IntCounterVec, prometheus::Error> {
-    let options = Opts::new("libra_limits_met_total", "Requests refused by a limit");
-    let limits_met = IntCounterVec::new(options, &["limit"])?;
+fn limit_rejections(metrics: &Registry) -> Result<IntCounterVec, prometheus::Error> {
+    let options = Opts::new("libra_limit_rejections_total", "Requests refused by a limit");
+    let limit_rejections = IntCounterVec::new(options, &["limit"])?;
     for limit in Limit::ALL {
-        let _ = limits_met.with_label_values(&[limit.setting()]);
+        let _ = limit_rejections.with_label_values(&[limit.setting()]);
     }
-    metrics.register(Box::new(limits_met.clone()))?;
-    Ok(limits_met)
+    metrics.register(Box::new(limit_rejections.clone()))?;
+    Ok(limit_rejections)
 }

@@ -97,7 +97,7 @@ pub(super) fn for_operators(error: &ServiceError) -> Status {
 pub(super) fn for_drivers(error: &ServiceError) -> Status {
     let code = code_of(error);
     let status = match status_code(code) {
-        Code::ResourceExhausted if code != ErrorCode::ShareReached => Code::Unavailable,
+        Code::ResourceExhausted if code != ErrorCode::QuotaExceeded => Code::Unavailable,
         status => status,
     };
     let mut message = error.message.clone();
@@ -140,7 +140,7 @@ mod tests {
         for code in ErrorCode::ALL.iter().copied() {
             let error = ServiceError::new(code, "no");
             let (operators, drivers) = (for_operators(&error).code(), for_drivers(&error).code());
-            let passes = operators == Code::ResourceExhausted && code != ErrorCode::ShareReached;
+            let passes = operators == Code::ResourceExhausted && code != ErrorCode::QuotaExceeded;
             let expected = if passes { Code::Unavailable } else { operators };
             assert_eq!(drivers, expected, "{code:?}");
         }
@@ -211,7 +211,7 @@ mod tests {
         let status = for_drivers(&ServiceError::limit_reached(Limit::Queued, 1));
         assert_eq!(status.code(), Code::Unavailable);
         assert!(status.get_details_retry_info().is_some());
-        let status = for_drivers(&ServiceError::share_reached(Limit::Requests, 10, 5));
+        let status = for_drivers(&ServiceError::quota_exceeded(Limit::Requests, 10, 5));
         assert_eq!(status.code(), Code::ResourceExhausted);
         assert!(status.message().contains("5 of 10"), "{status}");
         assert!(status.get_details_retry_info().is_some(), "PySpark retries");

@@ -37,7 +37,7 @@ use libra_middleware::serve_http;
 use libra_middleware::tls::Connections;
 use libra_service::{
     AuthService, BatchService, Caller, ClusterService, Core, Held, Limit, PoolService,
-    ResultService, RightsService, ServerService, ServiceError, SessionService, StatementService,
+    ResultService, PrivilegeService, ServerService, ServiceError, SessionService, StatementService,
     UserService,
 };
 
@@ -50,7 +50,7 @@ pub struct Services {
     pub core: Arc<Core>,
     pub auth: Arc<AuthService>,
     pub servers: Arc<ServerService>,
-    pub rights: Arc<RightsService>,
+    pub privileges: Arc<PrivilegeService>,
     pub pools: Arc<PoolService>,
     pub users: Arc<UserService>,
     pub sessions: Arc<SessionService>,

@@ -222,15 +222,15 @@ fn new_log_lines(call: &Call<'_>, session: &Session, statement: &StatementSnapsh
     }));
     lines.extend(
         record
-            .reused_from()
-            .map(|_| format!("{job} reused the result of an identical query")),
+            .cache_source()
+            .map(|_| format!("{job} got the cached result of an identical query")),
     );
-    let age_ms = record.reuse.as_ref().and_then(|it| it.age_ms);
+    let age_ms = record.cache.as_ref().and_then(|it| it.age_ms);
     lines.extend(age_ms.map(|ms| format!("The result is {} s old", ms / 1_000)));
     lines.extend(
         record
-            .shortcut_obstacle()
-            .map(|it| format!("No shortcut: {it}")),
+            .coordinator_miss_reason()
+            .map(|it| format!("Coordinator cache miss: {it}")),
     );
     let mut logs = call.thrift.sent_logs.lock();
     if logs.len() >= MAX_SENT_LOGS && !logs.contains_key(&job) {

@@ -117,7 +117,7 @@ fn herd_a_queue_that_grows_during_a_cold_start_gets_one_server() {
 }
 
 #[test]
-fn all_rush_to_the_new_server_two_at_a_time_until_its_slots_are_promised() {
+fn all_rush_to_the_new_server_two_at_a_time_until_its_slots_are_assigned() {
     let mut world = World::busy(1, 1);
     world.work(40, 2 * MINUTE);
     (0..40).for_each(|client| world.submit(client, HOUR));
@@ -207,9 +207,9 @@ fn cold_jvm_takes_work_only_as_the_first_server() {
 }
 
 #[test]
-fn no_room_stops_further_launches_and_gives_up_after_5_minutes() {
+fn no_capacity_stops_further_launches_and_gives_up_after_5_minutes() {
     let mut world = World::busy(1, 8);
-    world.room = 1;
+    world.capacity = 1;
     world.work(20, MINUTE);
     world.work(80, 5 * MINUTE);
     let launches = world.launches();
@@ -222,21 +222,21 @@ fn no_room_stops_further_launches_and_gives_up_after_5_minutes() {
 }
 
 #[test]
-fn no_room_lets_the_only_server_wait() {
+fn no_capacity_lets_the_only_server_wait() {
     let mut world = World::new(4, 1);
-    world.room = 0;
+    world.capacity = 0;
     world.work(1, HOUR);
-    world.room = 1;
+    world.capacity = 1;
     world.work(0, MINUTE);
     assert_eq!((world.launches(), world.waits.len()), (vec![0], 1));
 }
 
 #[test]
-fn no_room_for_the_executor_of_one_of_two_new_servers_strands_no_statement() {
+fn no_capacity_for_the_executor_of_one_of_two_new_servers_strands_no_statement() {
     let mut world = World::new(2, 6);
     (
         world.limits.min,
-        world.room,
+        world.capacity,
         world.is_client_mode,
         world.warm_up,
     ) = (2, 1, true, 10);
@@ -246,20 +246,20 @@ fn no_room_for_the_executor_of_one_of_two_new_servers_strands_no_statement() {
 }
 
 #[test]
-fn no_room_in_another_group_ends_the_spare_server() {
+fn no_capacity_in_another_group_ends_the_spare_server() {
     let mut world = World::busy(1, 4);
     world.limits.spare = 1;
     world.work(5, 20 * MINUTE);
     assert_eq!(world.drivers.len(), 2);
-    world.other_group_needs_room = true;
+    world.other_group_needs_capacity = true;
     world.work(5, 10);
     assert_eq!(world.drivers.len(), 1);
 }
 
 #[test]
-fn no_room_makes_a_replacement_drain_first() {
+fn no_capacity_makes_a_replacement_drain_first() {
     let mut world = World::busy(2, 2);
-    world.room = 2;
+    world.capacity = 2;
     world.change_spark_settings();
     for _ in 0..20 * MINUTE {
         world.work(20, 1);

@@ -41,7 +41,7 @@ fn report(world: &World) -> String {
         .rev()
         .filter(|it| !matches!(it.1, Decision::Move { .. }));
     let last: String = scaling.take(8).map(|it| format!("{it:?}\n")).collect();
-    format!("{last}room for {}, {:?}", world.room, world.group)
+    format!("{last}capacity for {}, {:?}", world.capacity, world.group)
 }
 
 impl Checks {
@@ -90,13 +90,13 @@ impl Checks {
     fn check_statements_get_servers(&mut self, world: &World) {
         self.clients
             .resize(world.clients.len(), ClientTimes::default());
-        let can_start = world.room > 0 && !world.starts_fail;
+        let can_start = world.capacity > 0 && !world.starts_fail;
         let has_idle =
             world.now >= world.elected_at && world.count(|it| it.is_ready() && it.taken == 0) > 0;
         for (client, times) in world.clients.iter().zip(&mut self.clients) {
             let has_work = client.unfinished() > 0;
             let lacks_server =
-                has_work && can_start && client.server.is_none_or(|it| !world.drivers[it].has_room);
+                has_work && can_start && client.server.is_none_or(|it| !world.drivers[it].has_capacity);
             times.without_server = if lacks_server {
                 times.without_server + 1
             } else {
@@ -129,7 +129,7 @@ impl Checks {
 
     fn check_servers_are_replaced(&mut self, world: &World) {
         let is_hindered = world.starts_fail
-            || world.room <= world.drivers.len()
+            || world.capacity <= world.drivers.len()
             || world.count(|it| it.is_pinned) > 0;
         if is_hindered || world.count(|it| it.is_outdated) == 0 {
             self.current_at = world.now;
@@ -156,8 +156,8 @@ impl Checks {
                     self.grown_at = Some(world.now);
                 }
             }
-            // It stands in for a server that finds no room. If that one starts after all, one of them may go.
-            Decision::Undrain(..) if world.count(|it| it.lacks_room) > 0 => {}
+            // It stands in for a server that finds no capacity. If that one starts after all, one of them may go.
+            Decision::Undrain(..) if world.count(|it| it.lacks_capacity) > 0 => {}
             Decision::Undrain(..) => self.grown_at = Some(world.now),
             Decision::Drain(server, _) => self.check_no_flapping(world, server),
             Decision::End(server, _) | Decision::GiveUp(server) => {
@@ -177,15 +177,15 @@ impl Checks {
     fn check_no_flapping(&self, world: &World, index: usize) {
         let server = &world.group.servers[index];
         let is_replaced = world.count(|it| it.replaces == Some(index) && it.is_ready()) > 0;
-        let makes_room = world.group.is_cluster_full
-            || !world.drivers[index].has_room
-            || server.is_outdated && world.group.failed_starts.is_some_and(|it| it.lacked_room);
+        let frees_capacity = world.group.is_cluster_full
+            || !world.drivers[index].has_capacity
+            || server.is_outdated && world.group.failed_starts.is_some_and(|it| it.no_capacity);
         let has_rested = self
             .grown_at
             .is_none_or(|at| (world.now - at) * 1_000 >= world.limits.idle_ms);
         require(
             world,
-            is_replaced || makes_room || has_rested,
+            is_replaced || frees_capacity || has_rested,
             "the group flaps",
         );
     }

@@ -79,7 +79,7 @@ impl Day {
         }
         // Without load and faults, all statements must end, and then all servers.
         let mut world = self.world;
-        (world.starts_fail, world.room, world.limits.min) = (false, usize::MAX, 0);
+        (world.starts_fail, world.capacity, world.limits.min) = (false, usize::MAX, 0);
         world.clients.iter_mut().for_each(|it| it.is_pinned = false);
         while !world.drivers.is_empty() || world.clients.iter().any(|it| it.unfinished() > 0) {
             assert!(
@@ -130,9 +130,9 @@ impl Day {
             ),
             2 | 3 => world.change_leader(rng.random_range(0..10)),
             4..8 => world.starts_fail = rng.random_ratio(1, 5),
-            8..10 => world.other_group_needs_room = rng.random_ratio(1, 5),
-            10 | 11 => world.room = rng.random_range(0..4),
-            12..15 => world.room = usize::MAX,
+            8..10 => world.other_group_needs_capacity = rng.random_ratio(1, 5),
+            10 | 11 => world.capacity = rng.random_range(0..4),
+            12..15 => world.capacity = usize::MAX,
             15..19 => {
                 let client = &mut world.clients[rng.random_range(0..CLIENTS)];
                 client.is_pinned |= client.running > 0 && client.server.is_some();

@@ -17,14 +17,14 @@ pub(crate) const START: u64 = 40;
 const STOP: u64 = 5;
 /// Time in which a session that moves starts no statement.
 const RESTORE: u64 = 2;
-/// Libra reports a lack of room after this time.
-const NO_ROOM_AFTER: u64 = 15;
+/// Libra reports a lack of capacity after this time.
+const NO_CAPACITY_AFTER: u64 = 15;
 
 /// What the rule does not see of a server.
 #[derive(Debug, Default)]
 pub(crate) struct Driver {
     /// Whether it has got its resources from the cluster.
-    pub(crate) has_room: bool,
+    pub(crate) has_capacity: bool,
     since: u64,
     /// Time that it has spent on its start.
     progress: u64,
@@ -72,11 +72,11 @@ pub(crate) struct World {
     /// The last part of [`START`], in which a server accepts calls.
     pub(crate) warm_up: u64,
     /// The cluster has resources for so many servers.
-    pub(crate) room: usize,
-    /// In client mode a driver starts without room, and waits for its executor.
+    pub(crate) capacity: usize,
+    /// In client mode a driver starts without capacity, and waits for its executor.
     pub(crate) is_client_mode: bool,
     pub(crate) starts_fail: bool,
-    pub(crate) other_group_needs_room: bool,
+    pub(crate) other_group_needs_capacity: bool,
     pub(crate) elected_at: u64,
     pub(crate) group: Group,
     /// In the order of the group's servers.
@@ -104,7 +104,7 @@ impl World {
             },
             slots: 10,
             max_age: DAY,
-            room: usize::MAX,
+            capacity: usize::MAX,
             clients: vec![Client::default(); clients],
             ..Self::default()
         }
@@ -170,22 +170,22 @@ impl World {
         if let Some(failed) = &mut self.group.failed_starts {
             failed.ago_ms += 1_000;
         }
-        self.give_room();
+        self.give_capacity();
         for server in (0..self.drivers.len()).rev() {
             self.run_statements(server);
             self.run_driver(server);
         }
     }
 
-    fn give_room(&mut self) {
-        let used = self.drivers.iter().filter(|it| it.has_room).count();
+    fn give_capacity(&mut self) {
+        let used = self.drivers.iter().filter(|it| it.has_capacity).count();
         let waiting = self
             .drivers
             .iter_mut()
-            .filter(|it| !it.has_room && it.gone_at.is_none());
+            .filter(|it| !it.has_capacity && it.gone_at.is_none());
         waiting
-            .take(self.room.saturating_sub(used))
-            .for_each(|it| it.has_room = true);
+            .take(self.capacity.saturating_sub(used))
+            .for_each(|it| it.has_capacity = true);
     }
 
     fn run_driver(&mut self, index: usize) {
@@ -204,20 +204,20 @@ impl World {
             return;
         }
         driver.progress +=
-            u64::from(driver.has_room || self.is_client_mode && server.stage == Stage::Starting);
+            u64::from(driver.has_capacity || self.is_client_mode && server.stage == Stage::Starting);
         if server.stage == Stage::Starting && driver.progress >= START - self.warm_up {
             if driver.will_fail {
                 return self.end(index, true);
             }
             (server.stage, driver.since) = (Stage::Warming, self.now);
         }
-        if driver.progress >= START && driver.has_room {
+        if driver.progress >= START && driver.has_capacity {
             server.stage = Stage::Ready;
             self.group.failed_starts.take_if(|_| !server.is_outdated);
         }
     }
 
-    /// Parks the server's sessions. Its statements wait again.
+    /// Suspends the server's sessions. Its statements wait again.
     fn end(&mut self, index: usize, has_failed: bool) {
         let (server, driver) = (&mut self.group.servers[index], &mut self.drivers[index]);
         if has_failed && server.stage != Stage::Ready && !server.is_outdated {
@@ -225,7 +225,7 @@ impl World {
             self.group.failed_starts = Some(FailedStarts {
                 count,
                 ago_ms: 0,
-                lacked_room: server.lacks_room,
+                no_capacity: server.lacks_capacity,
             });
         }
         server.stage = Stage::Ending;
@@ -275,12 +275,12 @@ impl World {
     fn free_slots(&self, server: usize) -> [u32; 2] {
         let running = &self.drivers[server].running;
         let free = self.slots - running.len() as u32;
-        let in_reserve = running
+        let in_reservation = running
             .iter()
             .filter(|it| self.clients[it.client].pool == 1)
             .count();
         [
-            free.saturating_sub(self.reserved_slots.saturating_sub(in_reserve as u32)),
+            free.saturating_sub(self.reserved_slots.saturating_sub(in_reservation as u32)),
             free,
         ]
     }
@@ -308,7 +308,7 @@ impl World {
 
     fn run_statements(&mut self, server: usize) {
         let driver = &mut self.drivers[server];
-        if driver.has_room && driver.gone_at.is_none() {
+        if driver.has_capacity && driver.gone_at.is_none() {
             self.slot_seconds += driver.running.len() as u64;
             driver.running.retain_mut(|it| {
                 it.time_left -= 1;
@@ -331,9 +331,9 @@ impl World {
             };
             free[..].clone_into(&mut server.free_slots);
             server.age_ms = since_ms(driver.since);
-            server.lacks_room = !driver.has_room
+            server.lacks_capacity = !driver.has_capacity
                 && server.stage == waits_in
-                && self.now - driver.since >= NO_ROOM_AFTER;
+                && self.now - driver.since >= NO_CAPACITY_AFTER;
             server.taken = driver.running.len() as u32;
             (server.is_in_use, server.is_pinned) = (server.taken > 0, false);
         }
@@ -371,7 +371,7 @@ impl World {
         }
         self.group.limits = Some(self.limits);
         [self.slots - self.reserved_slots, self.slots][..].clone_into(&mut self.group.usable_slots);
-        self.group.is_cluster_full = self.other_group_needs_room || self.group.needs_room();
+        self.group.is_cluster_full = self.other_group_needs_capacity || self.group.needs_capacity();
         clients
     }
 

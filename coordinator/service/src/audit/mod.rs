@@ -40,7 +40,7 @@ use crate::{
 const MAX_REQUEST_CHARS: usize = 200;
 /// How often the audit log reports the number of refused requests that got no line of their own.
 const REFUSAL_PERIOD: Duration = Duration::from_secs(60);
-/// The error class of a statement whose user lacks a right. The message names the user, the right and the object.
+/// The error class of a statement whose user lacks a privilege. The message names the user, the privilege and the object.
 const PERMISSION_DENIED: &str = "LIBRA_PERMISSION_DENIED";
 
 impl Core {

@@ -2,8 +2,8 @@
 
 pub(crate) mod authentication;
 pub(crate) mod passwords;
-pub(crate) mod proxies;
-pub(crate) mod rights;
+pub(crate) mod proxy_users;
+pub(crate) mod privileges;
 pub(crate) mod shares;
 pub(crate) mod sign_on;
 pub(crate) mod tokens;

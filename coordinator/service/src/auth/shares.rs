@@ -102,7 +102,7 @@ impl Holder {
         }
         let own = self.user.as_ref().and_then(|user| taken.by_user.get(user));
         if share < value && own.map_or(0, |own| *own).saturating_add(amount) > share {
-            return Err(ServiceError::share_reached(limit, value, share));
+            return Err(ServiceError::quota_exceeded(limit, value, share));
         }
         let reserve = if self.is_admin {
             admin_reserve(value)
@@ -200,7 +200,7 @@ mod tests {
     fn one_user_leaves_room_for_others_and_administrators_have_a_reserve() {
         let caller = node();
         let of_ann = take(&caller(Some("ann")), 5);
-        assert_eq!(refusal(&caller(Some("ann"))), ErrorCode::ShareReached);
+        assert_eq!(refusal(&caller(Some("ann"))), ErrorCode::QuotaExceeded);
         let _of_bob = take(&caller(Some("bob")), 5);
         assert_eq!(refusal(&caller(Some("cleo"))), ErrorCode::TooManyRequests);
         let _of_root = take(&caller(Some("root")), 1);
@@ -241,11 +241,11 @@ mod tests {
         let held = hold(300).unwrap();
         held.grow(100).unwrap();
         let refused = held.grow(200).unwrap_err();
-        assert_eq!(refused.code, ErrorCode::ShareReached);
+        assert_eq!(refused.code, ErrorCode::QuotaExceeded);
         let bytes = held.until_dropped(Bytes::from_static(b"plan"));
         let slice = bytes.slice(1..2);
         drop(bytes);
-        assert_eq!(hold(101).unwrap_err().code, ErrorCode::ShareReached);
+        assert_eq!(hold(101).unwrap_err().code, ErrorCode::QuotaExceeded);
         drop(slice);
         assert!(hold(500).is_ok());
         assert_eq!(hold(501).unwrap_err().code, ErrorCode::BodyTooLarge);

@@ -147,7 +147,7 @@ impl BatchService {
         secret: &str,
         report: &BatchDriverReport,
     ) -> Result<BatchDriverResponse, ServiceError> {
-        // Nobody could prove the death of a driver whose submission is not recorded. If the record never comes, the
+        // Nobody could confirm the termination of a driver whose submission is not recorded. If the record never comes, the
         // leader launches another driver.
         let is_unrecorded = |it: &BatchRecord| {
             let has_no_id = it
@@ -262,11 +262,11 @@ impl BatchService {
             ui_url: report.ui_url.clone().unwrap_or(known.ui_url.clone()),
             ..known.clone()
         };
-        let holders = batch.log.clone().unwrap_or_default().holders;
+        let replicas = batch.log.clone().unwrap_or_default().replicas;
         let wanted = self
             .core
-            .view(|registry| registry.log_nodes_for(&holders, id.0));
-        let present: Vec<u64> = holders.iter().map(|it| it.node_id).collect();
+            .view(|registry| registry.log_nodes_for(&replicas, id.0));
+        let present: Vec<u64> = replicas.iter().map(|it| it.node_id).collect();
         let has_new_node = wanted.iter().any(|node| !present.contains(node));
         let usage = report
             .usage
@@ -305,7 +305,7 @@ impl BatchService {
     }
 
     /// Ends the batch with the outcome that its driver reports, provided that a node has the whole log. The driver has
-    /// already tried for a while to send the log to all nodes that should store it. The leader makes missing copies
+    /// already tried for a while to send the log to all nodes that should store it. The leader makes missing replicas
     /// later.
     ///
     /// After a cancel or a timeout, the batch ends with the part of the log that is stored.
@@ -318,11 +318,11 @@ impl BatchService {
         let id = BatchId(batch.batch);
         let response = self.response_to(batch);
         let length = report.log_length.unwrap_or_default();
-        let has_log = |node: &LogNode| report.log_copies.contains(&node.id);
+        let has_log = |node: &LogNode| report.replicas_with_full_log.contains(&node.id);
         let (log_length, log_nodes) = if length == 0 || response.log_nodes.iter().any(has_log) {
             (
                 length.min(response.max_log_bytes),
-                report.log_copies.clone(),
+                report.replicas_with_full_log.clone(),
             )
         } else if batch.must_stop() {
             self.stored_log(batch).await
@@ -340,7 +340,7 @@ impl BatchService {
             log_nodes,
             usage: report.usage.map(|it| batch.with_earlier_usage(it.into())),
             // The driver sends this report only when no process of the program is left.
-            proof_of_death: "its driver reported the exit".to_owned(),
+            termination_evidence: "its driver reported the exit".to_owned(),
         });
         match self.core.try_propose(caller, end).await? {
             Ok(_) => Ok(self.unwanted()),
@@ -361,10 +361,10 @@ impl BatchService {
 
     /// The response to the admitted driver of a running batch.
     fn response_to(&self, batch: &BatchRecord) -> BatchDriverResponse {
-        let mut holders = batch.log.clone().unwrap_or_default().holders;
+        let mut replicas = batch.log.clone().unwrap_or_default().replicas;
         self.core
-            .view(|registry| holders.retain(|it| registry.is_reachable(it)));
-        let log_nodes = holders.iter().map(|it| it.node_id).filter_map(|id| {
+            .view(|registry| replicas.retain(|it| registry.is_reachable(it)));
+        let log_nodes = replicas.iter().map(|it| it.node_id).filter_map(|id| {
             let url = self.servers.rest_url(NodeId(id))?;
             Some(LogNode { id, url })
         });
@@ -545,7 +545,7 @@ mod tests {
             exit_code,
             error: Some(vec![error.to_owned()]),
             log_length: None,
-            log_copies: Vec::new(),
+            replicas_with_full_log: Vec::new(),
             usage: None,
             reads: Vec::new(),
             writes: Vec::new(),

@@ -1,7 +1,7 @@
 //! Files that users upload for their batches.
 //!
 //! **Invariant:** when an upload is acknowledged, its content is on as many nodes as results are, or on all that answer. A
-//! file that exceeds the limit is copied nowhere.
+//! file that exceeds the limit is replicated nowhere.
 
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ impl BatchService {
         name: FileName,
         length: Option<u64>,
     ) -> Result<NewFile, ServiceError> {
-        self.rights.may_run_programs(caller).await?;
+        self.privileges.may_run_programs(caller).await?;
         let checked_length = length.unwrap_or_default();
         self.check_upload(caller, &name, checked_length, Vec::new())?;
         // A user's share applies only to stored files. An unfinished upload may take all the free space.
@@ -105,7 +105,7 @@ impl BatchService {
         checked.map_err(|rejection| refused(&rejection))
     }
 
-    /// Completes an upload: copies the file to other nodes, and records the file. The file replaces an earlier file
+    /// Completes an upload: replicates the file to other nodes, and records the file. The file replaces an earlier file
     /// with this name. Batches that were already submitted keep the earlier content.
     ///
     /// # Errors
@@ -128,9 +128,9 @@ impl BatchService {
         }
         let wanted = self.core.view(|registry| registry.wanted_replicas());
         let files = self.core.results.batch_files();
-        let copies = files.spread(&key, length, wanted.saturating_sub(1)).await;
+        let replicas = files.spread(&key, length, wanted.saturating_sub(1)).await;
         let this_node = self.core.options.node_id;
-        let nodes = std::iter::once(this_node).chain(copies);
+        let nodes = std::iter::once(this_node).chain(replicas);
         let file = registry::StoredFile {
             name: name.to_string(),
             sha256,
@@ -216,10 +216,10 @@ impl BatchService {
         what: String,
     ) -> Result<Bytes, ServiceError> {
         let content = self.core.view(|registry| registry.content(sha256).cloned());
-        let holders = content.map(|content| content.holders).unwrap_or_default();
+        let replicas = content.map(|content| content.replicas).unwrap_or_default();
         let key = BatchFileKey::Content(sha256.to_vec());
         let files = self.core.results.batch_files();
-        match files.read(&key, &holders, at).await {
+        match files.read(&key, &replicas, at).await {
             Ok(data) if !data.is_empty() => Ok(data),
             Ok(_) => {
                 let message = format!("no node has {what} any more");

@@ -131,13 +131,13 @@ impl BatchService {
         Ok((from, end))
     }
 
-    /// The length of the longest copy of the latest attempt's log, in bytes, and the nodes that have such a copy.
+    /// The length of the longest replica of the latest attempt's log, in bytes, and the nodes that have such a replica.
     pub(super) async fn stored_log(&self, batch: &BatchRecord) -> (u64, Vec<u64>) {
-        let holders = batch.log.clone().unwrap_or_default().holders;
+        let replicas = batch.log.clone().unwrap_or_default().replicas;
         let key = BatchFileKey::Log(BatchId(batch.batch), batch.attempts);
         let files = self.core.results.batch_files();
         let lengths = files
-            .lengths(&key, self.core.registry.node_id(), &holders)
+            .lengths(&key, self.core.registry.node_id(), &replicas)
             .await;
         let longest = lengths.iter().map(|(_, length)| *length).max();
         let longest = longest.unwrap_or_default();
@@ -146,7 +146,7 @@ impl BatchService {
     }
 
     /// Stores a part of a batch's output on this node, as the driver sends it. Returns the new length of this node's
-    /// copy. If that length is less than `offset`, the driver continues from that length.
+    /// replica. If that length is less than `offset`, the driver continues from that length.
     ///
     /// # Errors
     /// When the batch has no driver with this secret, or the disk fails.
@@ -190,14 +190,14 @@ impl Reader {
             // Only the log of an ended attempt has a length.
             let has_ended = log.length > 0;
             let key = BatchFileKey::Log(self.batch, log.attempt);
-            let read = if log.holders.is_empty() {
+            let read = if log.replicas.is_empty() {
                 // The next attempt has not begun.
                 Ok(Bytes::new())
             } else {
-                files.read(&key, &log.holders, at).await
+                files.read(&key, &log.replicas, at).await
             };
             let has_nothing = matches!(&read, Ok(data) if data.is_empty());
-            if has_ended && has_nothing && files.is_deleted(&key, &log.holders).await {
+            if has_ended && has_nothing && files.is_deleted(&key, &log.replicas).await {
                 return Err(self.deleted(&batch, log.attempt));
             }
             match read {

@@ -10,9 +10,9 @@ impl BackgroundService {
     /// Ends an attempt whose admitted driver is gone for good. Nobody can know how far its program has come. The batch
     /// keeps the output that its driver has sent.
     ///
-    /// If `is_proof` is true, `reason` proves that the program has ended. That frees its locks, also after the end of
+    /// If `is_terminated` is true, `reason` confirms that the program has ended. That frees its locks, also after the end of
     /// the batch, and allows a restart.
-    pub async fn end_lost_batch(&self, batch: &BatchRecord, reason: &str, is_proof: bool) {
+    pub async fn end_lost_batch(&self, batch: &BatchRecord, reason: &str, is_terminated: bool) {
         let id = BatchId(batch.batch);
         let (log_length, log_nodes) = self.batches.stored_log(batch).await;
         let advice = if batch.may_restart() {
@@ -28,7 +28,7 @@ impl BackgroundService {
             error: Some(ErrorClass::OutcomeUnknown.error(message)),
             log_length,
             log_nodes,
-            proof_of_death: if is_proof { reason } else { "" }.to_owned(),
+            termination_evidence: if is_terminated { reason } else { "" }.to_owned(),
             ..EndBatch::default()
         });
         let ended = self.core.registry.propose(end).await;

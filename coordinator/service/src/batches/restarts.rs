@@ -1,4 +1,4 @@
-//! Checks a batch again before its next attempt: its user may have lost a right since the request.
+//! Checks a batch again before its next attempt: its user may have lost a privilege since the request.
 
 use libra_api::{Restart, SubmitBatchRequest};
 use libra_proto::registry::{BatchRecord, RestartBatch, RestartPolicy, command};
@@ -49,7 +49,7 @@ impl BackgroundService {
     async fn check_restart(&self, batch: &BatchRecord) -> Result<(), ServiceError> {
         let identity = self.auth.identity_for_restart(batch).await?;
         let caller = self.caller(Instant::now()).with_identity(identity);
-        self.rights.may_run_programs(&caller).await?;
+        self.privileges.may_run_programs(&caller).await?;
         self.pools.check_pool(&caller, &batch.pool)?;
         let (config, program) = (self.config(), batch.program.clone().unwrap_or_default());
         let errors = check_batch_conf(

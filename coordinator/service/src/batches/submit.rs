@@ -48,7 +48,7 @@ impl BatchService {
         caller: &Caller,
         submission: BatchSubmission,
     ) -> Result<SubmittedBatch, ServiceError> {
-        self.rights.may_run_programs(caller).await?;
+        self.privileges.may_run_programs(caller).await?;
         let Some(launch) = self.core.config().batch_launch() else {
             let message = "no Spark cluster runs batches";
             return Err(ServiceError::new(ErrorCode::NoBatches, message));

@@ -207,7 +207,7 @@ fn count(record: &SnapshotRecord, done: &mut BackupDone) -> bool {
     match &record.entity {
         Some(
             Entity::Header(_)
-            | Entity::Cleanup(_)
+            | Entity::OrphanedOperation(_)
             | Entity::PastKey(_)
             | Entity::UsageDay(_)
             | Entity::Grant(_)

@@ -192,12 +192,12 @@ impl ClusterService {
             .collect()
     }
 
-    /// Whether users on other machines might bypass the rights on tables by calling this server directly.
+    /// Whether users on other machines might bypass the privileges on tables by calling this server directly.
     fn lacks_token(&self, name: &str) -> bool {
         let address = name.strip_prefix("sc://");
         let address = address.and_then(|it| it.parse::<Address>().ok());
         let server = self.core.options.servers.find(name);
-        self.rights.rights_are_on()
+        self.privileges.authorization_is_on()
             && address.is_some_and(|it| !it.is_loopback())
             && server.is_ok_and(|it| !it.has_token())
     }

@@ -148,7 +148,7 @@ impl ClusterService {
             tracing::info!(
                 from = from.0,
                 to = to.0,
-                "leadership handed over on request"
+                "leadership transferred on request"
             );
         }
         Ok(TransferLeadershipResponse {
@@ -204,7 +204,7 @@ impl ClusterService {
         if self.core.registry.handle.leader() == Some(node)
             && let Err(error) = self.transfer_leadership(caller, None).await
         {
-            tracing::warn!(%error, "cannot hand over the leadership of a draining node");
+            tracing::warn!(%error, "cannot transfer the leadership of a draining node");
         }
         Ok(DrainNodeResponse {
             changed,

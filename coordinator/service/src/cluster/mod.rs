@@ -1,7 +1,7 @@
 //! Use cases of operators: nodes, health, settings, events and backups.
 
 pub(crate) mod backup;
-pub(crate) mod checkup;
+pub(crate) mod diagnostics;
 pub(crate) mod diagnosis;
 pub(crate) mod events;
 pub(crate) mod health;

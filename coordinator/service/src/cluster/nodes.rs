@@ -336,7 +336,7 @@ pub(crate) fn totals(registry: &Registry) -> Totals {
         running: totals.running,
         slots_per_server: settings.slots.into(),
         ended: totals.ended,
-        cleanups: totals.cleanups,
+        orphaned_operations: totals.orphaned_operations,
         waiting_for_lock: registry.statements_waiting_for_lock() as u64,
     }
 }
@@ -345,10 +345,10 @@ pub(crate) fn totals(registry: &Registry) -> Totals {
 fn kept_slots(registry: &Registry, now_ms: u64) -> Vec<KeptSlot> {
     let servers = registry.servers_in_use();
     let kept = servers.flat_map(|server| registry.kept_slots(server));
-    let kept = kept.filter_map(|cleanup| {
-        let job = JobId(cleanup.job);
+    let kept = kept.filter_map(|orphan| {
+        let job = JobId(orphan.job);
         Some(KeptSlot {
-            server: cleanup.server.clone(),
+            server: orphan.server.clone(),
             job_id: job.to_string(),
             kept_ms: now_ms.saturating_sub(registry.statement(job)?.completed_at_ms),
         })

@@ -206,7 +206,7 @@ impl ActiveRestore<'_> {
                 let result = statement
                     .result
                     .as_ref()
-                    .filter(|_| statement.reused_from().is_none());
+                    .filter(|_| statement.cache_source().is_none());
                 let is_lost = result.is_some_and(|it| it.rows > 0 && it.inline.is_empty());
                 counted.results_lost += u64::from(is_lost);
             }

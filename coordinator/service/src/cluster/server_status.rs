@@ -15,7 +15,7 @@ pub struct SparkServer {
     pub server: Server,
     /// `None` if neither the plug-in nor a session has told it.
     pub version: Option<String>,
-    /// As of the last checkup. `None` if the server's plug-in has not told them.
+    /// As of the latest diagnostics. `None` if the server's plug-in has not told them.
     pub cores: Option<Cores>,
 }
 
@@ -33,7 +33,7 @@ impl ClusterService {
     /// When the caller is neither an admin nor a viewer, or there is no leader.
     pub async fn spark_servers(&self, caller: &Caller) -> Result<Vec<SparkServer>, ServiceError> {
         let groups = self.servers.server_groups(caller).await?;
-        let reports = self.checkups.server_reports();
+        let reports = self.diagnostics_monitor.server_reports();
         let with_report = |server: Server| {
             self.core.view(|registry| {
                 let name = registry.server(&server.id)?.name();

@@ -90,7 +90,7 @@ fn the_file_seeds_a_new_cluster_and_a_command_changes_it_later() {
     assert_eq!(effective_config.session.max_sessions, 50);
     assert_eq!(effective_config.results.max_rows, 7);
     assert_eq!(effective_config.node.id, NodeId(2), "the rest is its own");
-    assert!(cluster.0.reuses_results() && cluster.0.registry_id().is_some());
+    assert!(cluster.0.caches_results() && cluster.0.registry_id().is_some());
 
     let changes = [("session.max-sessions", Some("60")), ("maxRows", None)];
     let mistakes = cluster.change(&second, &changes);
@@ -116,7 +116,7 @@ fn a_cluster_of_one_follows_its_file_in_what_no_command_has_set() {
     alone.session.max_sessions = 50;
     alone.scheduler.slots = 5;
     alone.session.mode = Mode::Isolated;
-    alone.results.reuse = false;
+    alone.results.cache = false;
     cluster.start(&alone);
     assert_eq!(
         settings_of(&cluster.effective_config(&alone)),

@@ -88,7 +88,7 @@ table! {
         "stop a streaming query, or raise libra.limits.streaming-queries";
     /// No such grant exists, and the revocation would not have the effect that its sender expects.
     NotRevoked: "not-revoked", 409, "The revocation would not remove the privilege",
-        "revoke the grant that the message names; `libra admin rights list --user NAME` shows all grants of a user";
+        "revoke the grant that the message names; `libra admin privileges list --user NAME` shows all grants of a user";
     PolicyConflict: "policy-conflict", 409, "The change conflicts with a policy or with Ranger",
         "follow the message; SHOW POLICIES lists the policies. With Ranger, manage table privileges and policies there";
     StatementNotFinished: "statement-not-finished", 409, "The statement has not ended",
@@ -121,7 +121,7 @@ table! {
     TooManyStreams: "too-many-streams", 429, "Too many open streams",
         "close event streams and downloads, use another node, or raise libra.limits.open-streams";
     /// The user has used up their share of a limit. Other users are not affected.
-    ShareReached: "share-reached", 429, "Your share of a limit is reached",
+    QuotaExceeded: "quota-exceeded", 429, "Your share of a limit is reached",
         "end some of your own requests, sessions or statements, or raise the per-user quota libra.limits.user-share";
     HeadersTooLarge: "headers-too-large", 431, "The headers are too long",
         "send smaller headers, or raise libra.limits.header-bytes";
@@ -141,7 +141,7 @@ table! {
     ResultUnavailable: "result-unavailable", 503, "The result is temporarily unavailable",
         "request the result again, without repeating the statement; `libra admin nodes list` shows whether a node is down";
     ResultLost: "result-lost", 409, "The stored result is lost",
-        "no node has a copy. If the statement only reads, run it again; do not repeat a write. Raise \
+        "no node has a replica. If the statement only reads, run it again; do not repeat a write. Raise \
          libra.results.replicas to survive more node failures";
     /// The statement is only in the history, which stores no rows.
     ResultExpired: "result-expired", 410, "The result is no longer kept",
@@ -208,7 +208,7 @@ table! {
         "open a new session for this pool: a session cannot move to another server group";
     LastAdmin: "last-admin", 409, "The token is the last administrator credential",
         "create another token first: `libra admin tokens create --user NAME --role admin`";
-    NotFresh: "not-fresh", 409, "The cluster is in use",
+    NotEmpty: "not-empty", 409, "The cluster is in use",
         "restore into a new cluster: stop the nodes, give them empty data directories, start them again, and restore before anything is submitted";
     OtherCluster: "other-cluster", 409, "The backup is from another cluster",
         "add --other-cluster to restore it into this cluster anyway";

@@ -260,13 +260,13 @@ impl ServiceError {
 
     /// The error for a user who has used up their share of a limit. `value` is the whole limit, and `share` is the part
     /// that one user may hold.
-    pub fn share_reached(limit: Limit, value: u64, share: u64) -> Self {
+    pub fn quota_exceeded(limit: Limit, value: u64, share: u64) -> Self {
         // Streaming queries may never end, so their limit gets an error code that clients do not retry.
         let is_endless = limit == Limit::StreamingQueries;
         let code = if is_endless {
             ErrorCode::TooManyStreamingQueries
         } else {
-            ErrorCode::ShareReached
+            ErrorCode::QuotaExceeded
         };
         let spread = now_ms() % (SHARE_RETRY_SPREAD_SECONDS + 1);
         let retry_after_seconds = (!is_endless).then_some(MIN_SHARE_RETRY_SECONDS + spread);

@@ -9,7 +9,7 @@ pub(crate) fn refused(rejection: &Rejection) -> ServiceError {
     let subject = rejection.subject.clone();
     let limit = |limit: Limit| match rejection.share {
         0 => ServiceError::limit_reached(limit, rejection.limit),
-        share => ServiceError::share_reached(limit, rejection.limit, share),
+        share => ServiceError::quota_exceeded(limit, rejection.limit, share),
     };
     match rejection.code() {
         RejectionCode::UnknownSession => ServiceError::unknown_session(subject),
@@ -62,11 +62,11 @@ pub(crate) fn refused(rejection: &Rejection) -> ServiceError {
                 .with("session_id", subject)
                 .with("epoch", rejection.limit)
         }
-        RejectionCode::NotFresh => {
+        RejectionCode::NotEmpty => {
             let message = format!(
                 "a backup can only be restored into a new cluster, but this cluster already contains `{subject}`"
             );
-            ServiceError::new(ErrorCode::NotFresh, message).with("found", subject)
+            ServiceError::new(ErrorCode::NotEmpty, message).with("found", subject)
         }
         RejectionCode::BadBackup => {
             let message = match rejection.limit {

@@ -57,7 +57,7 @@ impl PoolService {
     pub fn default_pool(&self, caller: &Caller) -> String {
         let (user, groups) = (
             caller.user().as_str(),
-            self.rights.statement_access(caller).groups,
+            self.privileges.statement_access(caller).groups,
         );
         let in_file = self.core.options.config.scheduler.default_pools.get(user);
         self.core.view(|registry| {

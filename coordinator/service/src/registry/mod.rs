@@ -19,7 +19,7 @@ use libra_proto::registry::{
 };
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::{
-    Epoch, JobId, NodeId, QueueEntry, QueueId, ReuseRequest, ServerDemand, SessionId,
+    Epoch, JobId, NodeId, QueueEntry, QueueId, CacheRequest, ServerDemand, SessionId,
 };
 use libra_raft::registry::{Registry, SHARED_SESSION, UnderReplicatedPage};
 use libra_raft::{FeedEvent, Handle, ProposeError, ReadError};
@@ -125,7 +125,7 @@ impl RaftRegistry {
         self.handle.read_index().await
     }
 
-    /// Results with too few copies, according to the part of the registry's log that this node has applied so far. See
+    /// Results with too few replicas, according to the part of the registry's log that this node has applied so far. See
     /// [`Registry::under_replicated`].
     pub fn under_replicated(
         &self,
@@ -246,7 +246,7 @@ impl RegistryPort for RaftRegistry {
                     running.filter(|it| !it.waits_again).cloned().collect()
                 },
                 state: registry.session_state(id).cloned(),
-                cleanups: registry.cleanups_of(id).cloned().collect(),
+                orphaned_operations: registry.orphaned_operations_of(id).cloned().collect(),
                 launched_with: launched_with(registry, id),
             })
         })
@@ -261,17 +261,17 @@ impl RegistryPort for RaftRegistry {
         }))
     }
 
-    fn reuse_request(&self, statement: &StatementRecord) -> Option<ReuseRequest> {
-        self.view(|registry| registry.reuse_request(statement))
+    fn cache_request(&self, statement: &StatementRecord) -> Option<CacheRequest> {
+        self.view(|registry| registry.cache_request(statement))
     }
 
-    fn reusable_result(
+    fn cached_result(
         &self,
         statement: &StatementRecord,
         key: &str,
     ) -> Option<(JobId, ResultManifest)> {
         self.view(|registry| {
-            let source = registry.reusable_result(statement, key)?;
+            let source = registry.cached_result(statement, key)?;
             Some((JobId(source.job), source.result.clone()?))
         })
     }

@@ -54,7 +54,7 @@ impl Core {
                         "all {share} sessions of your quota (libra.limits.user-share; libra.session.max-sessions is \
                          {limit})"
                     ),
-                    ServiceError::share_reached(Limit::Sessions, limit, share),
+                    ServiceError::quota_exceeded(Limit::Sessions, limit, share),
                 ),
             };
             let message = format!(

@@ -91,7 +91,7 @@ impl ResultService {
 
     /// Returns the ids of the nodes that can serve a result, for display. Small results are in the registry, so all
     /// nodes can serve them.
-    pub fn holders(&self, result: &ResultManifest) -> Vec<u64> {
+    pub fn replicas(&self, result: &ResultManifest) -> Vec<u64> {
         self.core.view(|registry| {
             let nodes = registry.nodes().filter(|node| holds_result(node, result));
             nodes.map(|node| node.node_id).collect()
@@ -147,7 +147,7 @@ impl ResultService {
         Ok(opened)
     }
 
-    /// Like [`Self::open_result`], but does not check the caller's rights.
+    /// Like [`Self::open_result`], but does not check the caller's privileges.
     pub(crate) async fn open(&self, found: &StatementSnapshot) -> Result<OpenResult, ServiceError> {
         let job = found.job();
         let state = found.record.state();
@@ -181,7 +181,7 @@ impl ResultService {
                 return Err(ServiceError::new(ErrorCode::ResultExpired, message));
             }
             // After a restore from a backup, no node has the result.
-            Some((_, manifest)) if manifest.holders.is_empty() && manifest.inline.is_empty() => {
+            Some((_, manifest)) if manifest.replicas.is_empty() && manifest.inline.is_empty() => {
                 return Err(lost(job));
             }
             Some((stored_by, manifest)) => {
@@ -205,9 +205,9 @@ impl OpenResult {
 
 /// Whether a node can serve a result: it has the file, or the result is in the registry.
 fn holds_result(node: &NodeRecord, result: &ResultManifest) -> bool {
-    let mut holders = result.holders.iter();
+    let mut replicas = result.replicas.iter();
     !result.inline.is_empty()
-        || holders.any(|it| it.node_id == node.node_id && it.store_uuid == node.store_uuid)
+        || replicas.any(|it| it.node_id == node.node_id && it.store_uuid == node.store_uuid)
 }
 
 /// The error for a result that no node holds any more.

@@ -1,4 +1,4 @@
-//! Records in the registry which other nodes store copies of a result that is being written.
+//! Records in the registry which other nodes store replicas of a result that is being written.
 
 use async_trait::async_trait;
 use libra_actors::ports::{Proposed, RegistryPort};

@@ -94,9 +94,9 @@ impl SessionService {
     }
 
     /// Whether the session lives without a server, according to this node's copy of the registry.
-    pub fn is_parked(&self, id: &SessionId) -> bool {
+    pub fn is_suspended(&self, id: &SessionId) -> bool {
         self.core
-            .view(|registry| registry.session(id).is_some_and(SessionRecord::is_parked))
+            .view(|registry| registry.session(id).is_some_and(SessionRecord::is_suspended))
     }
 
     /// Whether the session is open, and its Spark session is still `lives_in`.
@@ -110,7 +110,7 @@ impl SessionService {
         })
     }
 
-    /// Creates the session of a client if it does not exist yet, and waits until it is open. A parked session is returned at
+    /// Creates a client's session if it does not exist yet, and waits until it is open. A suspended session is returned at
     /// once, unless the call needs a server.
     ///
     /// # Errors
@@ -148,7 +148,7 @@ impl SessionService {
                     let message = format!("session `{id}` was closed");
                     return Err(ServiceError::new(ErrorCode::SessionClosed, message));
                 }
-                SessionState::Starting if found.is_parked() && !needs_server => return Ok(found),
+                SessionState::Starting if found.is_suspended() && !needs_server => return Ok(found),
                 SessionState::Unspecified | SessionState::Starting => {}
             }
             if !matches!(timeout_at(until, waiter.changed()).await, Ok(Ok(()))) {
@@ -186,7 +186,7 @@ impl SessionService {
         if !errors.is_empty() {
             return Err(ServiceError::invalid_fields(errors));
         }
-        self.rights.check_locked_settings(caller, new.conf.keys())?;
+        self.privileges.check_locked_settings(caller, new.conf.keys())?;
         let user = &caller.user;
         let mut create = self.create_command(id.to_string(), user, &group, new.conf, idle)?;
         let host = if sharing == Sharing::ServerPerUser {
@@ -212,7 +212,7 @@ impl SessionService {
             create.server_group.clone_from(&parent.server_group);
             create.new_server = None;
         }
-        // An open session may still hit a shortcut.
+        // An open session may still hit the coordinator cache.
         if !is_open || new.needs_server {
             self.servers.refuse_if_dead(&create.server)?;
         }

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use libra_actors::spark::supports_operation_status;
 use libra_proto::registry::{SessionRecord, SessionState};
-use libra_proto::types::{SessionId, parking_name};
+use libra_proto::types::{SessionId, suspended_server_name};
 use tokio::time::{Instant, timeout_at};
 
-use crate::sessions::losses::reasons_to_stay;
+use crate::sessions::losses::move_blockers;
 use crate::{Caller, SessionService};
 
 /// The owner of a session looks for possible moves every 250 ms, so it gets four tries.
@@ -45,11 +45,11 @@ impl SessionService {
         idle.is_some_and(|session| {
             let (config, servers) = (self.core.config(), &self.core.options.servers);
             let next = servers.other_than(&session.server, &[]);
-            // A parked session would need a new server for the statement.
-            next.is_some_and(|it| it != parking_name(session.group()))
+            // A suspended session would need a new server for the statement.
+            next.is_some_and(|it| it != suspended_server_name(session.group()))
                 && self
                     .core
-                    .view(|it| reasons_to_stay(it, &config, &session).is_empty())
+                    .view(|it| move_blockers(it, &config, &session).is_empty())
         })
     }
 }

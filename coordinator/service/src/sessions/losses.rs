@@ -59,7 +59,7 @@ fn lost_state(session: &SessionRecord, state: Option<&SessionStateRecord>) -> Ve
 }
 
 /// Why the session does not leave its server, neither for load nor for a drain. Empty if it can leave.
-pub fn reasons_to_stay(
+pub fn move_blockers(
     registry: &Registry,
     config: &Config,
     session: &SessionRecord,
@@ -110,7 +110,7 @@ pub(crate) fn blocked_sessions(
     server: &str,
 ) -> Vec<BlockedSession> {
     let blocked = registry.live_sessions_at(server).flat_map(|session| {
-        let reasons = reasons_to_stay(registry, config, session).into_iter();
+        let reasons = move_blockers(registry, config, session).into_iter();
         reasons.map(|it| BlockedSession {
             session_id: session.session_id.clone(),
             loses: it.what,

@@ -31,7 +31,7 @@ impl SessionService {
         self.open_patiently(caller, &id, new).await
     }
 
-    /// The version of Spark for a live session. JDBC pools check their connections with this call, so a parked session
+    /// The version of Spark for a live session. JDBC pools check their connections with this call, so a suspended session
     /// gets the last version of its group. It waits for a server only if the group has never had one.
     ///
     /// # Errors

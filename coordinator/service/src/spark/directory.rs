@@ -10,7 +10,7 @@ use std::sync::Arc;
 use libra_actors::spark::{AddressError, CallObserver, ServerAddress, Unusable};
 use libra_config::Config;
 use libra_proto::registry::{Driver, Members, ServerRecord, ServerState};
-use libra_proto::types::{DEFAULT_GROUP, MAX_FAILED_STARTS, parking_name, stored_group};
+use libra_proto::types::{DEFAULT_GROUP, MAX_FAILED_STARTS, suspended_server_name, stored_group};
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
 use parking_lot::Mutex;
@@ -205,7 +205,7 @@ impl ServerDirectory {
     }
 
     /// Finds the address of the server with this name or id. `None` if no server accepts calls there
-    /// now: the session is parked, or a launched server starts or has ended.
+    /// now: the session is suspended, or a launched server starts or has ended.
     ///
     /// # Errors
     /// A message that says why this node cannot connect.
@@ -340,7 +340,7 @@ impl ServerDirectory {
     }
 
     /// The name of the group's server with the least load. In a tie, the first one wins. If an elastic group has no
-    /// such server, returns the name under which its sessions are parked.
+    /// such server, returns the name under which its sessions are suspended.
     pub(crate) fn least_loaded(
         &self,
         group: &str,
@@ -363,7 +363,7 @@ impl ServerDirectory {
                 .map(|it| (load_of(registry, &it, arriving), it))
                 .collect()
         });
-        choose(loads, is_down).or_else(|| is_elastic.then(|| parking_name(group)))
+        choose(loads, is_down).or_else(|| is_elastic.then(|| suspended_server_name(group)))
     }
 
     /// Records why a server runs nothing although it accepts connections; `None` if the server works. Returns

@@ -5,11 +5,11 @@ use libra_proto::registry::{ServerRecord, ServerState, SessionRecord};
 use libra_raft::registry::{Registry, SessionDemand};
 use libra_scaling::{FailedStarts, Group, Limits, Server, Session, Stage};
 
-use crate::sessions::losses::reasons_to_stay;
+use crate::sessions::losses::move_blockers;
 use crate::spark::directory::ServerDirectory;
 
 /// A driver that has waited for less than this is just being scheduled.
-const NO_ROOM_AFTER_MS: u64 = 15_000;
+const NO_CAPACITY_AFTER_MS: u64 = 15_000;
 
 /// A group with shared servers, as the rule sees it.
 #[derive(Debug, Default)]
@@ -80,7 +80,7 @@ impl GroupLoad {
                     server.is_pinned |= session.is_pinned;
                     has_work || session.arrives_at.is_some()
                 }
-                None => record.is_parked() && (has_work || record.has_waiting_call(now_ms)),
+                None => record.is_suspended() && (has_work || record.has_waiting_call(now_ms)),
             };
             group.last_use = group.last_use.max(registry.last_use_ms(record));
             if counts {
@@ -97,13 +97,13 @@ impl GroupLoad {
         Some(FailedStarts {
             count: failed.count,
             ago_ms: now_ms.saturating_sub(failed.at_ms),
-            lacked_room: failed.lacked_room,
+            no_capacity: failed.no_capacity,
         })
     }
 
     /// Whether Spark's cluster has no resources for the server.
-    pub fn lacks_room(server: &ServerRecord, now_ms: u64) -> bool {
-        !server.waits_for().is_empty() && now_ms.saturating_sub(server.since_ms) >= NO_ROOM_AFTER_MS
+    pub fn lacks_capacity(server: &ServerRecord, now_ms: u64) -> bool {
+        !server.waits_for().is_empty() && now_ms.saturating_sub(server.since_ms) >= NO_CAPACITY_AFTER_MS
     }
 }
 
@@ -118,9 +118,9 @@ impl Reader<'_> {
 
     fn usable_slots(&self, group: &str) -> Vec<u32> {
         let slots = self.registry.slots_of_group(group);
-        let reserves = self.registry.reserves_in_group(group, slots);
+        let reservations = self.registry.reservations_in_group(group, slots);
         let of_others = |pool: &str| {
-            reserves
+            reservations
                 .iter()
                 .filter(|it| it.0.name != pool)
                 .map(|it| it.1)
@@ -147,7 +147,7 @@ impl Reader<'_> {
             is_retired: record.is_retired,
             is_outdated: !record.outdated_reason.is_empty(),
             replaces: self.index_of(&record.replaces),
-            lacks_room: GroupLoad::lacks_room(record, self.now_ms),
+            lacks_capacity: GroupLoad::lacks_capacity(record, self.now_ms),
             is_down: self.directory.is_up(id) == Some(false),
             is_in_use: registry.is_server_in_use(id),
             is_pinned: false,
@@ -192,7 +192,7 @@ impl Reader<'_> {
                 .position(|it| *it == demand.pool)
                 .unwrap_or_default(),
             is_pinned: server.is_some()
-                && !reasons_to_stay(self.registry, self.config, record).is_empty(),
+                && !move_blockers(self.registry, self.config, record).is_empty(),
             moved_ago_ms: (!record.move_target.is_empty()).then_some(placed_ago_ms),
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use libra_proto::admin::{LockState, TableLock, WaitReason, WaitingFor};
 use libra_proto::registry::{
-    FreeLocks, Lock, LockOwner, NoteWriter, RecordDeath, StatementRecord, SyncLocks, command,
+    FreeLocks, Lock, LockOwner, NoteWriter, RecordTermination, StatementRecord, SyncLocks, command,
 };
 use libra_proto::types::{AbandonedCommit, JobId, LOCK_TIMEOUT, LockAnswer, LockReport};
 use libra_raft::registry::Registry;
@@ -66,7 +66,7 @@ impl ServerService {
         })
     }
 
-    /// The commits of other processes that are silent, or whose port is closed. A closed port is no proof of death, and
+    /// The commits of other processes that are silent, or whose port is closed. A closed port confirms no termination, and
     /// frees no lock. But it is reason enough to keep queries from half of a table.
     fn abandoned_commits(&self, asking_process: &str) -> Vec<AbandonedCommit> {
         let (now_ms, refusing) = (self.core.now_ms(), self.core.options().servers.refusing());
@@ -136,7 +136,7 @@ impl ServerService {
             };
             let owners = registry
                 .lock_owners()
-                .filter(|it| it.server == server && it.death.is_none() && is_awaited(it));
+                .filter(|it| it.server == server && it.termination.is_none() && is_awaited(it));
             owners.cloned().partition(|it| is_silent(it, now_ms))
         });
         if silent.is_empty() && !alive.is_empty() {
@@ -148,7 +148,7 @@ impl ServerService {
         }
         for owner in &silent {
             self.core
-                .propose(caller, death_command(owner, "an operator has confirmed it"))
+                .propose(caller, termination_command(owner, "an operator has confirmed it"))
                 .await?;
             let names = owner
                 .locks
@@ -196,14 +196,14 @@ impl BackgroundService {
         self.servers.sync_locks(&caller, owner, report).await
     }
 
-    /// Records the proof that a process has ended. That frees its locks.
+    /// Records the confirmed termination of a process. That frees its locks.
     ///
     /// # Errors
     /// When there is no leader.
-    pub async fn record_death(&self, owner: &LockOwner, proof: &str) -> Result<(), ServiceError> {
+    pub async fn record_termination(&self, owner: &LockOwner, evidence: &str) -> Result<(), ServiceError> {
         let caller = self.caller(Instant::now());
-        self.propose(&caller, death_command(owner, proof)).await?;
-        tracing::info!(owner = owner.server, proof, "a Spark process is dead");
+        self.propose(&caller, termination_command(owner, evidence)).await?;
+        tracing::info!(owner = owner.server, evidence, "a Spark process is dead");
         self.warn_of_lost_locks(owner, true);
         Ok(())
     }
@@ -231,11 +231,11 @@ impl BackgroundService {
                 .into_iter()
                 .filter(|_| has_ended)
                 .flat_map(|it| it.names);
-            let half_written = Vec::from_iter(names).join(", ");
+            let incomplete_tables = Vec::from_iter(names).join(", ");
             tracing::warn!(
                 owner = owner.server,
                 has_ended,
-                half_written,
+                incomplete_tables,
                 "Spark has lost locks of tables"
             );
         }
@@ -272,14 +272,14 @@ fn free_command(owner: &LockOwner, silent_since: Option<u64>) -> command::Kind {
     command::Kind::FreeLocks(FreeLocks {
         process,
         silent_since,
-        have_requests_ended: owner.death.is_some(),
+        have_requests_ended: owner.termination.is_some(),
     })
 }
 
-fn death_command(owner: &LockOwner, proof: &str) -> command::Kind {
-    command::Kind::RecordDeath(RecordDeath {
+fn termination_command(owner: &LockOwner, evidence: &str) -> command::Kind {
+    command::Kind::RecordTermination(RecordTermination {
         process: owner.process.clone(),
-        proof: proof.to_owned(),
+        evidence: evidence.to_owned(),
     })
 }
 
@@ -301,7 +301,7 @@ fn shown(registry: &Registry, owner: &LockOwner, lock: &Lock, now_ms: Option<u64
         state: state.into(),
         owner: owner.server.clone(),
         job_id: job.as_ref().map(JobId::to_string).unwrap_or_default(),
-        owner_is_silent: owner.death.is_none()
+        owner_is_silent: owner.termination.is_none()
             && now_ms.is_some_and(|now_ms| is_silent(owner, now_ms)),
         requested_at_ms: lock.requested_at_ms,
         owner_location: owner.location.clone(),
@@ -314,11 +314,11 @@ pub(crate) fn waiting_for_recovery(
     statement: &StatementRecord,
 ) -> Option<WaitingFor> {
     let write = statement.lost_write().filter(|it| it.has_grant)?;
-    let LockOwner { server, death, .. } = registry.lock_owner(&write.process)?;
-    let message = match death {
-        Some(death) => format!(
+    let LockOwner { server, termination, .. } = registry.lock_owner(&write.process)?;
+    let message = match termination {
+        Some(termination) => format!(
             "{server} is dead ({}). Libra is checking in the table's log whether the write was committed",
-            death.proof
+            termination.evidence
         ),
         None => format!(
             "{server} may still commit this write. If its process has ended, an operator can release its locks: libra \
@@ -338,7 +338,7 @@ pub(crate) fn describe_wait(registry: &Registry, operation: &str) -> String {
     let before = own.flat_map(|(_, lock)| registry.locks_before(lock));
     match before.min_by_key(|(_, lock)| lock.ticket) {
         None => String::new(),
-        Some((owner, _)) if owner.death.is_some() => {
+        Some((owner, _)) if owner.termination.is_some() => {
             format!(
                 "{} died during a commit. Its lock is released when the outcome is known",
                 owner.server

@@ -8,6 +8,6 @@ pub(crate) mod names;
 pub(crate) mod operations;
 pub(crate) mod placement;
 pub(crate) mod plugin_state;
-pub(crate) mod promises;
+pub(crate) mod guarantees;
 pub(crate) mod server_commands;
 pub(crate) mod server_groups;

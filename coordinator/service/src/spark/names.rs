@@ -66,7 +66,7 @@ impl SessionService {
         };
         let client = Client::new(&address, ClientOptions::default());
         let client = client.map_err(ServiceError::internal)?;
-        let user = (caller.user.as_str(), &self.rights.statement_access(caller));
+        let user = (caller.user.as_str(), &self.privileges.statement_access(caller));
         let names = match incarnation {
             Some(incarnation) => query_names(&client.session(incarnation), user, names).await,
             None => {

@@ -83,11 +83,11 @@ impl SparkOperations {
         waits_changed
     }
 
-    /// The rights that the known operations lacked.
-    pub(crate) fn missing_rights(&self) -> Vec<GrantMessage> {
+    /// The privileges that the known operations lacked.
+    pub(crate) fn missing_privileges(&self) -> Vec<GrantMessage> {
         let servers = self.0.lock();
         let known = servers.values().flat_map(BTreeMap::values);
-        let missing = known.flat_map(|it| &it.operation.missing_rights);
+        let missing = known.flat_map(|it| &it.operation.missing_privileges);
         missing.cloned().collect()
     }
 
@@ -155,7 +155,7 @@ impl ServerService {
             }
             let ran = ended
                 .iter()
-                .filter(|it| it.started_at_ms != 0 && !it.is_shortcut_hit())
+                .filter(|it| it.started_at_ms != 0 && !it.is_coordinator_hit())
                 .map(|it| it.server.as_str());
             registry
                 .busy_servers()

@@ -1,15 +1,15 @@
-//! What Libra's plug-in in Spark must know: the pools for Spark's own scheduler, and the rights of users.
+//! What Libra's plug-in in Spark must know: the pools for Spark's own scheduler, and the privileges of users.
 
 use std::sync::Arc;
 
 use libra_actors::spark::{
-    GrantMessage, PushedPool, PushedRanger, PushedRights, PushedState, PushedUser, Revision,
+    GrantMessage, PushedPool, PushedRanger, PushedPrivileges, PushedState, PushedUser, Revision,
     StateSource,
 };
-use libra_proto::registry::{Grant, Members, RightsMode};
+use libra_proto::registry::{Grant, Members, AuthorizationMode};
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
-use libra_rights::ranger;
+use libra_privileges::ranger;
 use parking_lot::Mutex;
 
 /// Reads the state from this node's copy of the registry.
@@ -25,7 +25,7 @@ pub(crate) struct PluginState {
 struct Last {
     /// The last change of the registry's settings that this node has looked at.
     seen: Revision,
-    /// The state as of the last change of pools or rights. Changes of other settings do not replace the state.
+    /// The state as of the last change of pools or privileges. Changes of other settings do not replace the state.
     state: Arc<PushedState>,
 }
 
@@ -53,8 +53,8 @@ impl StateSource for PluginState {
         if let Some(new) = new {
             last.seen = new.revision;
             let old = &last.state;
-            if (&new.pools, &new.rights, &new.registry_id)
-                != (&old.pools, &old.rights, &old.registry_id)
+            if (&new.pools, &new.privileges, &new.registry_id)
+                != (&old.pools, &old.privileges, &old.registry_id)
             {
                 last.state = Arc::new(new);
             }
@@ -104,11 +104,11 @@ fn state_of(registry: &Registry, group: &str, admins: &Members) -> PushedState {
         revision: revision_of(registry),
         registry_id: registry.registry_id().map(str::to_owned),
         pools: pools.collect(),
-        rights: PushedRights {
-            mode: match registry.rights_mode() {
-                RightsMode::Unspecified | RightsMode::Off => "OFF",
-                RightsMode::Report => "REPORT",
-                RightsMode::On => libra_actors::spark::RIGHTS_ON,
+        privileges: PushedPrivileges {
+            mode: match registry.authorization_mode() {
+                AuthorizationMode::Unspecified | AuthorizationMode::Off => "OFF",
+                AuthorizationMode::Report => "REPORT",
+                AuthorizationMode::On => libra_actors::spark::AUTHORIZATION_ON,
             },
             groups: groups.map(str::to_owned).collect(),
             grants: grants.into_iter().map(GrantMessage::from).collect(),

@@ -15,7 +15,7 @@ use libra_proto::registry::{
     ServerRecord, ServerState, Sharing, applied, command,
 };
 use libra_proto::secrets::{REDACTED, redact, redact_conf, redact_setting};
-use libra_proto::types::{DEFAULT_GROUP, ServerGroupName, parking_name};
+use libra_proto::types::{DEFAULT_GROUP, ServerGroupName, suspended_server_name};
 use libra_raft::registry::Registry;
 
 use crate::sessions::losses::blocked_sessions;
@@ -323,7 +323,7 @@ impl Reader<'_> {
         servers.retain(|it| !it.is_fixed() || is_fixed || registry.is_server_in_use(&it.id));
         // So bi-9 comes before bi-10.
         servers.sort_by_key(|it| it.id.len());
-        let (need, why) = if kind == ServerGroupKind::Exclusive {
+        let (desired_servers, why) = if kind == ServerGroupKind::Exclusive {
             let taken = servers.iter().filter(|it| !it.session_id.is_empty());
             (
                 taken.count() as u32,
@@ -331,8 +331,8 @@ impl Reader<'_> {
             )
         } else {
             let load = GroupLoad::read(registry, self.config, self.servers, name, self.now_ms);
-            let need = load.group.need();
-            (need.servers, need.to_string())
+            let demand = load.group.demand();
+            (demand.servers, demand.to_string())
         };
         let pools = registry.pools().filter(|it| it.group() == name);
         ServerGroup {
@@ -340,10 +340,10 @@ impl Reader<'_> {
             kind: kind.into(),
             settings: settings.map(shown_settings),
             pools: pools.map(|it| it.name.clone()).collect(),
-            need,
+            desired_servers,
             why,
             servers: servers.iter().map(|it| self.server(it)).collect(),
-            parked_sessions: registry.session_count_at(&parking_name(name)) as u64,
+            suspended_sessions: registry.session_count_at(&suspended_server_name(name)) as u64,
             lacks_shared_catalog: if is_fixed {
                 self.lack_shared_catalog(&servers)
             } else {
@@ -370,12 +370,12 @@ impl Reader<'_> {
             action: it.action().label(),
             server: it.server.clone(),
             reason: redact(&it.reason).into_owned(),
-            need: it.need,
+            desired_servers: it.desired_servers,
             servers: it.servers,
         });
         let samples = record.samples.iter().map(|it| admin::ServerGroupSample {
             at_ms: it.at_ms,
-            need: it.need,
+            desired_servers: it.desired_servers,
             servers: it.servers,
         });
         Some(ServerGroup {
@@ -383,7 +383,7 @@ impl Reader<'_> {
                 count: it.count,
                 at_ms: it.at_ms,
                 reason: redact(&it.reason).into_owned(),
-                lacked_room: it.lacked_room,
+                no_capacity: it.no_capacity,
             }),
             changes: changes.collect(),
             samples: samples.collect(),
@@ -420,7 +420,7 @@ impl Reader<'_> {
             (false, session) => &format!("it belongs to the session {session}"),
         };
         let driver = record.driver.clone().unwrap_or_default();
-        let waits_for = GroupLoad::lacks_room(record, self.now_ms).then(|| record.waits_for());
+        let waits_for = GroupLoad::lacks_capacity(record, self.now_ms).then(|| record.waits_for());
         let demand = registry.demand(&server_name);
         admin::Server {
             id: record.id.clone(),

@@ -35,8 +35,8 @@ pub struct Agent {
     /// `None` = the user's default pool.
     pub pool: Option<String>,
     pub tags: Vec<String>,
-    /// False switches the reuse of results off.
-    pub reuse: Option<bool>,
+    /// False switches the result cache off.
+    pub cache: Option<bool>,
 }
 
 /// What a model asks for. All but [`Self::Execute`] run as a reader, whatever the credential.
@@ -124,7 +124,7 @@ impl StatementService {
                 "agents have read-only access. An operator can set libra.mcp to `write`".to_owned(),
             ));
         }
-        if self.rights.statement_access(caller).is_reader {
+        if self.privileges.statement_access(caller).is_reader {
             return Err(forbidden("the token is for reading only".to_owned()));
         }
         Ok(())
@@ -171,7 +171,7 @@ impl StatementService {
             parameters,
             pool: agent.pool,
             tags: agent.tags,
-            reuse: agent.reuse,
+            cache: agent.cache,
             timeout_seconds: caller.only_reads.then_some(READ_TIMEOUT_SECONDS),
             ..SubmitRequest::sql(sql)
         };

@@ -317,7 +317,7 @@ fn past(record: StatementRecord) -> StatementSnapshot {
         waiting_for: None,
         is_spark_busy: false,
         is_past: true,
-        reused_result: None,
+        cached_result: None,
     }
 }
 

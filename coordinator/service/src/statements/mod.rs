@@ -5,7 +5,7 @@ pub(crate) mod dbt;
 pub(crate) mod history;
 pub(crate) mod operations;
 pub(crate) mod profile;
-pub(crate) mod reuse;
+pub(crate) mod result_cache;
 mod second_attempt;
 pub(crate) mod submit;
 pub(crate) mod tags;

@@ -81,7 +81,7 @@ impl OperationService {
             .may_run()
             .and(self.pools.check_pool(caller, &query.pool));
         if may_run.and(self.core.refuse_while_draining()).is_err()
-            || self.rights.checks_rights(caller)
+            || self.privileges.checks_privileges(caller)
             || self.core.options.token_source.is_some()
         {
             return false;
@@ -135,7 +135,7 @@ impl OperationService {
             operation_id: operation.operation_id,
             source: StatementSource::Connect.into(),
             credential: caller.credential(),
-            access: Some(Box::new(self.rights.statement_access(caller))),
+            access: Some(Box::new(self.privileges.statement_access(caller))),
             sender: caller.identity().map(|it| Box::new(it.to_use())),
             failed: operation.failed.map(Box::new),
             forwarded: Some(Box::new(Forwarded {
@@ -279,7 +279,7 @@ impl OperationService {
                 state: state.into(),
                 error: error.clone(),
                 written: written.unwrap_or_default().into(),
-                needs_cleanup: keeps_slot,
+                leaves_orphan: keeps_slot,
                 spark_session_id: spark_session_id.to_owned(),
                 session_state: session_state.clone(),
                 ..Finish::default()

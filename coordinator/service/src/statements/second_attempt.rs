@@ -1,4 +1,4 @@
-//! Checks the second attempt of a write like a new statement. Spark checks the rights on tables.
+//! Checks the second attempt of a write like a new statement. Spark checks the privileges on tables.
 
 use libra_proto::registry::{StatementAccess, StatementRecord};
 
@@ -19,7 +19,7 @@ impl BackgroundService {
             return Ok(access);
         }
         let (user, pool) = (&statement.user, &statement.pool);
-        let now = self.rights.access_of(user);
+        let now = self.privileges.access_of(user);
         access.groups.retain(|it| now.groups.contains(it));
         access.is_admin &= now.is_admin;
         if !access.is_admin {

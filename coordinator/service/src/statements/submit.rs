@@ -305,7 +305,7 @@ impl StatementService {
         submission: Submission,
     ) -> Result<Submit, ServiceError> {
         let request = submission.request;
-        let reuse = self.wanted_reuse(caller, &request, submission.source);
+        let cache = self.wanted_lookup(caller, &request, submission.source);
         let pool = request
             .pool
             .unwrap_or_else(|| self.pools.default_pool(caller));
@@ -366,7 +366,7 @@ impl StatementService {
             (None, Mode::Shared | Mode::Unspecified) => (submission.session, None),
         };
         let refused = job_property_set_by(&request.code);
-        let mut access = self.rights.statement_access(caller);
+        let mut access = self.privileges.statement_access(caller);
         access.is_reader |= caller.only_reads;
         let mut submit = Submit {
             failed: refused.map(|key| Box::new(cannot_set(key))),
@@ -397,8 +397,8 @@ impl StatementService {
             credential: caller.credential(),
             access: Some(Box::new(access)),
             sender: caller.identity().map(|it| Box::new(it.to_use())),
-            reuse,
-            allows_shortcut: request.reuse != Some(false),
+            cache,
+            allows_coordinator_cache: request.cache != Some(false),
             ..Submit::default()
         };
         label_dbt_statement(&mut submit);

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use libra_proto::admin::{WaitReason, WaitingFor};
-use libra_proto::registry::{CleanupRecord, SessionRecord, StatementRecord, StatementState};
+use libra_proto::registry::{OrphanedOperationRecord, SessionRecord, StatementRecord, StatementState};
 use libra_proto::types::{JobId, NodeId, SessionId};
 use libra_raft::registry::{self, Registry, holds_slot};
 
@@ -51,7 +51,7 @@ impl StatementService {
             let mut waiting_for = with_kept_slots(registry, job, waiting_for);
             let session = statement.and_then(|it| registry.session(&it.session_id.parse().ok()?));
             let lacks_server = |it: &&SessionRecord| match waiting_for.reason() {
-                WaitReason::SessionStarting => it.is_parked(),
+                WaitReason::SessionStarting => it.is_suspended(),
                 // Another server is of no use to a session that has all slots of its own.
                 WaitReason::Slot => it.session_id.parse().is_ok_and(|id| {
                     registry.counts(&id).running < registry.slots_taken(&it.server).into()
@@ -98,13 +98,13 @@ impl StatementService {
         )
         .group;
         let ready = group.servers.iter().filter(|it| it.is_ready()).count();
-        (group.need().servers as usize > ready).then_some(())?;
+        (group.demand().servers as usize > ready).then_some(())?;
         let max = group.limits?.max;
         let starting = group.servers.iter().filter(|it| it.is_starting());
         let failed = registry.server_group(name)?.failed_starts.as_ref();
-        match (starting.min_by_key(|it| it.lacks_room), failed) {
-            (Some(it), _) if it.lacks_room => Some((
-                WaitReason::NoRoom,
+        match (starting.min_by_key(|it| it.lacks_capacity), failed) {
+            (Some(it), _) if it.lacks_capacity => Some((
+                WaitReason::NoCapacity,
                 format!(
                     "{} waits for {}",
                     it.id,
@@ -115,7 +115,7 @@ impl StatementService {
             _ if group.servers.len() >= max as usize => {
                 Some((WaitReason::GroupAtMax, format!("max of {name} is {max}")))
             }
-            (_, Some(it)) if it.lacked_room => Some((WaitReason::NoRoom, it.reason.clone())),
+            (_, Some(it)) if it.no_capacity => Some((WaitReason::NoCapacity, it.reason.clone())),
             (_, Some(it)) => Some((
                 WaitReason::ServerStarting,
                 format!("the last start has failed: {}", it.reason),
@@ -257,8 +257,8 @@ fn with_kept_slots(registry: &Registry, job: JobId, waiting_for: WaitingFor) -> 
     }
 }
 
-fn job_ids<'a>(cleanups: impl Iterator<Item = &'a CleanupRecord>) -> Vec<String> {
-    cleanups
-        .map(|cleanup| JobId(cleanup.job).to_string())
+fn job_ids<'a>(orphaned_operations: impl Iterator<Item = &'a OrphanedOperationRecord>) -> Vec<String> {
+    orphaned_operations
+        .map(|orphan| JobId(orphan.job).to_string())
         .collect()
 }

@@ -41,10 +41,10 @@ impl UserService {
         }
         let mut outcome = self.set_disabled(caller, name, true).await?;
         outcome.stopped = outcome.changed.then_some(work);
-        if !self.rights.admins_among(&[name.to_owned()]).is_empty() {
+        if !self.privileges.admins_among(&[name.to_owned()]).is_empty() {
             outcome.warnings.push(format!(
-                "Views owned by {name} still run with an administrator's rights. Transfer them before you remove the \
-                 user's administrator token or group: libra admin users hand-over {name} --to USER"
+                "Views owned by {name} still run with an administrator's privileges. Transfer them before you remove the \
+                 user's administrator token or group: libra admin users reassign-owned {name} --to USER"
             ));
         }
         if !self.auth.requires_authentication() {

@@ -7,7 +7,7 @@ use libra_proto::registry::{ChangeGroup, GroupSource, command};
 use libra_proto::types::sorted_names;
 use libra_raft::registry::Registry;
 
-use crate::auth::rights::grants_in_force;
+use crate::auth::privileges::grants_in_force;
 use crate::auth::tokens::{name_error, user_name_error};
 use crate::{Caller, ErrorCode, FieldError, Role, ServiceError, UserService};
 
@@ -147,14 +147,14 @@ impl UserService {
             forget_external,
             ..change
         };
-        let admins = self.rights.admins_among(users);
+        let admins = self.privileges.admins_among(users);
         let mut outcome = self
             .commit_members(caller, change, Vec::from_iter(warning))
             .await?;
         if staying.is_empty() {
             outcome
                 .warnings
-                .extend(self.rights.warnings_about_former_admins(&admins));
+                .extend(self.privileges.warnings_about_former_admins(&admins));
             return Ok(outcome);
         }
         let sentences = staying.iter().map(|(user, source)| {

@@ -69,12 +69,12 @@ impl UserService {
         let user = self
             .core
             .view(|registry| registry.token(id).map(|it| it.user.clone()));
-        let admins = self.rights.admins_among(user.as_slice());
+        let admins = self.privileges.admins_among(user.as_slice());
         let changed = self
             .core
             .change_on_all_nodes(caller, command::Kind::RevokeToken(revoke))
             .await?;
-        let warnings = self.rights.warnings_about_former_admins(&admins);
+        let warnings = self.privileges.warnings_about_former_admins(&admins);
         Ok(RevokeTokenResponse { changed, warnings })
     }
 

@@ -1,7 +1,7 @@
 //! The files of batches: the output of each batch, and the contents of files that users have uploaded.
 //!
 //! - `disk`: the files below `<data-dir>/batches/`.
-//! - `remote`: reads files from other nodes, and copies them.
+//! - `remote`: reads files from other nodes, and replicates them.
 //!
 //! **Invariant:** a content gets its final name, its SHA-256, only when it is complete and durable. A log is durable up
 //! to the length that it reports.

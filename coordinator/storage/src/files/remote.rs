@@ -1,26 +1,26 @@
-//! Reads files of batches from other nodes, and copies them.
+//! Reads files of batches from other nodes, and replicates them.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use libra_proto::registry::Holder;
+use libra_proto::registry::Replica;
 use libra_proto::types::NodeId;
 
 use super::{BatchFileError, BatchFileKey, BatchFiles, MAX_READ_BYTES};
 
-/// The lowest expected speed at which a node copies, in bytes per second. Timeouts are calculated with this speed.
-const MIN_COPIED_BYTES_PER_SECOND: u64 = 4 << 20;
+/// The lowest expected speed at which a node replicates, in bytes per second. Timeouts are calculated with this speed.
+const MIN_REPLICATED_BYTES_PER_SECOND: u64 = 4 << 20;
 
 impl BatchFiles {
-    /// Reads the next bytes of a file, from this node or from one of the file's holders. Returns no bytes at the
+    /// Reads the next bytes of a file, from this node or from one of the file's replicas. Returns no bytes at the
     /// current end of the file.
     ///
     /// # Errors
-    /// When no holder answers.
+    /// When no replica answers.
     pub async fn read(
         &self,
         key: &BatchFileKey,
-        holders: &[Holder],
+        replicas: &[Replica],
         from: u64,
     ) -> Result<Bytes, BatchFileError> {
         let (data, length) = self.read_here(key, from, MAX_READ_BYTES).await?;
@@ -31,10 +31,10 @@ impl BatchFiles {
             return Ok(data);
         };
         let this_node = peers.this_node();
-        let is_holder = holders.iter().any(|it| it.node_id == this_node.0);
-        let mut has_answer = length > 0 || is_holder;
+        let has_replica = replicas.iter().any(|it| it.node_id == this_node.0);
+        let mut has_answer = length > 0 || has_replica;
         let mut failed = None;
-        for node in peers.other_holders(holders) {
+        for node in peers.other_replicas(replicas) {
             match peers
                 .read_file(node, key.to_message(), from, MAX_READ_BYTES)
                 .await
@@ -45,7 +45,7 @@ impl BatchFiles {
             }
         }
         if !has_answer {
-            // The history names only the first holders. Other nodes may have got copies since.
+            // The history names only the first replicas. Other nodes may have got the file since.
             for node in peers.others() {
                 let read = peers.read_file(node.node_id, key.to_message(), from, MAX_READ_BYTES);
                 if let Some(response) = read.await.ok().filter(|it| !it.data.is_empty()) {
@@ -62,12 +62,12 @@ impl BatchFiles {
         }
     }
 
-    /// Asks each holder for the length of its copy of the file. Leaves out holders that do not answer.
+    /// Asks each replica for the length of the file. Leaves out replicas that do not answer.
     pub async fn lengths(
         &self,
         key: &BatchFileKey,
         this_node: NodeId,
-        holders: &[Holder],
+        replicas: &[Replica],
     ) -> Vec<(NodeId, u64)> {
         let mut lengths = Vec::new();
         if let Ok(Some(length)) = self.length_here(key).await {
@@ -76,7 +76,7 @@ impl BatchFiles {
         let Some(peers) = self.store.peers() else {
             return lengths;
         };
-        for node in peers.other_holders(holders) {
+        for node in peers.other_replicas(replicas) {
             if let Ok(response) = peers.read_file(node, key.to_message(), 0, 0).await {
                 lengths.push((node, response.length));
             }
@@ -84,8 +84,8 @@ impl BatchFiles {
         lengths
     }
 
-    /// Whether a file was deleted: all of its holders answer, and no holder has any part of the file.
-    pub async fn is_deleted(&self, key: &BatchFileKey, holders: &[Holder]) -> bool {
+    /// Whether a file was deleted: all of its replicas answer, and none has any part of the file.
+    pub async fn is_deleted(&self, key: &BatchFileKey, replicas: &[Replica]) -> bool {
         if !matches!(self.length_here(key).await, Ok(None)) {
             return false;
         }
@@ -93,8 +93,8 @@ impl BatchFiles {
             return true;
         };
         let this_node = peers.this_node();
-        let mut has_answer = holders.iter().any(|it| it.node_id == this_node.0);
-        for node in peers.other_holders(holders) {
+        let mut has_answer = replicas.iter().any(|it| it.node_id == this_node.0);
+        for node in peers.other_replicas(replicas) {
             match peers.read_file(node, key.to_message(), 0, 0).await {
                 Ok(response) if response.length == 0 => has_answer = true,
                 Ok(_) | Err(_) => return false,
@@ -120,74 +120,74 @@ impl BatchFiles {
         None
     }
 
-    /// Makes other nodes store a copy of a file that this node has. Returns the nodes that have the file afterwards.
+    /// Makes other nodes store a replica of a file that this node has. Returns the nodes that have the file afterwards.
     /// There may be fewer than `wanted`.
     pub async fn spread(&self, key: &BatchFileKey, length: u64, wanted: usize) -> Vec<NodeId> {
-        let mut copies = Vec::new();
+        let mut replicas = Vec::new();
         let Some(peers) = self.store.peers() else {
-            return copies;
+            return replicas;
         };
         let mut others = peers.others();
-        // Spreads the copies.
+        // Spreads the replicas.
         let turn = usize::try_from(length).unwrap_or_default();
         let skipped = turn.checked_rem(others.len()).unwrap_or_default();
         others.rotate_left(skipped);
         for node in others {
-            if copies.len() >= wanted {
+            if replicas.len() >= wanted {
                 break;
             }
-            let holder = peers.this_node();
-            match self.copy_to(node.node_id, key, length, holder).await {
-                Ok(()) => copies.push(node.node_id),
+            let source = peers.this_node();
+            match self.replicate_to(node.node_id, key, length, source).await {
+                Ok(()) => replicas.push(node.node_id),
                 Err(error) => {
                     let node = node.node_id;
-                    tracing::warn!(%error, %node, file = %key, "a copy is not stored");
+                    tracing::warn!(%error, %node, file = %key, "a replica is not stored");
                 }
             }
         }
-        copies
+        replicas
     }
 
-    /// Makes the node `to` fetch a file from the node `holder`, and store it.
+    /// Makes the node `to` fetch a file from the node `source`, and store it.
     ///
     /// # Errors
     /// When one of the nodes does not answer, or the file cannot be stored.
-    pub async fn copy_to(
+    pub async fn replicate_to(
         &self,
         to: NodeId,
         key: &BatchFileKey,
         length: u64,
-        holder: NodeId,
+        source: NodeId,
     ) -> Result<(), BatchFileError> {
         let Some(peers) = self.store.peers() else {
             let file = key.to_string();
             return Err(BatchFileError::Nowhere { file });
         };
         if to == peers.this_node() {
-            return self.fetch(key, length, holder).await;
+            return self.fetch(key, length, source).await;
         }
-        let seconds = length / MIN_COPIED_BYTES_PER_SECOND;
+        let seconds = length / MIN_REPLICATED_BYTES_PER_SECOND;
         let limit = peers.response_timeout() + Duration::from_secs(seconds);
         let file = key.to_message();
-        let copying = peers.copy_file(to, limit, file, length, holder);
-        Ok(copying.await?)
+        let replication = peers.replicate_file(to, limit, file, length, source);
+        Ok(replication.await?)
     }
 
-    /// Fetches a file from the node `holder`, and stores it on this node. Returns when the file is durable.
+    /// Fetches a file from the node `source`, and stores it on this node. Returns when the file is durable.
     ///
     /// # Errors
-    /// When `holder` does not answer or has only a part of the file, or when the file cannot be stored.
+    /// When `source` does not answer or has only a part of the file, or when the file cannot be stored.
     pub(crate) async fn fetch(
         &self,
         key: &BatchFileKey,
         length: u64,
-        holder: NodeId,
+        source: NodeId,
     ) -> Result<(), BatchFileError> {
         match key {
             BatchFileKey::Log(batch, attempt) => {
                 let mut at = self.length_here(key).await?.unwrap_or_default();
                 while at < length {
-                    let data = self.read_from(holder, key, at).await?;
+                    let data = self.read_from(source, key, at).await?;
                     at = self.append(*batch, *attempt, at, data).await?;
                 }
                 Ok(())
@@ -196,7 +196,7 @@ impl BatchFiles {
                 // Stores the content even if this node has it, because the old file may be about to be removed.
                 let mut upload = self.upload().await?;
                 while upload.length() < length {
-                    let data = self.read_from(holder, key, upload.length()).await?;
+                    let data = self.read_from(source, key, upload.length()).await?;
                     upload.write(data).await?;
                 }
                 let received = upload.finish().await?;
@@ -212,7 +212,7 @@ impl BatchFiles {
 
     async fn read_from(
         &self,
-        holder: NodeId,
+        source: NodeId,
         key: &BatchFileKey,
         from: u64,
     ) -> Result<Bytes, BatchFileError> {
@@ -220,7 +220,7 @@ impl BatchFiles {
             file: key.to_string(),
         };
         let peers = self.store.peers().ok_or_else(nowhere)?;
-        let reading = peers.read_file(holder, key.to_message(), from, MAX_READ_BYTES);
+        let reading = peers.read_file(source, key.to_message(), from, MAX_READ_BYTES);
         let response = reading.await?;
         let data = Some(response.data).filter(|data| !data.is_empty());
         data.ok_or_else(nowhere)

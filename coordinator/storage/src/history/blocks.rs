@@ -13,7 +13,7 @@ pub(super) const IDS_PER_BLOCK: u64 = 4_096;
 /// A search reads at most one span of blocks with one query. That must take much less time than its time limit.
 pub(super) const BLOCKS_PER_SPAN: u64 = 64;
 
-/// Hits of shortcuts have summaries of their own, because they have a quota of their own. `block_values` can keep a
+/// Coordinator cache hits have summaries of their own, because they have a quota of their own. `block_values` can keep a
 /// value whose statements were removed.
 pub(super) const TABLES: &str = "
     CREATE TABLE blocks (
@@ -83,7 +83,7 @@ pub(super) fn summarize(
 }
 
 /// The id of the oldest statement that a quota of `max` statements keeps. 0 if the history has fewer. `is_hit` selects
-/// the hits of shortcuts, or all other statements.
+/// the coordinator cache hits, or all other statements.
 pub(super) fn oldest_in_quota(
     connection: &Connection,
     is_hit: bool,

@@ -128,7 +128,7 @@ async fn fetch(
 /// A table that two histories compare in blocks.
 #[derive(Debug, Clone, Copy)]
 enum Table {
-    /// Those from the id `first_job` on, and the hits of shortcuts from `first_hit` on.
+    /// Those from the id `first_job` on, and the coordinator cache hits from `first_hit` on.
     Statements {
         first_job: u64,
         first_hit: u64,

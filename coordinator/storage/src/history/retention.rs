@@ -18,11 +18,11 @@ use super::{batch_table, load, sums};
 pub(super) struct Retention {
     /// Statements that ended earlier are removed.
     pub(super) since_ms: u64,
-    /// The oldest statements beyond this number are removed. Hits of shortcuts are counted apart.
+    /// The oldest statements beyond this number are removed. Coordinator cache hits are counted apart.
     pub(super) max: u32,
     /// Statements that ended at this time or later stay in any case.
     pub(super) kept_from_ms: u64,
-    /// The same for hits of shortcuts.
+    /// The same for coordinator cache hits.
     pub(super) hits_kept_from_ms: u64,
     /// These statements stay too, however old they are.
     pub(super) in_use: Arc<BTreeSet<JobId>>,

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_proto::admin::FullHistory;
-use libra_proto::registry::{Shortcut, StatementRecord};
+use libra_proto::registry::{CoordinatorCacheEntry, StatementRecord};
 use libra_proto::secrets;
 use libra_proto::types::JobId;
 use parking_lot::Mutex;
@@ -326,7 +326,7 @@ fn insert(
         statement.submitted_at_ms,
         statement.completed_at_ms,
         ran_ms,
-        statement.is_shortcut_hit(),
+        statement.is_coordinator_hit(),
         statement.lineage_number,
     ])?;
     if added == 0 {
@@ -339,13 +339,13 @@ fn insert(
     let mut record = secrets::redact_statement(statement).into_owned();
     if let Some(result) = &mut record.result {
         // The result's rows are deleted long before the statement leaves the history, so their location is not stored.
-        (result.inline, result.holders) = Default::default();
+        (result.inline, result.replicas) = Default::default();
     }
-    // The rest of a shortcut matters only to the registry, and can have the state of a session.
-    record.shortcut = statement.shortcut_obstacle().map(|it| {
-        Box::new(Shortcut {
-            obstacle: it.to_owned(),
-            ..Shortcut::default()
+    // The rest of a cache entry matters only to the registry, and can have the state of a session.
+    record.cache_entry = statement.coordinator_miss_reason().map(|it| {
+        Box::new(CoordinatorCacheEntry {
+            miss_reason: it.to_owned(),
+            ..CoordinatorCacheEntry::default()
         })
     });
     let mut add = transaction.prepare_cached("INSERT INTO records VALUES (?1, ?2)")?;

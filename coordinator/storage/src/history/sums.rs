@@ -44,7 +44,8 @@ const AMOUNTS: [Amount; 12] = [
     ("core_wait_ms", |it| &mut it.core_wait_ms),
     ("preempted_tasks", |it| &mut it.preempted_tasks),
     ("preempted_core_ms", |it| &mut it.preempted_core_ms),
-    ("reused_results", |it| &mut it.reused_results),
+    // Existing history files have this column name.
+    ("reused_results", |it| &mut it.cache_hits),
     ("saved_core_ms", |it| &mut it.saved_core_ms),
 ];
 

@@ -628,10 +628,10 @@ async fn a_stream_counts_once_on_each_of_its_days_whenever_a_node_looks() {
 }
 
 #[tokio::test]
-async fn hits_of_shortcuts_displace_only_hits_and_do_not_come_back_from_other_nodes() {
+async fn coordinator_hits_displace_only_hits_and_do_not_come_back_from_other_nodes() {
     let all = (1..=9).map(|job| {
         let mut record = statement(job, "ann", "TABLE t");
-        record.reuse.get_or_insert_default().shortcut_job = u64::from(job > 2);
+        record.cache.get_or_insert_default().entry_job = u64::from(job > 2);
         record
     });
     let (kept, other) = (
@@ -655,7 +655,7 @@ async fn hits_of_shortcuts_displace_only_hits_and_do_not_come_back_from_other_no
 async fn unsent_lineage_outlives_the_quota_of_hits_up_to_a_limit() {
     let hit = |job| {
         let mut record = statement(job, "ann", "TABLE t");
-        record.reuse.get_or_insert_default().shortcut_job = 99;
+        record.cache.get_or_insert_default().entry_job = 99;
         record
     };
     let kept = TestHistory::with((1..=9).map(hit)).await;
@@ -722,7 +722,7 @@ fn scattered() -> Vec<StatementRecord> {
         if job % 9_000 < 200 {
             (record.pool, record.state) = ("rare".to_owned(), StatementState::Failed.into());
         }
-        record.reuse.get_or_insert_default().shortcut_job = job % 4 / 3;
+        record.cache.get_or_insert_default().entry_job = job % 4 / 3;
         record
     };
     (1..32_000).step_by(97).map(of).collect()
@@ -845,7 +845,7 @@ async fn quotas_and_summaries_are_exact_within_a_block() {
     let newest = |is_hit| {
         all.iter()
             .rev()
-            .filter(move |it| it.is_shortcut_hit() == is_hit)
+            .filter(move |it| it.is_coordinator_hit() == is_hit)
             .take(70)
     };
     let rest = TestHistory::with(newest(false).chain(newest(true)).cloned()).await;

@@ -11,12 +11,12 @@ use std::time::Duration;
 use futures::TryFutureExt as _;
 use libra_proto::peer::peer_client::PeerClient;
 use libra_proto::peer::{
-    BatchFileId, CopyFileRequest, CopyLength, CopyResultRequest, FileId, FindResultRequest,
+    BatchFileId, ReplicateFileRequest, ReplicaLength, ReplicateResultRequest, FileId, FindResultRequest,
     FollowResultRequest, FollowResultResponse, LiveUpdate, ReadFileRequest, ReadFileResponse,
     ReadHistoryRequest, ReadHistoryResponse, ReadPosition, ReadResultRequest, ReadResultResponse,
     StoreResultRequest, WatchLiveRequest,
 };
-use libra_proto::registry::Holder;
+use libra_proto::registry::Replica;
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::{Epoch, JobId, NodeId};
 use libra_raft::Dial;
@@ -46,9 +46,9 @@ pub struct PeerOptions {
     pub connect_timeout: Duration,
     /// Timeout for the first response to a short call, and for each further message of a stream.
     pub response_timeout: Duration,
-    /// How long another node may take to store the next part of its copy of an unfinished result. After this time, the
-    /// copy is given up.
-    pub copy_timeout: Duration,
+    /// How long another node may take to store the next part of its replica of an unfinished result. After this time, the
+    /// replica is given up.
+    pub replication_timeout: Duration,
     /// Function that opens a channel to another node.
     pub dial: Dial,
 }
@@ -60,7 +60,7 @@ impl PeerOptions {
             peer_identity,
             connect_timeout: Duration::from_secs(1),
             response_timeout: Duration::from_secs(3),
-            copy_timeout: Duration::from_secs(1),
+            replication_timeout: Duration::from_secs(1),
             dial: Arc::new(Endpoint::connect_lazy),
         }
     }
@@ -117,16 +117,16 @@ impl Peers {
         nodes
     }
 
-    /// The other nodes among the holders of a file that still have the same data directory. Nodes that are down come last,
+    /// The other nodes among the replicas of a file that still have the same data directory. Nodes that are down come last,
     /// because a request to such a node can take until its timeout.
-    pub(crate) fn other_holders(&self, holders: &[Holder]) -> Vec<NodeId> {
-        let known = holders.iter().filter_map(|holder| {
-            let node = self.node(NodeId(holder.node_id))?;
-            (node.store_uuid == holder.store_uuid).then_some(node.node_id)
+    pub(crate) fn other_replicas(&self, replicas: &[Replica]) -> Vec<NodeId> {
+        let known = replicas.iter().filter_map(|replica| {
+            let node = self.node(NodeId(replica.node_id))?;
+            (node.store_uuid == replica.store_uuid).then_some(node.node_id)
         });
         let mut others: Vec<_> = known.filter(|node| *node != self.this_node()).collect();
         let up = self.others();
-        others.sort_by_key(|holder| up.iter().all(|node| node.node_id != *holder));
+        others.sort_by_key(|replica| up.iter().all(|node| node.node_id != *replica));
         others
     }
 
@@ -140,10 +140,10 @@ impl Peers {
         self.inner.options.response_timeout
     }
 
-    /// How long another node may take to store the next part of its copy of an unfinished result. After this time, the
-    /// copy is given up.
-    pub fn copy_timeout(&self) -> Duration {
-        self.inner.options.copy_timeout
+    /// How long another node may take to store the next part of its replica of an unfinished result. After this time, the
+    /// replica is given up.
+    pub fn replication_timeout(&self) -> Duration {
+        self.inner.options.replication_timeout
     }
 
     pub fn peer_identity(&self) -> &PeerIdentity {
@@ -219,7 +219,7 @@ impl Peers {
         within(node, self.response_timeout(), watching).await
     }
 
-    /// Starts to write a copy of a result to `node`. `limit` is the timeout for the first response, `trace_parent` the
+    /// Starts to write a replica of a result to `node`. `limit` is the timeout for the first response, `trace_parent` the
     /// statement's trace context.
     pub async fn store_result(
         &self,
@@ -227,7 +227,7 @@ impl Peers {
         limit: Duration,
         trace_parent: Option<&TraceContext>,
         requests: impl futures::Stream<Item = StoreResultRequest> + Send + 'static,
-    ) -> Result<Streaming<CopyLength>, PeerError> {
+    ) -> Result<Streaming<ReplicaLength>, PeerError> {
         let mut client = self.rows(node)?;
         let mut requests = Request::new(requests);
         if let Some(parent) = trace_parent {
@@ -236,7 +236,7 @@ impl Peers {
         within(node, limit, client.store_result(requests)).await
     }
 
-    /// Asks `node` for its longest copy of a result. `None` = it has no copy. From then on, the node refuses writers
+    /// Asks `node` for its longest replica of a result. `None` = it has no replica. From then on, the node refuses writers
     /// of epochs older than `epoch`.
     pub async fn find_result(
         &self,
@@ -285,7 +285,7 @@ impl Peers {
         let client = self.rows(node)?;
         let mut client =
             client.max_decoding_message_size(2 * libra_proto::types::MAX_STATEMENT_BYTES);
-        within(node, self.copy_timeout(), client.read_history(request)).await
+        within(node, self.replication_timeout(), client.read_history(request)).await
     }
 
     /// Reads the next bytes of a batch's file from `node`.
@@ -306,43 +306,43 @@ impl Peers {
         within(node, self.response_timeout(), client.read_file(request)).await
     }
 
-    /// Makes `node` fetch a batch's file from the node `holder`.
-    pub(crate) async fn copy_file(
+    /// Makes `node` fetch a batch's file from the node `source`.
+    pub(crate) async fn replicate_file(
         &self,
         node: NodeId,
         limit: Duration,
         file: BatchFileId,
         length: u64,
-        holder: NodeId,
+        source: NodeId,
     ) -> Result<(), PeerError> {
-        let request = CopyFileRequest {
+        let request = ReplicateFileRequest {
             call: self.peer_identity().call(node),
             file: Some(file),
             length,
-            holder: holder.0,
+            source: source.0,
         };
         let mut client = self.calls(node)?;
-        within(node, limit, client.copy_file(request))
+        within(node, limit, client.replicate_file(request))
             .await
             .map(drop)
     }
 
-    /// Makes `node` copy a sealed result from the node `holder`. Returns the id of the data directory of `node`.
-    pub async fn copy_result(
+    /// Makes `node` replicate a sealed result from the node `source`. Returns the id of the data directory of `node`.
+    pub async fn replicate_result(
         &self,
         node: NodeId,
         limit: Duration,
         file: FileId,
-        holder: NodeId,
+        source: NodeId,
     ) -> Result<String, PeerError> {
-        let request = CopyResultRequest {
+        let request = ReplicateResultRequest {
             call: self.peer_identity().call(node),
             file: Some(file),
-            holder: holder.0,
+            source: source.0,
         };
         let mut client = self.calls(node)?;
-        let copied = within(node, limit, client.copy_result(request)).await?;
-        Ok(copied.store_uuid)
+        let replicated = within(node, limit, client.replicate_result(request)).await?;
+        Ok(replicated.store_uuid)
     }
 }
 

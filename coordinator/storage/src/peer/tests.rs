@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::StreamExt;
 use libra_actors::ports::{ProgressReporter, ResultStorePort};
-use libra_proto::registry::{Holder, ResultManifest};
+use libra_proto::registry::{Replica, ResultManifest};
 use libra_proto::types::{Epoch, JobId, NodeId};
 
 use super::{Contacts, relay};
@@ -18,8 +18,8 @@ use crate::{ReadError, RenderOptions, ResultReader};
 const BATCHES: u64 = 30;
 const ROWS: u64 = 5_000;
 
-fn holder(node: &TestNode) -> Holder {
-    Holder {
+fn replica(node: &TestNode) -> Replica {
+    Replica {
         node_id: node.id.0,
         store_uuid: format!("uuid-{}", node.id),
     }
@@ -31,7 +31,7 @@ async fn on_each(nodes: &[&TestNode], batches: u64, rows: u64) -> ResultManifest
     for node in nodes {
         manifest = stored(&node.store, equal_batches(batches, rows)).await;
     }
-    manifest.holders = nodes.iter().map(|node| holder(node)).collect();
+    manifest.replicas = nodes.iter().map(|node| replica(node)).collect();
     manifest
 }
 
@@ -87,7 +87,7 @@ async fn what_is_read_on_another_node_is_the_same() {
 }
 
 #[tokio::test]
-async fn another_holder_goes_on_when_one_dies_in_the_middle() {
+async fn another_replica_goes_on_when_one_dies_in_the_middle() {
     let (_, nodes) = nodes(3).await;
     let manifest = on_each(&[&nodes[0], &nodes[1]], BATCHES, ROWS).await;
     let expected = download(&nodes[1], &manifest).await;
@@ -110,10 +110,10 @@ async fn another_holder_goes_on_when_one_dies_in_the_middle() {
     assert!(expected == read);
 }
 
-/// Holders that are down are asked last. Otherwise each page of a result would wait until the request to such a holder
+/// Replicas that are down are asked last. Otherwise each page of a result would wait until the request to such a replica
 /// times out.
 #[tokio::test]
-async fn a_holder_that_is_down_is_not_asked_before_the_others() {
+async fn a_replica_that_is_down_is_not_asked_before_the_others() {
     for (batches, rows) in [(1, 3), (BATCHES, ROWS)] {
         let (directory, nodes) = nodes(3).await;
         let manifest = on_each(&[&nodes[0], &nodes[1]], batches, rows).await;
@@ -122,7 +122,7 @@ async fn a_holder_that_is_down_is_not_asked_before_the_others() {
         let expected = download(&nodes[1], &manifest).await;
         assert!(download(&nodes[2], &manifest).await == expected);
         assert_eq!(nodes[0].link.accepted(), 0);
-        // If no other holder is left, the node that is down is asked too. The small result is already cached, so it
+        // If no other replica is left, the node that is down is asked too. The small result is already cached, so it
         // needs no request.
         nodes[0].link.freeze(false);
         nodes[1].link.kill();
@@ -132,7 +132,7 @@ async fn a_holder_that_is_down_is_not_asked_before_the_others() {
 }
 
 #[tokio::test]
-async fn a_damaged_copy_is_refused_and_the_whole_one_read() {
+async fn a_damaged_replica_is_refused_and_the_whole_one_read() {
     let (_, nodes) = nodes(3).await;
     let manifest = on_each(&[&nodes[0], &nodes[1]], BATCHES, ROWS).await;
     let expected = download(&nodes[1], &manifest).await;
@@ -141,17 +141,17 @@ async fn a_damaged_copy_is_refused_and_the_whole_one_read() {
     damaged[middle] ^= 1;
     fs::write(file(&nodes[0]), &damaged).unwrap();
     let reader = nodes[2].store.reader(JOB, &manifest).await.unwrap();
-    // The holder has the undamaged file in its cache, so only the reader can detect the damage.
+    // The replica has the undamaged file in its cache, so only the reader can detect the damage.
     assert!(arrow(&reader).await == expected);
     assert!(nodes[1].link.sent() > 100_000, "it turned away");
-    // A holder that has not read its damaged file yet detects the damage itself.
+    // A replica that has not read its damaged file yet detects the damage itself.
     let (_, others) = self::nodes(3).await;
     let mut manifest = on_each(&[&others[1]], BATCHES, ROWS).await;
-    manifest.holders.insert(0, holder(&others[0]));
+    manifest.replicas.insert(0, replica(&others[0]));
     fs::write(file(&others[0]), &damaged).unwrap();
     assert!(download(&others[2], &manifest).await == expected);
     assert!(others[0].link.sent() < 10_000, "nothing of it was sent");
-    // A node whose own copy is damaged reads the result from another node.
+    // A node whose own replica is damaged reads the result from another node.
     assert!(download(&others[0], &manifest).await == expected);
 }
 
@@ -160,22 +160,22 @@ async fn reports_an_unavailable_result_in_time() {
     let (directory, nodes) = nodes(3).await;
     let mut manifest = on_each(&[&nodes[0]], 1, 3).await;
     let asked = Instant::now();
-    manifest.holders = vec![holder(&nodes[1])];
+    manifest.replicas = vec![replica(&nodes[1])];
     let error = nodes[2].store.reader(JOB, &manifest).await.unwrap_err();
-    let told = "the result of job-7 is lost: every stored copy is gone; node 2: the result of job-7 \
+    let told = "the result of job-7 is lost: every replica is gone; node 2: the result of job-7 \
                 is not stored here (NotFound)";
     assert_eq!(
         error.to_string(),
         told.replace("node 2", &format!("node {}", nodes[1].id))
     );
     assert!(matches!(error, ReadError::Gone { .. }));
-    // A node with a new data directory is no holder any more.
-    manifest.holders[0] = holder(&nodes[0]);
-    manifest.holders[0].store_uuid = "before".to_owned();
+    // A node with a new data directory has lost its replica.
+    manifest.replicas[0] = replica(&nodes[0]);
+    manifest.replicas[0].store_uuid = "before".to_owned();
     let error = nodes[2].store.reader(JOB, &manifest).await.unwrap_err();
     assert!(matches!(error, ReadError::Gone { .. }), "{error}");
-    // One holder is disconnected, the other one is frozen.
-    manifest.holders = vec![holder(&nodes[0]), holder(&nodes[1])];
+    // One replica is disconnected, the other one is frozen.
+    manifest.replicas = vec![replica(&nodes[0]), replica(&nodes[1])];
     nodes[0].link.kill();
     nodes[1].link.freeze(true);
     let error = nodes[2].store.reader(JOB, &manifest).await.unwrap_err();
@@ -225,7 +225,7 @@ async fn a_call_for_another_cluster_or_node_is_refused() {
     known.node_id = NodeId(5);
     directory.put(known);
     let mut elsewhere = manifest.clone();
-    elsewhere.holders[0] = Holder {
+    elsewhere.replicas[0] = Replica {
         node_id: 5,
         store_uuid: "uuid-1".to_owned(),
     };

@@ -82,7 +82,7 @@ impl Cursor {
                     return Ok(stored);
                 }
                 // The node that has sent the damaged record is now excluded. Try again with the next node.
-                Err(ReadError::Damaged { .. }) if self.exclude_holder() => {}
+                Err(ReadError::Damaged { .. }) if self.exclude_replica() => {}
                 Err(error) => return Err(error),
             }
         }
@@ -126,9 +126,9 @@ impl Cursor {
     }
 
     /// Switches to another node, because the current one has sent damaged data. Returns false if no node is left.
-    fn exclude_holder(&mut self) -> bool {
+    fn exclude_replica(&mut self) -> bool {
         match &self.sealed.source {
-            Source::Remote(remote) => remote.exclude_holder(&mut self.remote_stream),
+            Source::Remote(remote) => remote.exclude_replica(&mut self.remote_stream),
             Source::File(_) | Source::Memory(_) | Source::Segment(_) => false,
         }
     }

@@ -22,7 +22,7 @@ pub struct Following {
     job: JobId,
     growth: watch::Receiver<Growth>,
     position: ReadPosition,
-    /// The right to read the rows beyond the size limit. `None` until the reader needs them.
+    /// Permission to read the rows beyond the size limit. `None` until the reader needs them.
     claim: Option<Claim>,
 }
 

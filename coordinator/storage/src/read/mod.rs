@@ -69,18 +69,18 @@ pub enum ReadError {
         tried: String,
     },
     /// No node has the result any more.
-    #[error("the result of {job} is lost: every stored copy is gone{tried}")]
+    #[error("the result of {job} is lost: every replica is gone{tried}")]
     Gone {
         job: JobId,
         /// The errors of all nodes, each with `; ` before it.
         tried: String,
     },
-    /// The stored file does not match its manifest. Another node may have a good copy.
+    /// The stored file does not match its manifest. Another node may have a good replica.
     #[error("result file of {job} is damaged: {cause}")]
     Damaged { job: JobId, cause: String },
     #[error("result file of {job}: {cause}")]
     Io { job: JobId, cause: String },
-    /// Spark sent invalid data, which all copies of the result contain.
+    /// Spark sent invalid data, which all replicas of the result contain.
     #[error("the result of {job} cannot be read: {cause}")]
     Unreadable { job: JobId, cause: String },
 }
@@ -159,10 +159,10 @@ impl ResultReader {
         self.inner.truncated
     }
 
-    /// Whether the rows can be read now. A remote file whose index is cached opens without a call to its holders.
+    /// Whether the rows can be read now. A remote file whose index is cached opens without a call to its replicas.
     pub(crate) async fn is_available(&self) -> bool {
         match &self.inner.source {
-            Source::Remote(remote) => remote.has_holder().await,
+            Source::Remote(remote) => remote.has_replica().await,
             Source::File(_) | Source::Memory(_) | Source::Segment(_) => true,
         }
     }

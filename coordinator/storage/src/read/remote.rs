@@ -1,8 +1,8 @@
 //! Reads a result from other nodes.
 //!
 //! **Invariant:** a node only sends a file with the requested length and hash. If a node fails, even in the middle,
-//! the next *holder* (a node that has the whole result) continues at the same byte. The time to wait for a byte is
-//! limited, and does not grow with the number of holders.
+//! the next replica continues at the same byte. The time to wait for a byte is
+//! limited, and does not grow with the number of replicas.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -25,13 +25,13 @@ use crate::store::ResultStore;
 use crate::store::cache::{CachedFile, file_id};
 use crate::store::index::Index;
 
-/// Maximum time to wait for the next byte of a file, for all its holders together.
+/// Maximum time to wait for the next byte of a file, for all its replicas together.
 const NEXT_BYTE_TIMEOUT: Duration = Duration::from_secs(6);
-/// Pause before all holders of a file are asked a second time.
+/// Pause before all replicas of a file are asked a second time.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// Maximum number of requests to each holder of a file while no byte arrives.
+/// Maximum number of requests to each replica of a file while no byte arrives.
 const MAX_ROUNDS: usize = 2;
-/// Number of bytes per second that every holder can hash. A holder hashes the whole file before it sends the first
+/// Number of bytes per second that every replica can hash. A replica hashes the whole file before it sends the first
 /// byte, so timeouts are calculated with this speed.
 const MIN_HASHED_BYTES_PER_SECOND: u64 = 64 << 20;
 /// Files of at most this many bytes are fetched completely when they are opened.
@@ -42,13 +42,13 @@ const MAX_WHOLE_FILE_BYTES: u64 = 4 << 10;
 pub(super) struct Remote {
     peers: Peers,
     file: FileId,
-    holders: Vec<NodeId>,
-    /// Holders that sent damaged data.
+    replicas: Vec<NodeId>,
+    /// Replicas that sent damaged data.
     damaged: Mutex<BTreeSet<NodeId>>,
     runtime: Handle,
 }
 
-/// Timeout for a holder to open a file of this length.
+/// Timeout for a replica to open a file of this length.
 pub(crate) fn open_timeout(peers: &Peers, length: u64) -> Duration {
     peers.response_timeout() + Duration::from_secs(length / MIN_HASHED_BYTES_PER_SECOND)
 }
@@ -78,11 +78,11 @@ impl ResultStore {
             return Ok((Source::Remote(remote), known.index));
         }
         let opened = remote.open().await;
-        let (index, whole) = opened.map_err(|no_holder| match here {
-            _ if no_holder.is_gone && is_gone_here => gone(job, no_holder.errors),
+        let (index, whole) = opened.map_err(|no_replica| match here {
+            _ if no_replica.is_gone && is_gone_here => gone(job, no_replica.errors),
             ReadError::NotHere { job, .. } => ReadError::NotHere {
                 job,
-                tried: no_holder.errors,
+                tried: no_replica.errors,
             },
             other => other,
         })?;
@@ -98,11 +98,11 @@ impl ResultStore {
 
 /// Finds the other nodes that have the result. `None` if there are none.
 fn remote(peers: &Peers, job: JobId, manifest: &ResultManifest) -> Option<Remote> {
-    let holders = peers.other_holders(&manifest.holders);
-    (!holders.is_empty()).then(|| Remote {
+    let replicas = peers.other_replicas(&manifest.replicas);
+    (!replicas.is_empty()).then(|| Remote {
         peers: peers.clone(),
         file: file_id(job, manifest),
-        holders,
+        replicas,
         damaged: Mutex::default(),
         runtime: Handle::current(),
     })
@@ -112,12 +112,12 @@ fn gone(job: JobId, errors: String) -> ReadError {
     ReadError::Gone { job, tried: errors }
 }
 
-/// No holder could return the file.
+/// No replica could return the file.
 #[derive(Debug)]
-struct NoHolder {
-    /// The holders' errors, each with `; ` before it.
+struct NoReplica {
+    /// The replicas' errors, each with `; ` before it.
     errors: String,
-    /// Whether all holders answered that they do not have the file.
+    /// Whether all replicas answered that they do not have the file.
     is_gone: bool,
 }
 
@@ -153,23 +153,23 @@ impl Remote {
     ) -> io::Result<Vec<u8>> {
         let reading = self.bytes(remote_stream, at, length);
         let read = self.runtime.block_on(reading);
-        read.map_err(|no_holder| {
-            io::Error::other(format!("no node could return it{}", no_holder.errors))
+        read.map_err(|no_replica| {
+            io::Error::other(format!("no node could return it{}", no_replica.errors))
         })
     }
 
-    /// Excludes the current holder, because it sent damaged data. Returns false if no holder is left.
-    pub(super) fn exclude_holder(&self, remote_stream: &mut RemoteStream) -> bool {
+    /// Excludes the current replica, because it sent damaged data. Returns false if no replica is left.
+    pub(super) fn exclude_replica(&self, remote_stream: &mut RemoteStream) -> bool {
         let mut damaged = self.damaged.lock();
-        let node = self.holder(remote_stream.turn, &damaged);
+        let node = self.replica(remote_stream.turn, &damaged);
         damaged.extend(node);
         tracing::warn!(file = ?self.file, nodes = ?damaged, "damaged bytes of a result received");
         *remote_stream = RemoteStream::default();
-        damaged.len() < self.holders.len()
+        damaged.len() < self.replicas.len()
     }
 
-    fn holder(&self, turn: usize, damaged: &BTreeSet<NodeId>) -> Option<NodeId> {
-        let left = self.holders.iter().filter(|node| !damaged.contains(node));
+    fn replica(&self, turn: usize, damaged: &BTreeSet<NodeId>) -> Option<NodeId> {
+        let left = self.replicas.iter().filter(|node| !damaged.contains(node));
         let left: Vec<NodeId> = left.copied().collect();
         left.get(turn.checked_rem(left.len())?).copied()
     }
@@ -179,7 +179,7 @@ impl Remote {
         remote_stream: &mut RemoteStream,
         at: u64,
         length: usize,
-    ) -> Result<Vec<u8>, NoHolder> {
+    ) -> Result<Vec<u8>, NoReplica> {
         let mut bytes = Vec::with_capacity(length);
         let mut attempts = Attempts::begin();
         remote_stream.seek(at);
@@ -197,15 +197,15 @@ impl Remote {
         }
     }
 
-    /// Receives the next message from a holder. If this fails, adds the error to `attempts`, and selects the next
-    /// holder.
+    /// Receives the next message from a replica. If this fails, adds the error to `attempts`, and selects the next
+    /// replica.
     async fn receive_next(
         &self,
         remote_stream: &mut RemoteStream,
         attempts: &mut Attempts,
-    ) -> Result<(), NoHolder> {
+    ) -> Result<(), NoReplica> {
         let left = NEXT_BYTE_TIMEOUT.saturating_sub(attempts.begun.elapsed());
-        let node = self.next_holder(remote_stream, attempts).await?;
+        let node = self.next_replica(remote_stream, attempts).await?;
         let step = async {
             if !remote_stream.is_open() {
                 let request = self.request(remote_stream.next_at(), self.file.length, false);
@@ -221,34 +221,34 @@ impl Remote {
         if let Err(error) = outcome {
             tracing::debug!(%error, "cannot continue to read the result");
             attempts.failed.push((node, error));
-            remote_stream.switch_holder();
+            remote_stream.switch_replica();
         }
         Ok(())
     }
 
-    /// Returns the holder to ask next, or an error if all attempts have failed.
-    async fn next_holder(
+    /// Returns the replica to ask next, or an error if all attempts have failed.
+    async fn next_replica(
         &self,
         remote_stream: &RemoteStream,
         attempts: &Attempts,
-    ) -> Result<NodeId, NoHolder> {
+    ) -> Result<NodeId, NoReplica> {
         let failed = attempts.failed.len();
         let not_there = |(_, error): &(NodeId, PeerError)| error.is_not_found();
-        let round = self.holders.len();
+        let round = self.replicas.len();
         let is_gone = failed >= round && attempts.failed.iter().rev().take(round).all(not_there);
-        let no_holder = |is_gone| NoHolder {
+        let no_replica = |is_gone| NoReplica {
             errors: attempts.errors(),
             is_gone,
         };
         if is_gone || failed >= MAX_ROUNDS * round || attempts.begun.elapsed() > NEXT_BYTE_TIMEOUT {
-            return Err(no_holder(is_gone));
+            return Err(no_replica(is_gone));
         }
         if failed == round {
             tokio::time::sleep(RETRY_PAUSE).await;
         }
         let damaged = self.damaged.lock();
-        self.holder(remote_stream.turn, &damaged)
-            .ok_or_else(|| no_holder(false))
+        self.replica(remote_stream.turn, &damaged)
+            .ok_or_else(|| no_replica(false))
     }
 
     fn request(&self, from: u64, to: u64, with_index: bool) -> ReadResultRequest {
@@ -261,23 +261,23 @@ impl Remote {
         }
     }
 
-    /// Whether one of the holders answers that it has the file.
-    pub(super) async fn has_holder(&self) -> bool {
+    /// Whether one of the replicas answers that it has the file.
+    pub(super) async fn has_replica(&self) -> bool {
         self.open().await.is_ok()
     }
 
-    /// Requests the index of the file from a holder, and also all bytes if the file is small.
-    async fn open(&self) -> Result<(Index, Option<Bytes>), NoHolder> {
+    /// Requests the index of the file from a replica, and also all bytes if the file is small.
+    async fn open(&self) -> Result<(Index, Option<Bytes>), NoReplica> {
         let mut attempts = Attempts::begin();
         let mut remote_stream = RemoteStream::default();
         loop {
-            let node = self.next_holder(&remote_stream, &attempts).await?;
+            let node = self.next_replica(&remote_stream, &attempts).await?;
             match self.open_at(node).await {
                 Ok(opened) => return Ok(opened),
                 Err(error) => {
                     tracing::debug!(%error, "cannot open the result");
                     attempts.failed.push((node, error));
-                    remote_stream.switch_holder();
+                    remote_stream.switch_replica();
                 }
             }
         }

@@ -17,7 +17,7 @@ const MAX_SKIPPED_BYTES: u64 = 512 << 10;
 /// A stream with the bytes of a file on another node, and the position in the file.
 #[derive(Debug, Default)]
 pub(super) struct RemoteStream {
-    /// Selects the holder from which to read. Increased after each failure, which selects the next holder.
+    /// Selects the replica from which to read. Increased after each failure, which selects the next replica.
     pub(super) turn: usize,
     /// Position in the file of the first byte of `chunk`.
     at: u64,
@@ -69,8 +69,8 @@ impl RemoteStream {
         self.stream = Some((node, stream));
     }
 
-    /// Closes the stream, and selects the next holder.
-    pub(super) fn switch_holder(&mut self) {
+    /// Closes the stream, and selects the next replica.
+    pub(super) fn switch_replica(&mut self) {
         self.stream = None;
         self.turn += 1;
     }

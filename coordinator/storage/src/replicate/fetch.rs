@@ -1,4 +1,4 @@
-//! Copies a result file, or its first part, from another node to this one.
+//! Replicates a result file, or its first part, from another node to this one.
 //!
 //! **Invariant:** the file gets its final name only after all bytes have arrived, match the requested hash, and are
 //! durable. Less than 2 MiB are in memory.
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use libra_proto::peer::{FileId, ReadResultRequest, ReadResultResponse};
-use libra_proto::registry::Holder;
+use libra_proto::registry::Replica;
 use libra_proto::types::{Epoch, JobId, NodeId};
 use thiserror::Error;
 use tonic::Streaming;
@@ -20,9 +20,9 @@ use crate::read::{OutgoingFile, ReadError, open_timeout};
 use crate::store::format::{self, HEADER_LEN};
 use crate::store::{ResultStore, names};
 
-/// A result file could not be copied.
+/// A result file could not be replicated.
 #[derive(Debug, Error)]
-pub enum CopyError {
+pub enum ReplicationError {
     /// The store is not connected to other nodes.
     #[error("there is no other node")]
     Alone,
@@ -40,11 +40,11 @@ pub enum CopyError {
         /// XXH3-64 hash of the received bytes.
         hash: u64,
     },
-    #[error("the copy cannot be stored")]
+    #[error("the replica cannot be stored")]
     Io(#[from] io::Error),
 }
 
-/// The node from which the bytes of a copied file come.
+/// The node from which the bytes of a replicated file come.
 enum Source {
     Here(OutgoingFile),
     There(NodeId, Streaming<ReadResultResponse>),
@@ -61,7 +61,7 @@ struct IncomingFile {
 }
 
 impl ResultStore {
-    /// Copies a sealed result from another node, so that this node becomes a holder. Does nothing if this node already
+    /// Replicates a sealed result from another node to this one. Does nothing if this node already
     /// has the result.
     ///
     /// # Errors
@@ -69,27 +69,27 @@ impl ResultStore {
     ///
     /// # Cancel safety
     /// May be dropped at any time. Then nothing is stored, and the next call starts from the beginning.
-    pub(crate) async fn copy_result(
+    pub(crate) async fn replicate_result(
         &self,
         file: FileId,
         from: NodeId,
-    ) -> Result<Holder, CopyError> {
+    ) -> Result<Replica, ReplicationError> {
         if !self.is_here(file).await {
             self.fetch(file, Some(from), Epoch(file.epoch), false)
                 .await?;
         }
-        Ok(self.holder())
+        Ok(self.replica())
     }
 
-    /// Copies `file` from the node `from` (`None` = from this node's own disk) to this node's file for `epoch`.
-    /// `prefix` = the source file is longer, and only its first part is copied.
+    /// Replicates `file` from the node `from` (`None` = from this node's own disk) to this node's file for `epoch`.
+    /// `prefix` = the source file is longer, and only its first part is replicated.
     pub(super) async fn fetch(
         &self,
         file: FileId,
         from: Option<NodeId>,
         epoch: Epoch,
         prefix: bool,
-    ) -> Result<(), CopyError> {
+    ) -> Result<(), ReplicationError> {
         let request = ReadResultRequest {
             file: Some(file),
             to: file.length,
@@ -99,7 +99,7 @@ impl ResultStore {
         let mut source = match from {
             None => Source::Here(self.serve(file, &request).await?),
             Some(node) => {
-                let peers = self.peers().ok_or(CopyError::Alone)?;
+                let peers = self.peers().ok_or(ReplicationError::Alone)?;
                 let limit = open_timeout(peers, file.length);
                 Source::There(node, peers.read_result(node, limit, request).await?)
             }
@@ -117,11 +117,11 @@ impl ResultStore {
         self.writes().run(finish).await?
     }
 
-    async fn next(&self, source: &mut Source) -> Result<Option<Bytes>, CopyError> {
+    async fn next(&self, source: &mut Source) -> Result<Option<Bytes>, ReplicationError> {
         match source {
             Source::Here(serving) => Ok(serving.next().await?),
             Source::There(node, stream) => {
-                let limit = self.peers().ok_or(CopyError::Alone)?.response_timeout();
+                let limit = self.peers().ok_or(ReplicationError::Alone)?.response_timeout();
                 let next = next_within(*node, limit, stream).await?;
                 Ok(next.map(|next| next.data))
             }
@@ -156,11 +156,11 @@ impl IncomingFile {
             .write_all(bytes.get(skipped..).unwrap_or_default())
     }
 
-    fn finish(self, path: &Path, expected: FileId) -> Result<(), CopyError> {
+    fn finish(self, path: &Path, expected: FileId) -> Result<(), ReplicationError> {
         let (length, hash) = (self.received, self.hash.digest());
         if length != expected.length || hash != expected.hash {
             std::fs::remove_file(&self.part)?;
-            return Err(CopyError::Other { length, hash });
+            return Err(ReplicationError::Other { length, hash });
         }
         self.file.sync_data()?;
         std::fs::rename(&self.part, path)?;

@@ -1,15 +1,15 @@
-//! Copies results to other nodes, while the results are written and afterwards.
+//! Replicates results to other nodes, while the results are written and afterwards.
 //!
-//! - `set`: manages all copies of one result, on its *owner*, which is the node that writes the result. `pump`: the
-//!   task that sends one of these copies.
-//! - `receive`, `copy_file`, `frames`: receive a copy, on the other nodes.
-//! - `search`, `fetch`: a new owner finds and fetches the longest copy. `fetch` also copies sealed files to more nodes.
+//! - `set`: manages all replicas of one result, on its *owner*, which is the node that writes the result. `pump`: the
+//!   task that sends one of these replicas.
+//! - `receive`, `replica_file`, `frames`: receive a replica, on the other nodes.
+//! - `search`, `fetch`: a new owner finds and fetches the longest replica. `fetch` also replicates sealed files.
 //!
-//! **Invariant:** a copy only grows without gaps, and never by data from a writer of an older epoch. A node becomes a
-//! holder only when the whole file is durable on its disk. A copy that makes no progress within the timeout is given
+//! **Invariant:** a replica only grows without gaps, and never by data from a writer of an older epoch. The manifest
+//! lists a replica only when the whole file is durable. A replica that makes no progress within the timeout is given
 //! up.
 
-mod copy_file;
+mod replica_file;
 mod fetch;
 mod frames;
 mod pump;
@@ -20,6 +20,6 @@ mod set;
 #[cfg(test)]
 mod tests;
 
-pub use fetch::CopyError;
-pub(crate) use receive::IncomingCopy;
-pub(crate) use set::Copies;
+pub use fetch::ReplicationError;
+pub(crate) use receive::IncomingReplica;
+pub(crate) use set::ReplicaSet;

@@ -1,7 +1,7 @@
-//! Sends one copy of a result to another node, by reading the owner's file while it grows.
+//! Sends one replica of a result to another node, by reading the owner's file while it grows.
 //!
-//! **Invariant:** all bytes are read from the file, so a slow copy needs no memory. If the other node does not answer
-//! within the timeout, the copy is lost and the task ends.
+//! **Invariant:** all bytes are read from the file, so a slow replica needs no memory. If the other node does not answer
+//! within the timeout, the replica is lost and the task ends.
 
 use std::fs::File;
 use std::io;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_proto::peer::store_result_request::Kind;
-use libra_proto::peer::{AppendCopy, CopyLength, OpenCopy, StoreResultRequest};
+use libra_proto::peer::{AppendReplica, ReplicaLength, OpenReplica, StoreResultRequest};
 use libra_proto::trace::TraceContext;
 use libra_proto::types::{Epoch, JobId, NodeId};
 use tokio::sync::{mpsc, watch};
@@ -30,31 +30,31 @@ const FLUSH_AFTER_BYTES: u64 = 1 << 20;
 /// Number of bytes per second that every node can read and hash. Timeouts are calculated with this speed.
 const MIN_HASHED_BYTES_PER_SECOND: u64 = 64 << 20;
 
-/// How much of the owner's file the copy should contain.
+/// How much of the owner's file the replica should contain.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Goal {
     /// Number of bytes in the owner's file.
     pub(super) written: u64,
-    /// The owner waits until this many bytes are durable in the copy.
+    /// The owner waits until this many bytes are durable in the replica.
     pub(super) flush: u64,
 }
 
-/// The current state of a copy.
+/// The current state of a replica.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct CopyState {
+pub(super) struct ReplicaState {
     /// Number of durable bytes, up to the end of a complete record.
     pub(super) durable: u64,
     /// XXH3-64 hash of the durable bytes. 0 = unknown.
     pub(super) hash: u64,
-    /// Why the copy was given up. `None` = the copy is still active.
+    /// Why the replica was given up. `None` = the replica is still active.
     pub(super) lost: Option<String>,
-    /// Whether the copy was given up because of a newer epoch.
+    /// Whether the replica was given up because of a newer epoch.
     pub(super) superseded: bool,
 }
 
-/// The file to copy, and the node that receives it.
+/// The file to replicate, and the node that receives it.
 #[derive(Clone)]
-pub(super) struct CopyTask {
+pub(super) struct ReplicationTask {
     pub(super) peers: Peers,
     pub(super) node: NodeId,
     pub(super) job: JobId,
@@ -64,7 +64,7 @@ pub(super) struct CopyTask {
     pub(super) trace_parent: Option<TraceContext>,
 }
 
-/// Why a copy was given up.
+/// Why a replica was given up.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
     #[error("{0}")]
@@ -73,16 +73,16 @@ enum Failure {
     Io(#[from] io::Error),
     #[error("no answer for {0:?}")]
     Silent(Duration),
-    #[error("the other node ended the copy")]
+    #[error("the other node ended the replication")]
     Ended,
 }
 
-/// Sends a copy to another node, and reports its progress in `state`. Ends when the owner's writer is gone or the copy
+/// Sends a replica to another node, and reports its progress in `state`. Ends when the owner's writer is gone or the replica
 /// is lost.
 pub(super) async fn run(
-    task: CopyTask,
+    task: ReplicationTask,
     goal: watch::Receiver<Goal>,
-    state: watch::Sender<CopyState>,
+    state: watch::Sender<ReplicaState>,
 ) {
     let written = goal.borrow().written;
     let outcome = match Pump::begin(task, written, &state).await {
@@ -104,9 +104,9 @@ impl Failure {
 }
 
 struct Pump {
-    task: CopyTask,
+    task: ReplicationTask,
     requests: mpsc::Sender<StoreResultRequest>,
-    responses: Streaming<CopyLength>,
+    responses: Streaming<ReplicaLength>,
     sent: u64,
     /// Hash of all sent bytes.
     hash: Xxh3,
@@ -119,16 +119,16 @@ struct Pump {
 
 impl Pump {
     async fn begin(
-        task: CopyTask,
+        task: ReplicationTask,
         written: u64,
-        state: &watch::Sender<CopyState>,
+        state: &watch::Sender<ReplicaState>,
     ) -> Result<Self, Failure> {
         let node = task.node;
-        // The other node reads its whole copy before it answers, so the timeout depends on the length.
+        // The other node reads its whole replica before it answers, so the timeout depends on the length.
         let limit =
-            task.peers.copy_timeout() + Duration::from_secs(written / MIN_HASHED_BYTES_PER_SECOND);
+            task.peers.replication_timeout() + Duration::from_secs(written / MIN_HASHED_BYTES_PER_SECOND);
         let (requests, receiver) = mpsc::channel(1);
-        let open = Kind::Open(OpenCopy {
+        let open = Kind::Open(OpenReplica {
             call: task.peers.peer_identity().call(node),
             job: task.job.0,
             epoch: task.epoch.0,
@@ -170,9 +170,9 @@ impl Pump {
     async fn run(
         mut self,
         mut goal: watch::Receiver<Goal>,
-        state: &watch::Sender<CopyState>,
+        state: &watch::Sender<ReplicaState>,
     ) -> Result<(), Failure> {
-        let timeout = self.task.peers.copy_timeout();
+        let timeout = self.task.peers.replication_timeout();
         let mut due: Option<Instant> = None;
         loop {
             let now = *goal.borrow_and_update();
@@ -205,7 +205,7 @@ impl Pump {
     }
 
     /// Reads the next bytes of the owner's file, and returns the message that sends them.
-    async fn next(&mut self, goal: Goal) -> Result<AppendCopy, Failure> {
+    async fn next(&mut self, goal: Goal) -> Result<AppendReplica, Failure> {
         let length = goal.written.saturating_sub(self.sent).min(CHUNK_BYTES);
         let (file, at) = (Arc::clone(&self.task.file), self.sent);
         let read = move || read_whole(&file, at, length as usize);
@@ -219,7 +219,7 @@ impl Pump {
             self.flush_requested = self.sent;
             self.pending_responses += 1;
         }
-        Ok(AppendCopy {
+        Ok(AppendReplica {
             offset: at,
             hash,
             data: data.into(),
@@ -229,7 +229,7 @@ impl Pump {
     }
 }
 
-fn set_durable(state: &watch::Sender<CopyState>, durable: u64, hash: u64) {
+fn set_durable(state: &watch::Sender<ReplicaState>, durable: u64, hash: u64) {
     state.send_modify(|state| {
         (state.durable, state.hash) = (durable, hash);
     });

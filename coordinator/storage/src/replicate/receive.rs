@@ -1,44 +1,44 @@
-//! Receives a copy from the owner of a result.
+//! Receives a replica from the owner of a result.
 //!
-//! **Invariant:** writers of older epochs are refused, even in the middle of a copy. Only one call at a time uses the
+//! **Invariant:** writers of older epochs are refused, even in the middle of a transfer. Only one call at a time uses the
 //! file.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use libra_actors::ports::StoreError;
-use libra_proto::peer::{AppendCopy, CopyLength, FileId};
+use libra_proto::peer::{AppendReplica, ReplicaLength, FileId};
 use libra_proto::safety::{self, Safety};
 use libra_proto::types::{Epoch, JobId};
 
-use super::copy_file::CopyFile;
+use super::replica_file::ReplicaFile;
 use crate::store::ResultStore;
 
-/// How long to wait until an earlier writer closes the same copy.
+/// How long to wait until an earlier writer closes the same replica.
 const BUSY_LIMIT: Duration = Duration::from_millis(800);
 const BUSY_POLL: Duration = Duration::from_millis(20);
 
-pub(crate) struct IncomingCopy {
+pub(crate) struct IncomingReplica {
     store: ResultStore,
     job: JobId,
     epoch: Epoch,
-    file: Option<Box<CopyFile>>,
+    file: Option<Box<ReplicaFile>>,
 }
 
 impl ResultStore {
-    /// Opens a copy that the result's owner will send. Also returns the length that this node already has. Returns an
+    /// Opens a replica that the result's owner will send. Also returns the length that this node already has. Returns an
     /// error if a newer epoch of the result is known, or another writer has the file open.
     pub(crate) async fn receive(
         &self,
         job: JobId,
         epoch: Epoch,
-    ) -> Result<(IncomingCopy, CopyLength), StoreError> {
+    ) -> Result<(IncomingReplica, ReplicaLength), StoreError> {
         self.supersede(job, epoch).await?;
         let opening = async {
             loop {
                 let path = self.path(job, epoch);
                 let pages = Arc::clone(self.pages());
-                let open = move || CopyFile::open(&path, job, epoch, &pages);
+                let open = move || ReplicaFile::open(&path, job, epoch, &pages);
                 let opened = self.writes().run(open).await.flatten();
                 match opened.map_err(|error| StoreError::io(job, error))? {
                     Some(file) => return Ok(Box::new(file)),
@@ -48,18 +48,18 @@ impl ResultStore {
         };
         let opened = tokio::time::timeout(BUSY_LIMIT, opening).await;
         let file =
-            opened.unwrap_or_else(|_| Err(StoreError::io(job, "another writer has the copy")))?;
-        let copied = file.copied();
-        let receiving = IncomingCopy {
+            opened.unwrap_or_else(|_| Err(StoreError::io(job, "another writer has the replica")))?;
+        let replicated = file.replicated();
+        let receiving = IncomingReplica {
             store: self.clone(),
             job,
             epoch,
             file: Some(file),
         };
-        Ok((receiving, copied))
+        Ok((receiving, replicated))
     }
 
-    /// Finds this node's longest copy of a result, in any epoch up to `epoch`. Refuses writers of older epochs from now
+    /// Finds this node's longest replica of a result, in any epoch up to `epoch`. Refuses writers of older epochs from now
     /// on.
     ///
     /// # Errors
@@ -85,26 +85,26 @@ impl ResultStore {
     }
 }
 
-impl IncomingCopy {
-    /// Appends bytes to the copy. If they were synced to disk, returns the new durable length, else `None`. Returns an
+impl IncomingReplica {
+    /// Appends bytes to the replica. If they were synced to disk, returns the new durable length, else `None`. Returns an
     /// error if the bytes do not follow the existing ones, or a newer epoch is known.
     pub(crate) async fn append(
         &mut self,
-        append: AppendCopy,
-    ) -> Result<Option<CopyLength>, StoreError> {
+        append: AppendReplica,
+    ) -> Result<Option<ReplicaLength>, StoreError> {
         let (job, epoch) = (self.job, self.epoch);
         if !self.store.fence().accepts(job, epoch) {
             return Err(StoreError::Superseded { job, epoch });
         }
         let bytes = append.data.len() as u64;
-        let broken = || StoreError::io(job, "an earlier write of the copy failed");
+        let broken = || StoreError::io(job, "an earlier write of the replica failed");
         let mut file = self.file.take().ok_or_else(broken)?;
         // After an error the file is dropped, so it accepts no more data.
-        let work = move || file.append(&append).map(|copied| (file, copied));
+        let work = move || file.append(&append).map(|replicated| (file, replicated));
         let done = self.store.writes().run(work).await.flatten();
-        let (file, copied) = done.map_err(|error| StoreError::io(job, error))?;
+        let (file, replicated) = done.map_err(|error| StoreError::io(job, error))?;
         self.file = Some(file);
-        self.store.metrics().copied.inc_by(bytes);
-        Ok(copied)
+        self.store.metrics().replicated.inc_by(bytes);
+        Ok(replicated)
     }
 }

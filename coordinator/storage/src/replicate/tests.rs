@@ -1,4 +1,4 @@
-//! Copies results over real connections, while nodes die, freeze and come back.
+//! Replicates results over real connections, while nodes die, freeze and come back.
 
 use std::fs;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use libra_actors::ports::{
     ReplicationOptions, ResultStorePort, ResultWriter, StoreError, StoredProgress,
 };
-use libra_proto::peer::{AppendCopy, FileId};
+use libra_proto::peer::{AppendReplica, FileId};
 use libra_proto::registry::ResultManifest;
 use libra_proto::types::{Epoch, JobId, NodeId};
 
@@ -37,13 +37,13 @@ fn on(nodes: &[u64], fresh: bool) -> ReplicationOptions {
 async fn open(
     node: &TestNode,
     epoch: Epoch,
-    copying: &ReplicationOptions,
+    replication: &ReplicationOptions,
 ) -> Box<dyn ResultWriter> {
-    let opened = node.store.replicated_writer(JOB, epoch, copying).await;
+    let opened = node.store.replicated_writer(JOB, epoch, replication).await;
     opened.unwrap()
 }
 
-/// Begins a result in the first epoch, with copies on these nodes.
+/// Begins a result in the first epoch, with replicas on these nodes.
 async fn begin(node: &TestNode, nodes: &[u64], responses: &[Response]) -> Box<dyn ResultWriter> {
     let mut writer = open(node, ONE, &on(nodes, true)).await;
     append(&mut *writer, responses).await;
@@ -53,7 +53,7 @@ async fn begin(node: &TestNode, nodes: &[u64], responses: &[Response]) -> Box<dy
 #[track_caller]
 fn assert_short_wait(begun: Instant) {
     let waited = begun.elapsed();
-    // The next timeouts are those of a ping (4 s) and of the search for copies (5 s).
+    // The next timeouts are those of a ping (4 s) and of the search for replicas (5 s).
     assert!(waited < Duration::from_millis(3_500), "{waited:?}");
 }
 
@@ -68,11 +68,11 @@ fn bytes(node: &TestNode, epoch: Epoch) -> Vec<u8> {
     fs::read(names::path(node.store.dir(), JOB, epoch)).unwrap_or_default()
 }
 
-fn holders(manifest: &ResultManifest) -> Vec<u64> {
+fn replicas(manifest: &ResultManifest) -> Vec<u64> {
     manifest
-        .holders
+        .replicas
         .iter()
-        .map(|holder| holder.node_id)
+        .map(|replica| replica.node_id)
         .collect()
 }
 
@@ -90,13 +90,13 @@ async fn undisturbed(responses: &[Response]) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn copies_are_the_same_and_listed() {
+async fn replicas_are_the_same_and_listed() {
     for (batches, rows) in [(1, 3), (20, LONG)] {
         let (_, nodes) = nodes(3).await;
         let mut writer = begin(&nodes[0], &[1, 2, 3], &responses(batches, rows)).await;
         writer.sync().await.unwrap();
         let manifest = writer.seal().await.unwrap();
-        assert_eq!(holders(&manifest), [1, 2, 3]);
+        assert_eq!(replicas(&manifest), [1, 2, 3]);
         let here = bytes(&nodes[0], ONE);
         assert_eq!(here.len() as u64, manifest.file_length);
         for node in &nodes[1..] {
@@ -107,7 +107,7 @@ async fn copies_are_the_same_and_listed() {
 }
 
 #[tokio::test]
-async fn the_owner_is_never_far_ahead_of_a_copy() {
+async fn the_owner_is_never_far_ahead_of_a_replica() {
     let (_, nodes) = nodes(2).await;
     let mut writer = open(&nodes[0], ONE, &on(&[1, 2], true)).await;
     for (id, part) in responses(40, LONG) {
@@ -115,10 +115,10 @@ async fn the_owner_is_never_far_ahead_of_a_copy() {
         let (here, there) = (bytes(&nodes[0], ONE).len(), bytes(&nodes[1], ONE).len());
         assert!(here <= there + (4 << 20) + (64 << 10), "{here} and {there}");
     }
-    assert_eq!(holders(&writer.seal().await.unwrap()), [1, 2]);
+    assert_eq!(replicas(&writer.seal().await.unwrap()), [1, 2]);
 }
 
-/// A registry that remembers which nodes were recorded as those with copies.
+/// A registry that remembers which nodes were recorded as those with replicas.
 #[derive(Clone, Default)]
 struct Notes(Arc<Mutex<Vec<Vec<u64>>>>);
 
@@ -136,7 +136,7 @@ impl ReplicaRegistry for Notes {
 }
 
 #[tokio::test]
-async fn a_copy_that_dies_in_the_middle_is_replaced_or_done_without() {
+async fn a_replica_that_dies_in_the_middle_is_replaced_or_done_without() {
     let responses = responses(30, LONG);
     for substitute in [false, true] {
         let (directory, nodes) = nodes(3).await;
@@ -150,7 +150,7 @@ async fn a_copy_that_dies_in_the_middle_is_replaced_or_done_without() {
         append(&mut *writer, &responses[10..]).await;
         let manifest = writer.seal().await.unwrap();
         let expected: &[u64] = if substitute { &[1, 3] } else { &[1] };
-        assert_eq!(holders(&manifest), expected);
+        assert_eq!(replicas(&manifest), expected);
         until("noted", || !notes.0.lock().unwrap().is_empty()).await;
         assert_eq!(*notes.0.lock().unwrap(), [expected]);
         if substitute {
@@ -160,9 +160,9 @@ async fn a_copy_that_dies_in_the_middle_is_replaced_or_done_without() {
 }
 
 #[tokio::test]
-async fn a_copy_that_is_too_slow_holds_nobody_up() {
+async fn a_replica_that_is_too_slow_holds_nobody_up() {
     let (_, nodes) = impatient_nodes(3).await;
-    // More than a copy may lag, but not much more: the replacement has one second to sync it all.
+    // More than a replica may lag, but not much more: the replacement has one second to sync it all.
     let responses = responses(11, LONG);
     let mut writer = begin(&nodes[0], &[1, 2], &responses[..2]).await;
     writer.sync().await.unwrap();
@@ -171,26 +171,26 @@ async fn a_copy_that_is_too_slow_holds_nobody_up() {
     append(&mut *writer, &responses[2..]).await;
     let manifest = writer.seal().await.unwrap();
     assert_short_wait(begun);
-    assert_eq!(holders(&manifest), [1, 3]);
+    assert_eq!(replicas(&manifest), [1, 3]);
 
     // From the start, both other nodes do not answer, and the result is small.
     nodes[2].link.freeze(true);
-    let copying = on(&[1, 2, 3], true);
+    let replication = on(&[1, 2, 3], true);
     let mut writer = nodes[0]
         .store
-        .replicated_writer(JobId(8), ONE, &copying)
+        .replicated_writer(JobId(8), ONE, &replication)
         .await
         .unwrap();
     append(&mut *writer, &self::responses(1, 3)).await;
     let begun = Instant::now();
     let manifest = writer.seal().await.unwrap();
     assert_short_wait(begun);
-    assert_eq!(holders(&manifest), [1]);
+    assert_eq!(replicas(&manifest), [1]);
 }
 
 /// The node freezes after the last sync, so only the wait at the end of the result detects the loss.
 #[tokio::test]
-async fn a_copy_that_is_lost_at_the_end_is_replaced_in_time() {
+async fn a_replica_that_is_lost_at_the_end_is_replaced_in_time() {
     let (_, nodes) = impatient_nodes(3).await;
     let mut writer = open(&nodes[0], ONE, &on(&[1, 2], true)).await;
     let responses = responses(1, 3);
@@ -199,7 +199,7 @@ async fn a_copy_that_is_lost_at_the_end_is_replaced_in_time() {
     nodes[1].link.freeze(true);
     append(&mut *writer, &responses[2..]).await;
     let manifest = writer.seal().await.unwrap();
-    assert_eq!(holders(&manifest), [1, 3]);
+    assert_eq!(replicas(&manifest), [1, 3]);
     assert!(bytes(&nodes[2], ONE) == bytes(&nodes[0], ONE));
 }
 
@@ -212,7 +212,7 @@ async fn a_writer_of_an_older_epoch_is_refused_everywhere() {
     let before = bytes(&nodes[1], ONE);
     let mut new = open(&nodes[1], TWO, &on(&[2, 3], false)).await;
     assert_eq!(new.stored().rows, 3 * LONG);
-    // The old writer learns about the newer epoch from the node that has its copy.
+    // The old writer learns about the newer epoch from the node that has its replica.
     let mut refused = None;
     for (id, part) in &responses[4..] {
         refused = refused.or(old.append(id, part.clone()).await.err());
@@ -235,7 +235,7 @@ async fn a_writer_of_an_older_epoch_is_refused_everywhere() {
         .await;
     assert!(matches!(again.err(), Some(StoreError::Superseded { .. })));
     append(&mut *new, &responses[4..]).await;
-    assert_eq!(holders(&new.seal().await.unwrap()), [2, 3]);
+    assert_eq!(replicas(&new.seal().await.unwrap()), [2, 3]);
 
     // After a restart, a node still refuses the old writer because of the newer writer's file.
     nodes[2].store.fence().forget(JOB);
@@ -249,48 +249,48 @@ async fn bytes_are_taken_only_where_they_belong() {
     let mut writer = begin(&nodes[0], &[1], &responses(3, 100)).await;
     writer.seal().await.unwrap();
     let whole = bytes(&nodes[0], ONE);
-    let (mut copy, copied) = nodes[1].store.receive(JOB, ONE).await.unwrap();
-    assert_eq!(copied.length, 0);
+    let (mut replica, replicated) = nodes[1].store.receive(JOB, ONE).await.unwrap();
+    assert_eq!(replicated.length, 0);
     let hash = |end: usize| xxhash_rust::xxh3::xxh3_64(&whole[..end]);
-    let part = |from: usize, to: usize, hash: u64| AppendCopy {
+    let part = |from: usize, to: usize, hash: u64| AppendReplica {
         offset: from as u64,
         hash,
         data: whole[from..to].to_vec().into(),
         flush: true,
         restart: false,
     };
-    let copied = copy.append(part(0, 80, hash(0))).await.unwrap().unwrap();
-    assert_eq!(copied.length, 32, "the header is whole, the record is not");
-    assert!(copy.append(part(81, 110, hash(81))).await.is_err(), "a gap");
-    drop(copy);
-    let (mut copy, copied) = nodes[1].store.receive(JOB, ONE).await.unwrap();
+    let replicated = replica.append(part(0, 80, hash(0))).await.unwrap().unwrap();
+    assert_eq!(replicated.length, 32, "the header is whole, the record is not");
+    assert!(replica.append(part(81, 110, hash(81))).await.is_err(), "a gap");
+    drop(replica);
+    let (mut replica, replicated) = nodes[1].store.receive(JOB, ONE).await.unwrap();
     assert_eq!(
-        (copied.length, copied.hash),
+        (replicated.length, replicated.hash),
         (32, hash(32)),
         "what is not whole is cut away"
     );
-    let refused = copy.append(part(32, 110, hash(31))).await;
+    let refused = replica.append(part(32, 110, hash(31))).await;
     assert!(refused.is_err(), "behind other bytes");
     assert!(
-        copy.append(part(32, 110, hash(32))).await.is_err(),
+        replica.append(part(32, 110, hash(32))).await.is_err(),
         "after a refusal"
     );
-    drop(copy);
-    let (mut copy, _) = nodes[1].store.receive(JOB, ONE).await.unwrap();
-    let copied = copy
+    drop(replica);
+    let (mut replica, _) = nodes[1].store.receive(JOB, ONE).await.unwrap();
+    let replicated = replica
         .append(part(32, whole.len(), hash(32)))
         .await
         .unwrap()
         .unwrap();
     assert_eq!(
-        (copied.length, copied.hash),
+        (replicated.length, replicated.hash),
         (whole.len() as u64, hash(whole.len()))
     );
-    drop(copy);
+    drop(replica);
     assert!(bytes(&nodes[1], ONE) == whole);
-    // A copy must not start with the header of another epoch.
-    let (mut copy, _) = nodes[1].store.receive(JOB, TWO).await.unwrap();
-    assert!(copy.append(part(0, 100, hash(0))).await.is_err());
+    // A replica must not start with the header of another epoch.
+    let (mut replica, _) = nodes[1].store.receive(JOB, TWO).await.unwrap();
+    assert!(replica.append(part(0, 100, hash(0))).await.is_err());
 }
 
 #[tokio::test]
@@ -306,7 +306,7 @@ async fn a_new_owner_resumes_after_any_response() {
             }
             drop(writer);
             let left = nodes.remove(0).die();
-            // The third node becomes the owner. It has no copy itself.
+            // The third node becomes the owner. It has no replica itself.
             let mut writer = open(&nodes[1], TWO, &on(&[3, 2], false)).await;
             let stored = writer.stored().clone();
             if synced {
@@ -318,18 +318,18 @@ async fn a_new_owner_resumes_after_any_response() {
             });
             append(&mut *writer, &responses[from..]).await;
             let manifest = writer.seal().await.unwrap();
-            assert_eq!(holders(&manifest), [3, 2], "{died_after}");
+            assert_eq!(replicas(&manifest), [3, 2], "{died_after}");
             for node in &nodes {
                 assert!(bytes(node, TWO)[32..] == whole, "died after {died_after}");
             }
             // The first node comes back, and fetches the missing part.
             let back = TestNode::start_in(&directory, 1, left, LONG_TIMEOUT).await;
-            let holder = back
+            let replica = back
                 .store
-                .copy_result(file_id(&manifest), NodeId(2))
+                .replicate_result(file_id(&manifest), NodeId(2))
                 .await
                 .unwrap();
-            assert_eq!(holder.node_id, 1);
+            assert_eq!(replica.node_id, 1);
             assert!(bytes(&back, TWO)[32..] == whole);
             assert!(back.store.remove_other_epochs(JOB, TWO).await.unwrap() <= 1);
             assert!(back.store.reader(JOB, &manifest).await.is_ok());
@@ -338,7 +338,7 @@ async fn a_new_owner_resumes_after_any_response() {
 }
 
 #[tokio::test]
-async fn resumes_from_the_longest_copy_of_any_epoch() {
+async fn resumes_from_the_longest_replica_of_any_epoch() {
     let responses = responses(8, LONG / 4);
     let whole = undisturbed(&responses).await;
     let (_, nodes) = nodes(3).await;
@@ -348,14 +348,14 @@ async fn resumes_from_the_longest_copy_of_any_epoch() {
     assert_eq!(third.stored().last_response_id.as_deref(), Some("r5"));
     append(&mut *third, &responses).await;
     let manifest = third.seal().await.unwrap();
-    assert_eq!(holders(&manifest), [2, 1, 3]);
+    assert_eq!(replicas(&manifest), [2, 1, 3]);
     assert!(bytes(&nodes[0], Epoch(3))[32..] == whole);
     // Opens the result again in the same epoch, as after a restart. Nothing is fetched or lost.
     drop(third);
     let mut again = open(&nodes[1], Epoch(3), &on(&[2, 1, 3], false)).await;
     assert!(again.stored().complete);
     let sealed = again.seal().await.unwrap();
-    assert_eq!(holders(&sealed), [2, 1, 3]);
+    assert_eq!(replicas(&sealed), [2, 1, 3]);
     assert_eq!(sealed.file_hash, manifest.file_hash);
 }
 
@@ -378,7 +378,7 @@ async fn a_new_owner_waits_a_limited_time_for_a_silent_replica() {
         "{waited:?}"
     );
     assert_eq!(writer.stored(), &StoredProgress::default());
-    // Spark still had the whole result, so the unknown copy does not matter.
+    // Spark still had the whole result, so the unknown replica does not matter.
     append(&mut *writer, &responses(2, 10)).await;
     writer.sync().await.unwrap();
     assert!(writer.stored().complete);
@@ -387,7 +387,7 @@ async fn a_new_owner_waits_a_limited_time_for_a_silent_replica() {
         node.store.remove(JOB).await.unwrap();
     }
 
-    // Node 3 has a copy and reports it, so the wait for the frozen node is shorter.
+    // Node 3 has a replica and reports it, so the wait for the frozen node is shorter.
     leave_unfinished(&nodes[2], Epoch(3), &responses(2, 10)[..2]).await;
     let begun = Instant::now();
     let writer = open(&nodes[0], Epoch(4), &on(&[1, 2, 3], false)).await;
@@ -396,8 +396,8 @@ async fn a_new_owner_waits_a_limited_time_for_a_silent_replica() {
     drop(writer);
 
     // The answer of a node that comes back in time is used.
-    let copying = on(&[1, 2], false);
-    let opening = nodes[0].store.replicated_writer(JobId(9), TWO, &copying);
+    let replication = on(&[1, 2], false);
+    let opening = nodes[0].store.replicated_writer(JobId(9), TWO, &replication);
     let (opened, ()) = tokio::join!(opening, async {
         tokio::time::sleep(Duration::from_millis(1_500)).await;
         nodes[1].link.freeze(false);
@@ -405,22 +405,22 @@ async fn a_new_owner_waits_a_limited_time_for_a_silent_replica() {
     assert_eq!(opened.unwrap().stored(), &StoredProgress::default());
 }
 
-/// The other node reports its copy, but its connection breaks before the copy is fetched.
+/// The other node reports its replica, but its connection breaks before the replica is fetched.
 #[tokio::test]
-async fn a_result_starts_again_if_its_copy_cannot_be_fetched() {
+async fn a_result_starts_again_if_its_replica_cannot_be_fetched() {
     let (_, nodes) = nodes(2).await;
     leave_unfinished(&nodes[1], ONE, &responses(1, LONG)[..2]).await;
-    // The connection breaks after this many bytes: enough for the answer, but not for the copy.
+    // The connection breaks after this many bytes: enough for the answer, but not for the replica.
     nodes[1].link.die_after(16 << 10);
     let writer = open(&nodes[0], TWO, &on(&[1, 2], false)).await;
     assert!(nodes[1].link.is_dead());
     assert_eq!(writer.stored(), &StoredProgress::default());
 }
 
-/// The copy is needed, because Spark may no longer have the data for starting the result again. Another node may have
-/// room for the copy.
+/// The replica is needed, because Spark may no longer have the data for starting the result again. Another node may have
+/// room for the replica.
 #[tokio::test]
-async fn a_takeover_fails_without_room_for_the_copy() {
+async fn a_takeover_fails_without_room_for_the_replica() {
     let (_, nodes) = nodes(2).await;
     leave_unfinished(&nodes[1], ONE, &responses(1, LONG)[..2]).await;
     let part = names::temporary_path(&names::path(nodes[0].store.dir(), JOB, TWO));
@@ -431,18 +431,18 @@ async fn a_takeover_fails_without_room_for_the_copy() {
 }
 
 #[tokio::test]
-async fn one_more_node_becomes_a_holder() {
+async fn one_more_node_becomes_a_replica() {
     let (_, nodes) = nodes(3).await;
     let mut writer = begin(&nodes[0], &[1], &responses(10, LONG)).await;
     let manifest = writer.seal().await.unwrap();
     let limit = Duration::from_secs(5);
     let file = file_id(&manifest);
-    // Asks node 2 to copy the result from node 1, as the leader does. Repeating the request has no effect.
+    // Asks node 2 to replicate the result from node 1, as the leader does. Repeating the request has no effect.
     for _ in 0..2 {
-        let copying = nodes[2]
+        let replication = nodes[2]
             .peers
-            .copy_result(NodeId(2), limit, file, NodeId(1));
-        assert_eq!(copying.await.unwrap(), "uuid-2");
+            .replicate_result(NodeId(2), limit, file, NodeId(1));
+        assert_eq!(replication.await.unwrap(), "uuid-2");
         assert!(bytes(&nodes[1], ONE) == bytes(&nodes[0], ONE));
         nodes[0].link.kill();
     }
@@ -450,13 +450,13 @@ async fn one_more_node_becomes_a_holder() {
     let middle = damaged.len() / 2;
     damaged[middle] ^= 1;
     fs::write(names::path(nodes[1].store.dir(), JOB, ONE), damaged).unwrap();
-    // A damaged copy is not passed on, and leaves no files behind.
+    // A damaged replica is not passed on, and leaves no files behind.
     let mut other = manifest.clone();
     other.file_hash ^= 1;
     assert!(
         nodes[2]
             .store
-            .copy_result(file_id(&other), NodeId(2))
+            .replicate_result(file_id(&other), NodeId(2))
             .await
             .is_err()
     );

@@ -28,7 +28,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use libra_proto::registry::Holder;
+use libra_proto::registry::Replica;
 use libra_proto::types::{Epoch, JobId, NodeId};
 
 use cache::Cache;
@@ -63,10 +63,10 @@ pub struct Limits {
 pub struct StoreOptions {
     /// The directory of the results: `<data-dir>/results`.
     pub dir: PathBuf,
-    /// This node's id, for the holders in manifests.
+    /// This node's id, for the replicas in manifests.
     pub node_id: NodeId,
     /// Id of this node's data directory. The id changes if the directory is deleted, so that old manifests no longer count
-    /// this node as a holder.
+    /// this node as a replica.
     pub store_uuid: String,
     /// Maximum size of a stored result.
     pub limits: Limits,
@@ -78,7 +78,7 @@ pub struct StoreOptions {
 /// The part of the registry that the result store uses.
 #[async_trait]
 pub trait ReplicaRegistry: Send + Sync + 'static {
-    /// Records the nodes that have copies of an unfinished result, the owner first. The call may fail, and nobody waits
+    /// Records the nodes that have replicas of an unfinished result, the owner first. The call may fail, and nobody waits
     /// for it, because the list of nodes is only needed if the owner dies.
     async fn note(&self, job: JobId, epoch: Epoch, nodes: Vec<NodeId>);
 
@@ -171,7 +171,7 @@ impl ResultStore {
         let _ = self.inner.peers.set(peers);
     }
 
-    /// Sets the registry that records which nodes have copies of an unfinished result. Only the first call has an
+    /// Sets the registry that records which nodes have replicas of an unfinished result. Only the first call has an
     /// effect.
     pub fn set_replica_registry(&self, replica_registry: Arc<dyn ReplicaRegistry>) {
         let _ = self.inner.replica_registry.set(replica_registry);
@@ -270,8 +270,8 @@ impl ResultStore {
         &self.inner.cache
     }
 
-    pub(super) fn holder(&self) -> Holder {
-        Holder {
+    pub(super) fn replica(&self) -> Replica {
+        Replica {
             node_id: self.inner.options.node_id.0,
             store_uuid: self.inner.options.store_uuid.clone(),
         }

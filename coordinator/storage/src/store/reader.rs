@@ -50,7 +50,7 @@ impl TailGrowth {
     }
 }
 
-/// The right to read the tail. The writer stops when this value is dropped.
+/// Permission to read the tail. The writer stops when this value is dropped.
 #[derive(Debug)]
 pub(crate) struct Claim(Arc<watch::Sender<Reader>>);
 

@@ -84,7 +84,7 @@ impl TestNode {
         directory: &Directory,
         id: u64,
         dir: TempDir,
-        copy_timeout: Duration,
+        replication_timeout: Duration,
     ) -> Self {
         let id = NodeId(id);
         let options = StoreOptions {
@@ -98,7 +98,7 @@ impl TestNode {
             node_id: id,
         };
         let options = PeerOptions {
-            copy_timeout,
+            replication_timeout,
             ..PeerOptions::new(peer_identity.clone())
         };
         let peers = Peers::new(options, directory.clone());
@@ -139,25 +139,25 @@ impl TestNode {
     }
 }
 
-/// A timeout for copies that is long enough for a busy machine.
+/// A timeout for replication that is long enough for a busy machine.
 pub(crate) const LONG_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Like [`nodes`], but with the default timeout for copies.
+/// Like [`nodes`], but with the default timeout for replication.
 pub(crate) async fn impatient_nodes(count: u64) -> (Directory, Vec<TestNode>) {
     start_nodes(count, Duration::from_secs(1)).await
 }
 
-/// Starts nodes with the ids 1 to `count`, and a long timeout for copies.
+/// Starts nodes with the ids 1 to `count`, and a long timeout for replication.
 pub(crate) async fn nodes(count: u64) -> (Directory, Vec<TestNode>) {
     start_nodes(count, LONG_TIMEOUT).await
 }
 
-async fn start_nodes(count: u64, copy_timeout: Duration) -> (Directory, Vec<TestNode>) {
+async fn start_nodes(count: u64, replication_timeout: Duration) -> (Directory, Vec<TestNode>) {
     let directory = Directory::default();
     let mut nodes = Vec::new();
     for id in 1..=count {
         let dir = tempfile::tempdir().unwrap();
-        nodes.push(TestNode::start_in(&directory, id, dir, copy_timeout).await);
+        nodes.push(TestNode::start_in(&directory, id, dir, replication_timeout).await);
     }
     (directory, nodes)
 }

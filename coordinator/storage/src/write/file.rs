@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use libra_actors::ports::{AppendOutcome, ResultPart, StoreError, StoredProgress};
-use libra_proto::registry::{Holder, ResultManifest};
+use libra_proto::registry::{Replica, ResultManifest};
 use libra_proto::types::{Epoch, JobId};
 use rustix::io::{pwritev, retry_on_intr};
 use xxhash_rust::xxh3::Xxh3;
@@ -212,7 +212,7 @@ impl ResultFile {
         self.file.as_ref().ok_or_else(not_begun)
     }
 
-    /// The open file, for readers and for copies. `None` while the result is only in memory.
+    /// The open file, for readers and for replication. `None` while the result is only in memory.
     pub(crate) fn shared(&self) -> Option<Arc<File>> {
         self.file.clone()
     }
@@ -357,11 +357,11 @@ impl ResultFile {
     }
 
     /// Makes the whole file durable, and returns its manifest.
-    pub(crate) fn seal(&mut self, holder: Holder) -> Result<ResultManifest, StoreError> {
+    pub(crate) fn seal(&mut self, replica: Replica) -> Result<ResultManifest, StoreError> {
         let manifest = self.manifest()?;
         self.sync()?;
         Ok(ResultManifest {
-            holders: vec![holder],
+            replicas: vec![replica],
             ..manifest
         })
     }
@@ -545,7 +545,7 @@ mod tests {
         file.file = writable;
         assert!(file.append("b", &ResultPart::Complete).is_err());
         assert!(file.sync().is_err());
-        assert!(file.seal(Holder::default()).is_err());
+        assert!(file.seal(Replica::default()).is_err());
         assert!(!file.is_synced());
     }
 }

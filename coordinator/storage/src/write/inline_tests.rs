@@ -9,7 +9,7 @@ use libra_actors::ports::{ReplicationOptions, ResultStorePort, ResultWriter, Sto
 use libra_proto::registry::ResultManifest;
 use libra_proto::types::{Epoch, JobId, NodeId};
 
-use super::tests::holder;
+use super::tests::replica;
 use crate::store::names;
 use crate::testing::{
     EPOCH, JOB, Response, UNLIMITED, append, batch, columns, completed, json_rows, schema, store,
@@ -65,11 +65,11 @@ fn responses(batches: &[u64]) -> Vec<Response> {
 }
 
 async fn open(store: &ResultStore, fresh: bool) -> Box<dyn ResultWriter> {
-    let copying = ReplicationOptions {
+    let replication = ReplicationOptions {
         fresh,
         ..ReplicationOptions::default()
     };
-    let opened = store.replicated_writer(JOB, EPOCH, &copying).await;
+    let opened = store.replicated_writer(JOB, EPOCH, &replication).await;
     opened.unwrap()
 }
 
@@ -90,7 +90,7 @@ async fn a_small_result_is_no_file_and_read_everywhere() {
     let manifest = sealed(&owner, true, &responses(&[3])).await;
     assert_eq!((manifest.rows, manifest.batches, manifest.epoch), (3, 1, 3));
     assert_eq!(manifest.inline.len() as u64, manifest.file_length);
-    assert_eq!((manifest.holders.len(), files(&owner).await), (0, 0));
+    assert_eq!((manifest.replicas.len(), files(&owner).await), (0, 0));
 
     // A store without a registry writes the same bytes to a file.
     let (_other_dir, other) = temporary_store().await;
@@ -143,7 +143,7 @@ async fn what_turns_out_too_long_becomes_a_file_with_all_of_it() {
     for batches in [vec![2, 2, 2], vec![1, 5_000], vec![40_000, 1]] {
         let manifest = sealed(&owner, true, &responses(&batches)).await;
         assert_eq!(manifest, sealed(&plain, true, &responses(&batches)).await);
-        assert_eq!(manifest.holders, [holder()]);
+        assert_eq!(manifest.replicas, [replica()]);
         let path = |store: &ResultStore| names::path(store.dir(), JOB, EPOCH);
         assert_eq!(
             fs::read(path(&owner)).unwrap(),
@@ -171,7 +171,7 @@ async fn without_room_and_after_a_takeover_there_is_a_file() {
         assert!(writer.stored().complete);
         let manifest = writer.seal().await.unwrap();
         assert_eq!((manifest.inline.len(), files(&owner).await), (0, 1));
-        assert_eq!(manifest.holders, [holder()]);
+        assert_eq!(manifest.replicas, [replica()]);
         drop(writer);
         owner.remove(JOB).await.unwrap();
     }
@@ -210,7 +210,7 @@ async fn what_is_kept_until_its_end_is_committed_is_found_by_the_next_writer() {
     assert!(next.stored().complete);
     let of_the_file = next.seal().await.unwrap();
     assert_eq!(of_the_file.file_hash, manifest.file_hash);
-    assert_eq!(of_the_file.holders, [holder()]);
+    assert_eq!(of_the_file.replicas, [replica()]);
 }
 
 /// A result that was cut at a limit needs a file, because its operation still runs in Spark. If another node has to
@@ -228,7 +228,7 @@ async fn a_small_result_that_was_cut_is_a_file_and_says_so() {
     assert!(writer.stored().truncated);
     let manifest = writer.seal().await.unwrap();
     assert!(manifest.truncated && manifest.inline.is_empty());
-    assert_eq!((manifest.holders.len(), files(&owner).await), (1, 1));
+    assert_eq!((manifest.replicas.len(), files(&owner).await), (1, 1));
 }
 
 #[tokio::test]

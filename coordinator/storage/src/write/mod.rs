@@ -1,4 +1,4 @@
-//! Writes results to this node's disk, and copies of them to other nodes.
+//! Writes results to this node's disk, and replicates them to other nodes.
 //!
 //! - `contents`: the summary of a result file. It decides whether the next response is stored, because a response can
 //!   be a duplicate, leave a gap or exceed a limit.
@@ -40,16 +40,16 @@ impl ResultStorePort for ResultStore {
         &self,
         job: JobId,
         epoch: Epoch,
-        copying: &ReplicationOptions,
+        replication: &ReplicationOptions,
     ) -> Result<Box<dyn ResultWriter>, StoreError> {
-        if !copying.fresh {
-            self.continue_longest_copy(job, epoch, &copying.nodes)
+        if !replication.fresh {
+            self.continue_longest_replica(job, epoch, &replication.nodes)
                 .await?;
         } else if !self.fence().accept_only_from(job, epoch) {
             return Err(StoreError::Superseded { job, epoch });
         }
-        let target = target(self, job, epoch, copying);
-        let writer = Writer::open(self.clone(), target, copying).await?;
+        let target = target(self, job, epoch, replication);
+        let writer = Writer::open(self.clone(), target, replication).await?;
         Ok(Box::new(writer))
     }
 
@@ -61,16 +61,16 @@ impl ResultStorePort for ResultStore {
     }
 }
 
-fn target(store: &ResultStore, job: JobId, epoch: Epoch, copying: &ReplicationOptions) -> Target {
+fn target(store: &ResultStore, job: JobId, epoch: Epoch, replication: &ReplicationOptions) -> Target {
     let (mut limits, max_inline_bytes) = store.limits();
-    limits.max_rows = limits.max_rows.min(copying.max_rows.unwrap_or(u64::MAX));
+    limits.max_rows = limits.max_rows.min(replication.max_rows.unwrap_or(u64::MAX));
     Target {
         path: store.path(job, epoch),
         job,
         epoch,
         limits,
         max_inline_bytes,
-        passes_rest: copying.passes_rest,
+        passes_rest: replication.passes_rest,
         pages: Arc::clone(store.pages()),
     }
 }

@@ -5,7 +5,7 @@ use std::fs;
 use libra_actors::ports::{ResultPart, ResultStorePort, ResultWriter, StoredProgress};
 use libra_proto::types::{Epoch, JobId};
 
-use super::tests::{holder, responses};
+use super::tests::{replica, responses};
 use crate::ReadError;
 use crate::store::names;
 use crate::testing::{
@@ -29,7 +29,7 @@ async fn progress_is_what_is_durable() {
         (manifest.rows, manifest.bytes, manifest.batches),
         (4, 21, 2)
     );
-    assert_eq!(manifest.holders, [holder()]);
+    assert_eq!(manifest.replicas, [replica()]);
     assert_eq!(writer.seal().await.unwrap(), manifest, "sealed again");
     drop(writer);
     let mut again = store.writer(JOB, EPOCH).await.unwrap();

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use libra_actors::ports::{AppendOutcome, ResultPart, StoreError};
-use libra_proto::registry::Holder;
+use libra_proto::registry::Replica;
 use libra_proto::types::{Epoch, JobId};
 use proptest::prelude::*;
 
@@ -32,8 +32,8 @@ fn open(target: &Target) -> Box<ResultFile> {
     ResultFile::open(target.clone()).unwrap().expect("busy")
 }
 
-pub(super) fn holder() -> Holder {
-    Holder {
+pub(super) fn replica() -> Replica {
+    Replica {
         node_id: 1,
         store_uuid: "uuid".to_owned(),
     }
@@ -70,7 +70,7 @@ fn append(file: &mut ResultFile, responses: &[Response]) -> Result<AppendOutcome
 fn reference(target: &Target, responses: &[Response]) -> Vec<u8> {
     let mut file = open(target);
     append(&mut file, responses).unwrap();
-    file.seal(holder()).unwrap();
+    file.seal(replica()).unwrap();
     fs::read(&target.path).unwrap()
 }
 
@@ -87,7 +87,7 @@ fn continue_from(target: &Target, left: &[u8], responses: &[Response], whole: &[
             1 + responses.iter().position(|(id, _)| id == last).unwrap()
         });
         append(&mut file, &responses[if from_start { 0 } else { after }..]).unwrap();
-        let manifest = file.seal(holder()).unwrap();
+        let manifest = file.seal(replica()).unwrap();
         assert!(fs::read(&target.path).unwrap() == whole, "{}", left.len());
         assert_eq!(manifest.file_length, whole.len() as u64);
         assert_eq!(manifest.file_hash, xxhash_rust::xxh3::xxh3_64(whole));
@@ -141,7 +141,7 @@ fn a_result_cut_at_a_limit_goes_on_to_the_same_bytes() {
             append(&mut file, &responses).unwrap(),
             AppendOutcome::Truncated
         );
-        let manifest = file.seal(holder()).unwrap();
+        let manifest = file.seal(replica()).unwrap();
         assert!(manifest.truncated, "{limits:?}");
         assert_eq!(manifest.rows, rows, "{limits:?}");
     }
@@ -205,7 +205,7 @@ fn what_cannot_follow_is_refused_and_not_written() {
         refused.to_string(),
         "result file of job-7 is damaged: Spark sent rows 4 to 6, but the next expected row is 3"
     );
-    let endless = file.seal(holder()).unwrap_err();
+    let endless = file.seal(replica()).unwrap_err();
     assert!(matches!(endless, StoreError::Damaged { .. }));
     assert_eq!(fs::read(&target.path).unwrap(), before);
 }

@@ -1,5 +1,5 @@
 //! The async writer of a result. While more rows arrive, a long result is synced in parts, on this node and on the
-//! nodes with copies. A result that is small enough for the registry has no file: the command that ends the statement
+//! nodes with replicas. A result that is small enough for the registry has no file: the command that ends the statement
 //! contains the result.
 //!
 //! **Invariant:** only one call at a time uses the file. If a call is dropped, the writer refuses all further calls,
@@ -22,7 +22,7 @@ use tokio::task::JoinHandle;
 use super::contents;
 use super::file::{ResultFile, Target};
 use super::tail::Tail;
-use crate::replicate::Copies;
+use crate::replicate::ReplicaSet;
 use crate::store::ResultStore;
 use crate::store::cache::file_id;
 use crate::store::growth::Growth;
@@ -35,8 +35,8 @@ pub(crate) struct Writer {
     store: ResultStore,
     job: JobId,
     epoch: Epoch,
-    copying: ReplicationOptions,
-    copies: Option<Copies>,
+    replication: ReplicationOptions,
+    replicas: Option<ReplicaSet>,
     /// `None` while a call uses the file. Stays `None` if that call was dropped.
     file: Option<Box<ResultFile>>,
     stored: StoredProgress,
@@ -55,15 +55,15 @@ struct Syncing {
 }
 
 impl Writer {
-    /// Opens the file and starts the copies on other nodes. A new result that may be small stays in memory at first.
+    /// Opens the file and starts the replicas on other nodes. A new result that may be small stays in memory at first.
     /// Waits until an earlier writer has closed the file.
     pub(crate) async fn open(
         store: ResultStore,
         target: Target,
-        copying: &ReplicationOptions,
+        replication: &ReplicationOptions,
     ) -> Result<Self, StoreError> {
         let (job, epoch) = (target.job, target.epoch);
-        let may_be_small = copying.fresh && target.max_inline_bytes > 0;
+        let may_be_small = replication.fresh && target.max_inline_bytes > 0;
         let file = if may_be_small && store.has_room_inline(target.max_inline_bytes as u64) {
             ResultFile::in_memory(target)
         } else {
@@ -75,27 +75,27 @@ impl Writer {
             store,
             job,
             epoch,
-            copying: copying.clone(),
-            copies: None,
+            replication: replication.clone(),
+            replicas: None,
             file: None,
             stored: StoredProgress::default(),
             syncing: None,
             tail: None,
         };
-        writer.start_copies(&file);
+        writer.start_replicas(&file);
         writer.return_file(file);
         Ok(writer)
     }
 
-    fn start_copies(&mut self, file: &ResultFile) {
+    fn start_replicas(&mut self, file: &ResultFile) {
         if let Some(shared) = file.shared() {
-            let (store, copying) = (&self.store, &self.copying);
+            let (store, replication) = (&self.store, &self.replication);
             let written = file.written();
-            self.copies = Copies::begin(store, self.job, self.epoch, copying, shared, written);
+            self.replicas = ReplicaSet::begin(store, self.job, self.epoch, replication, shared, written);
         }
     }
 
-    /// If the result is only in memory, creates its file and starts its copies.
+    /// If the result is only in memory, creates its file and starts its replicas.
     async fn create_file(&mut self) -> Result<(), StoreError> {
         if !self.is_in_memory() {
             return Ok(());
@@ -109,7 +109,7 @@ impl Writer {
         let begun = tokio::time::timeout(BUSY_WAIT, begin).await;
         begun.map_err(|_elapsed| busy(self.job))??;
         if let Some(file) = self.file.take() {
-            self.start_copies(&file);
+            self.start_replicas(&file);
             self.file = Some(file);
         }
         Ok(())
@@ -131,7 +131,7 @@ impl Writer {
 
     /// Returns an error if another node has become the writer, with a newer epoch.
     fn check_epoch(&self) -> Result<(), StoreError> {
-        let elsewhere = self.copies.as_ref().is_some_and(Copies::is_superseded);
+        let elsewhere = self.replicas.as_ref().is_some_and(ReplicaSet::is_superseded);
         let (job, epoch) = (self.job, self.epoch);
         if elsewhere || !self.store.fence().accepts(job, epoch) {
             return Err(StoreError::Superseded { job, epoch });
@@ -139,10 +139,10 @@ impl Writer {
         Ok(())
     }
 
-    /// Makes all appended responses durable, in this node's file and in all copies at the same time. `is_last` is true
+    /// Makes all appended responses durable, in this node's file and in all replicas at the same time. `is_last` is true
     /// if the result has ended.
     async fn sync_all(&mut self, is_last: bool) -> Result<(), StoreError> {
-        let Some(mut copies) = self.copies.take() else {
+        let Some(mut replicas) = self.replicas.take() else {
             return self.sync_here().await;
         };
         let file = self.file.as_ref();
@@ -150,10 +150,10 @@ impl Writer {
             self.with(ResultFile::write_buffered).await?;
         }
         if let Some(file) = &self.file {
-            copies.set_written(file.written());
+            replicas.set_written(file.written());
         }
-        let (synced, ()) = tokio::join!(self.sync_here(), copies.wait_until_durable(is_last));
-        self.copies = Some(copies);
+        let (synced, ()) = tokio::join!(self.sync_here(), replicas.wait_until_durable(is_last));
+        self.replicas = Some(replicas);
         self.check_epoch().and(synced)
     }
 
@@ -227,9 +227,9 @@ impl Writer {
         if through || self.file.as_deref().is_some_and(waits) {
             self.finish_background_sync().await?;
         }
-        if let (Some(copies), Some(file)) = (&mut self.copies, &self.file) {
+        if let (Some(replicas), Some(file)) = (&mut self.replicas, &self.file) {
             let length = file.len() + contents::payload(&part).len() as u64;
-            copies.wait_for_room(length).await;
+            replicas.wait_for_room(length).await;
         }
         let id = response_id.to_owned();
         let append = move |file: &mut ResultFile| {
@@ -239,8 +239,8 @@ impl Writer {
         };
         let appended = self.with(append).await?;
         self.start_background_sync();
-        if let (Some(copies), Some(file)) = (&self.copies, &self.file) {
-            copies.set_written(file.written());
+        if let (Some(replicas), Some(file)) = (&self.replicas, &self.file) {
+            replicas.set_written(file.written());
         }
         Ok(appended)
     }
@@ -310,7 +310,7 @@ impl ResultWriter for Writer {
             self.stored.last_response_id = tail.last_response_id();
             return Ok(appended);
         }
-        let same_part = self.copying.passes_rest.then(|| part.clone());
+        let same_part = self.replication.passes_rest.then(|| part.clone());
         let appended = self.store(response_id, part).await?;
         let rest = self.file.as_mut().and_then(|file| file.take_rest());
         if let (Some(rest), Some(part)) = (rest, same_part) {
@@ -355,15 +355,15 @@ impl ResultWriter for Writer {
         self.create_file().await?;
         self.finish_background_sync().await?;
         self.sync_all(true).await?;
-        let holder = self.store.holder();
-        let sealed = |file: &mut ResultFile| Ok((file.seal(holder)?, file.cache_entry()));
+        let replica = self.store.replica();
+        let sealed = |file: &mut ResultFile| Ok((file.seal(replica)?, file.cache_entry()));
         let (mut manifest, cached) = match &mut self.file {
             Some(file) if file.is_synced() => sealed(file)?,
             _ => self.with(sealed).await?,
         };
-        if let Some(copies) = &self.copies {
+        if let Some(replicas) = &self.replicas {
             let (length, hash) = (manifest.file_length, manifest.file_hash);
-            manifest.holders.extend(copies.holders(length, hash));
+            manifest.replicas.extend(replicas.complete(length, hash));
         }
         self.store.cache().put(file_id(self.job, &manifest), cached);
         Ok(manifest)

@@ -55,7 +55,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- end -}}
 
-{{/* Whose rights the drivers of Spark servers have. */}}
+{{/* Whose permissions the drivers of Spark servers have. */}}
 {{- define "libra.driverAccount" -}}
 {{- include "libra.fullname" . }}-driver
 {{- end -}}

@@ -29,7 +29,7 @@ impl Step<'_> {
             attempt: batch.attempts,
             error_class: error.error_class.clone(),
             pause_ms,
-            proof_of_death: batch.proof_of_death.clone(),
+            termination_evidence: batch.termination_evidence.clone(),
         };
         self.registry.update_batch(id, |batch| {
             let launches = batch.launch.as_ref().map_or(0, |it| it.attempt);

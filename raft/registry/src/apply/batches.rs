@@ -46,7 +46,7 @@ impl Step<'_> {
                 self.batch_changed(id);
                 return Ok(done(true));
             }
-            // A batch whose driver is lost waits for the proof that lets it restart.
+            // A batch whose driver is lost can restart only after confirmed termination.
             BatchState::Running if batch.may_restart() && is_same_launch(batch, &launch) => {
                 if batch
                     .launch
@@ -99,7 +99,7 @@ impl Step<'_> {
             return Err(refused());
         }
         let log_nodes = self.registry.log_nodes_for(&[], id.0);
-        let holders = self.registry.holders(&log_nodes);
+        let replicas = self.registry.replicas_on(&log_nodes);
         let now = self.now;
         self.registry.update_batch(id, |batch| {
             batch.set_state(BatchState::Running);
@@ -108,14 +108,14 @@ impl Step<'_> {
             }
             batch.attempts = batch.attempts.saturating_add(1);
             batch.admitted_at_ms = now;
-            batch.proof_of_death.clear();
+            batch.termination_evidence.clear();
             batch.launch.get_or_insert_default().waits_for.clear();
             batch.driver = Some(BatchDriver {
                 process_id: command.process_id.clone(),
                 ..BatchDriver::default()
             });
             batch.log = Some(BatchLog {
-                holders,
+                replicas,
                 attempt: batch.attempts,
                 offset: batch.earlier_logs.last().map_or(0, BatchLog::end),
                 ..BatchLog::default()
@@ -133,7 +133,7 @@ impl Step<'_> {
         if batch.state() != BatchState::Running || admitted != Some(&driver.process_id) {
             return Err(reject(RejectionCode::DriverRefused, id.to_string()));
         }
-        let holders = self.registry.holders(&command.log_nodes);
+        let replicas = self.registry.replicas_on(&command.log_nodes);
         let has_tables = !(command.reads.is_empty() && command.writes.is_empty());
         self.registry.update_batch(id, |batch| {
             batch.driver = Some(driver);
@@ -142,8 +142,8 @@ impl Step<'_> {
                 batch.writes.clone_from(&command.writes);
             }
             batch.usage = command.usage.or(batch.usage);
-            if !holders.is_empty() {
-                batch.log.get_or_insert_default().holders = holders;
+            if !replicas.is_empty() {
+                batch.log.get_or_insert_default().replicas = replicas;
             }
             if !command.streams.is_empty() {
                 batch.streams.clone_from(&command.streams);
@@ -163,13 +163,13 @@ impl Step<'_> {
         if admitted != command.process_id {
             return Err(reject(RejectionCode::DriverRefused, id.to_string()));
         }
-        let has_proof = !admitted.is_empty() && !command.proof_of_death.is_empty();
+        let is_terminated = !admitted.is_empty() && !command.termination_evidence.is_empty();
         if batch.state().has_ended() {
-            let is_new = has_proof && batch.proof_of_death.is_empty();
+            let is_new = is_terminated && batch.termination_evidence.is_empty();
             if is_new {
                 self.note_writers_stopped(&id.to_string());
                 self.registry.update_batch(id, |batch| {
-                    batch.proof_of_death.clone_from(&command.proof_of_death)
+                    batch.termination_evidence.clone_from(&command.termination_evidence)
                 });
                 self.batch_changed(id);
             }
@@ -186,20 +186,20 @@ impl Step<'_> {
             return Err(reject(RejectionCode::IllegalTransition, id.to_string()));
         }
         let (state, error) = end_of(batch, command.error.as_ref());
-        let restarts = has_proof && batch.may_restart();
+        let restarts = is_terminated && batch.may_restart();
         let log = BatchLog {
             length: command.log_length,
             truncated: command.log_truncated,
-            holders: self.registry.holders(&command.log_nodes),
+            replicas: self.registry.replicas_on(&command.log_nodes),
             ..batch.log.clone().unwrap_or_default()
         };
         self.registry.update_batch(id, |batch| {
-            if has_proof {
-                batch.proof_of_death.clone_from(&command.proof_of_death);
+            if is_terminated {
+                batch.termination_evidence.clone_from(&command.termination_evidence);
             }
             batch.exit_code = command.exit_code;
             batch.usage = command.usage.or(batch.usage);
-            batch.log = Some(log).filter(|log| !log.holders.is_empty());
+            batch.log = Some(log).filter(|log| !log.replicas.is_empty());
         });
         if !never_ran {
             self.end_writing_batch(command);

@@ -2,7 +2,7 @@
 
 use libra_proto::events::{SessionEnded, event};
 use libra_proto::registry::{
-    CleanupRecord, CloseSession, FailSession, Mode, RejectionCode, SessionClosed, SessionState,
+    OrphanedOperationRecord, CloseSession, FailSession, Mode, RejectionCode, SessionClosed, SessionState,
     StatementError, StatementState,
 };
 use libra_proto::types::{ErrorClass, JobId};
@@ -169,7 +169,7 @@ impl Step<'_> {
         let Some(incarnation) = session.and_then(|it| statement.incarnation_in(it)) else {
             return;
         };
-        let cleanup = CleanupRecord {
+        let orphan = OrphanedOperationRecord {
             job: job.0,
             session_id: statement.session_id.clone(),
             server: statement.server.clone(),
@@ -177,24 +177,24 @@ impl Step<'_> {
             operation_id: statement.operation_id.clone(),
             incarnation: Some(incarnation.clone()),
         };
-        let id = cleanup.session_id.clone();
-        self.registry.insert_cleanup(cleanup);
+        let id = orphan.session_id.clone();
+        self.registry.insert_orphan(orphan);
         self.session_changed(&id);
     }
 
-    /// Removes all clean-ups of a Spark server that is gone. The server's tasks have ended with the server.
-    pub(super) fn drop_cleanups_at(&mut self, server: &str) {
+    /// Removes all orphaned operations of a Spark server that is gone. The server's tasks have ended with the server.
+    pub(super) fn drop_orphans_at(&mut self, server: &str) {
         let kept = self.registry.kept_slots(server);
-        let kept = kept.map(|cleanup| (JobId(cleanup.job), cleanup.session_id.clone()));
+        let kept = kept.map(|orphan| (JobId(orphan.job), orphan.session_id.clone()));
         let kept: Vec<(JobId, String)> = kept.collect();
         for (job, id) in kept {
             self.free_kept_slot(job, &id);
         }
     }
 
-    /// Removes a clean-up of the session, which frees its slot.
+    /// Removes an orphaned operation of the session, which frees its slot.
     pub(super) fn free_kept_slot(&mut self, job: JobId, id: &str) {
-        self.registry.remove_cleanup(job);
+        self.registry.remove_orphan(job);
         self.statement_changed(job, id);
         self.session_changed(id);
     }

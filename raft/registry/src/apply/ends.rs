@@ -2,7 +2,7 @@
 
 use libra_proto::events::{self, StatementAccepted, StatementEnded, StatementStarted, event};
 use libra_proto::registry::{
-    CleanupDone, Finish, Rejection, RejectionCode, ResultManifest, Retire, StatementError,
+    OrphanStopped, Finish, Rejection, RejectionCode, ResultManifest, Retire, StatementError,
     StatementRecord, StatementState, Written,
 };
 use libra_proto::types::{BatchId, ErrorClass, JobId};
@@ -91,7 +91,7 @@ impl Step<'_> {
             self.change_session_state(&session, change);
         }
         if let Some(report) = command
-            .reuse
+            .cache
             .as_ref()
             .filter(|_| end.state == StatementState::Succeeded)
         {
@@ -100,7 +100,7 @@ impl Step<'_> {
         self.confirm_at_end(job, command);
         self.note_state_report(job, is_reported);
         self.end_in_epoch(command.epoch, job, end);
-        if command.needs_cleanup {
+        if command.leaves_orphan {
             self.keep_slot(job);
         } else if let Ok(ended) = self.statement(job)
             && ended.written() == Written::Unknown
@@ -151,8 +151,8 @@ impl Step<'_> {
             statement.waits_for_earlier = false;
             statement.access = None;
             statement.write = None;
-            if let Some(reuse) = statement.reuse.as_mut().filter(|it| it.followed_job != 0) {
-                (reuse.followed_job, reuse.key) = Default::default();
+            if let Some(cache) = statement.cache.as_mut().filter(|it| it.followed_job != 0) {
+                (cache.followed_job, cache.key) = Default::default();
             }
         });
         self.registry
@@ -235,12 +235,12 @@ impl Step<'_> {
         }
     }
 
-    pub(super) fn cleanup_done(&mut self, command: &CleanupDone) -> Outcome {
+    pub(super) fn orphan_stopped(&mut self, command: &OrphanStopped) -> Outcome {
         let job = JobId(command.job);
-        let Some(cleanup) = self.registry.records.cleanups.get(&job) else {
+        let Some(orphan) = self.registry.records.orphaned_operations.get(&job) else {
             return Ok(done(false));
         };
-        let (id, server) = (cleanup.session_id.clone(), cleanup.server.clone());
+        let (id, server) = (orphan.session_id.clone(), orphan.server.clone());
         self.session_at(&id, command.epoch)?;
         self.free_kept_slot(job, &id);
         self.note_answer_of(&server);
@@ -345,7 +345,7 @@ fn has_end(statement: &StatementRecord, end: &End) -> bool {
         (Some(kept), Some(reported)) => {
             *kept
                 == ResultManifest {
-                    holders: kept.holders.clone(),
+                    replicas: kept.replicas.clone(),
                     ..reported.clone()
                 }
         }

@@ -1,8 +1,8 @@
-//! Records uploaded files, and which nodes have copies of file contents and batch logs.
+//! Records uploaded files, and which nodes have replicas of file contents and batch logs.
 
-use libra_proto::registry::put_copies::Of;
+use libra_proto::registry::put_file_replicas::Of;
 use libra_proto::registry::{
-    FileRecord, PutCopies, PutFile, Rejection, RejectionCode, RemoveFiles, StoredFile,
+    FileRecord, PutFileReplicas, PutFile, Rejection, RejectionCode, RemoveFiles, StoredFile,
 };
 use libra_proto::types::BatchId;
 
@@ -59,7 +59,7 @@ impl Step<'_> {
             return Err(malformed("file"));
         }
         // A node that has just started may not be registered yet. Then the client tries again.
-        if self.registry.holders(&command.nodes).is_empty() {
+        if self.registry.replicas_on(&command.nodes).is_empty() {
             return Err(reject(RejectionCode::NoNode, file.name.as_str()));
         }
         let may_use_reserve = self.command.may_use_reserve;
@@ -75,8 +75,8 @@ impl Step<'_> {
         Ok(done(true))
     }
 
-    pub(super) fn put_copies(&mut self, command: &PutCopies) -> Outcome {
-        if self.registry.holders(&command.nodes).is_empty() {
+    pub(super) fn put_file_replicas(&mut self, command: &PutFileReplicas) -> Outcome {
+        if self.registry.replicas_on(&command.nodes).is_empty() {
             return Err(malformed("nodes"));
         }
         match &command.of {
@@ -85,18 +85,18 @@ impl Step<'_> {
                 if self.batch(id)?.runs_attempt(command.attempt) {
                     return Err(reject(RejectionCode::IllegalTransition, id.to_string()));
                 }
-                let holders = self.registry.holders(&command.nodes);
+                let replicas = self.registry.replicas_on(&command.nodes);
                 self.registry.update_batch(id, |batch| {
                     let mut logs = batch.earlier_logs.iter_mut().chain(&mut batch.log);
                     if let Some(log) = logs.find(|it| it.attempt == command.attempt) {
-                        log.holders = holders;
+                        log.replicas = replicas;
                     }
                 });
                 self.batch_changed(id);
                 Ok(done(true))
             }
             Some(Of::Sha256(sha256)) => {
-                let is_known = self.registry.set_content_holders(sha256, &command.nodes);
+                let is_known = self.registry.set_content_replicas(sha256, &command.nodes);
                 Ok(done(is_known))
             }
             None => Err(malformed("of")),

@@ -9,7 +9,7 @@ use libra_proto::registry::{
     AddServers, ChangeServer, FailSession, Rejection, RejectionCode, RelocateSession, ServerRecord,
     SessionState, applied,
 };
-use libra_proto::types::{ErrorClass, parking_name};
+use libra_proto::types::{ErrorClass, suspended_server_name};
 
 use super::sessions::{refuse_ended, replace_spark_session};
 use super::{Outcome, Step, done, malformed};
@@ -145,7 +145,7 @@ impl Step<'_> {
         let registry = &self.registry;
         let takes = match registry.server(server) {
             Some(record) => record.takes_sessions() && record.group() == group,
-            None if server == parking_name(group) => registry.is_elastic(group),
+            None if server == suspended_server_name(group) => registry.is_elastic(group),
             None => registry.fixed_servers().next().is_none(),
         };
         if takes {

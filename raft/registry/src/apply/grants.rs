@@ -1,30 +1,30 @@
 //! Changes who may do what in Spark.
 
 use libra_proto::events::{GrantsChanged, event};
-use libra_proto::registry::{ChangeGrants, Grant, GrantChange, GrantRecord, Right};
+use libra_proto::registry::{ChangeGrants, Grant, GrantChange, GrantRecord, Privilege};
 use libra_proto::types::RANGER_DECIDES;
 
 use super::policies::conflict;
 use super::{Outcome, Step, done, malformed};
 
-/// Maximum number of missing rights that are kept.
+/// Maximum number of missing privileges that are kept.
 const MAX_MISSING: usize = 10_000;
 
 impl Step<'_> {
     pub(super) fn change_grants(&mut self, command: &ChangeGrants) -> Outcome {
         let is_complete =
-            |grant: &Grant| grant.right() != Right::Unspecified && !grant.to.is_empty();
+            |grant: &Grant| grant.privilege() != Privilege::Unspecified && !grant.to.is_empty();
         if !command.grants.iter().all(is_complete) {
             return Err(malformed("grants"));
         }
         let change = command.change();
-        let is_of_ranger = |it: &Grant| it.right().is_left_to_ranger();
+        let is_of_ranger = |it: &Grant| it.privilege().is_left_to_ranger();
         if change == GrantChange::Grant
             && self.registry.ranger().is_some()
             && command.grants.iter().any(is_of_ranger)
         {
             return Err(conflict(format!(
-                "{RANGER_DECIDES}. Add a policy in Ranger. Libra itself grants only the rights CODE and PATH"
+                "{RANGER_DECIDES}. Add a policy in Ranger. Libra itself grants only the privileges CODE and PATH"
             )));
         }
         let mut changed: Vec<String> = Vec::new();

@@ -4,7 +4,7 @@
 //! of the directories that it has changed.
 
 use libra_proto::registry::{
-    Death, DirectoryVersions, FreeLocks, GuardedWrite, Lock, LockOwner, RecordDeath, StatementError,
+    Termination, DirectoryVersions, FreeLocks, GuardedWrite, Lock, LockOwner, RecordTermination, StatementError,
     StatementRecord, SyncLocks,
 };
 use libra_proto::types::{BatchId, ErrorClass, JobId};
@@ -52,7 +52,7 @@ impl Step<'_> {
         let owners = &self.registry.records.lock_owners;
         let of_server = owners
             .values()
-            .filter(|it| it.server == reported.server && it.death.is_none());
+            .filter(|it| it.server == reported.server && it.termination.is_none());
         match owners.get(&reported.process) {
             Some(known) if known.sequence >= reported.sequence => return Ok(done(false)),
             None if of_server.count() >= MAX_PROCESSES_PER_SERVER => {
@@ -100,7 +100,7 @@ impl Step<'_> {
             // Otherwise the lock was freed. Others may have changed the table since, so it never comes back.
         }
         raise_versions(versions, before);
-        // A new report takes a recorded death back: an operator may have been wrong. Libra asks for proof again.
+        // A new report revokes a recorded termination: an operator may have been wrong. It must be confirmed again.
         let owner = LockOwner {
             locks,
             heard_at_ms: self.now,
@@ -148,7 +148,7 @@ impl Step<'_> {
         let commit = commits.find(|it| it.job_id == JobId(statement.job).to_string());
         let (mut names, owner) = match (commit, &statement.write) {
             (Some(it), _) => (Vec::from_iter(it.names), it.owner),
-            // Proof of death can free the locks before the statement ends.
+            // Confirmed termination can free the locks before the statement ends.
             (None, Some(it)) if !it.has_receipt() && !it.targets.is_empty() => {
                 (it.targets.clone(), statement.server.clone())
             }
@@ -164,18 +164,18 @@ impl Step<'_> {
         error
     }
 
-    pub(super) fn record_death(&mut self, command: &RecordDeath) -> Outcome {
+    pub(super) fn record_termination(&mut self, command: &RecordTermination) -> Outcome {
         let owner = self.registry.records.lock_owners.get_mut(&command.process);
-        let Some(owner) = owner.filter(|it| it.death.is_none()) else {
+        let Some(owner) = owner.filter(|it| it.termination.is_none()) else {
             return Ok(done(false));
         };
-        owner.death = Some(Death {
-            proof: command.proof.clone(),
+        owner.termination = Some(Termination {
+            evidence: command.evidence.clone(),
             at_ms: self.now,
         });
         let id = server_of(owner).to_owned();
         self.note_writers_stopped(&id);
-        self.free_locks_of_dead(&command.process, outlasts_death);
+        self.free_locks_of_dead(&command.process, outlasts_termination);
         Ok(done(true))
     }
 
@@ -198,12 +198,12 @@ impl Step<'_> {
     /// `is_decided`: its commit was found, or can no longer land.
     pub(super) fn free_locks_of(&mut self, write: &GuardedWrite, is_decided: bool) {
         let owner = self.registry.lock_owner(&write.process);
-        let is_dead = owner.is_some_and(|it| it.death.is_some());
+        let is_dead = owner.is_some_and(|it| it.termination.is_some());
         self.take_locks(&write.process, |it| {
             // Without a grant, an attempt can still be deleting the leftovers of a dead writer.
             let is_unused = !write.has_grant && (!it.has_grant || it.name.is_empty());
             it.attempt == write.attempt
-                && (is_unused || (is_dead && (is_decided || !outlasts_death(it))))
+                && (is_unused || (is_dead && (is_decided || !outlasts_termination(it))))
         });
     }
 
@@ -218,7 +218,7 @@ impl Step<'_> {
     pub(super) fn free_locks(&mut self, command: &FreeLocks) -> Outcome {
         let owner = self.registry.lock_owner(&command.process);
         let is_dead =
-            owner.is_some_and(|it| it.death.is_some() && Some(it.sequence) == command.silent_since);
+            owner.is_some_and(|it| it.termination.is_some() && Some(it.sequence) == command.silent_since);
         if is_dead && command.have_requests_ended {
             self.free_locks_of_dead(&command.process, |_| false);
             return Ok(done(true));
@@ -238,7 +238,7 @@ impl Step<'_> {
     }
 }
 
-fn outlasts_death(lock: &Lock) -> bool {
+fn outlasts_termination(lock: &Lock) -> bool {
     lock.late_request_ms > 0
 }
 

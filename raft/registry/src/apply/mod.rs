@@ -20,20 +20,20 @@ mod locks;
 mod moves;
 mod nodes;
 mod owners;
-mod parking;
+mod suspension;
 mod policies;
 mod pools;
 mod ranger;
 mod replicas;
 mod requests;
 mod restore;
-mod reuse;
+mod result_cache;
 mod server_groups;
 mod servers;
 mod session_state;
 mod sessions;
 mod settings;
-mod shortcuts;
+mod coordinator_cache;
 mod starts;
 mod submit;
 mod tokens;
@@ -213,10 +213,10 @@ impl Step<'_> {
             Kind::CancelStatements(command) => self.cancel_statements(command),
             Kind::TimeOut(command) => self.time_out(command),
             Kind::Finish(command) => self.finish(command),
-            Kind::CleanupDone(command) => self.cleanup_done(command),
+            Kind::OrphanStopped(command) => self.orphan_stopped(command),
             Kind::Retire(command) => self.retire(command),
             Kind::PutReplicas(command) => self.put_replicas(command),
-            Kind::PutHolders(command) => self.put_holders(command),
+            Kind::PutResultReplicas(command) => self.put_result_replicas(command),
             Kind::RestoreBegin(command) => self.restore_begin(command),
             Kind::RestorePart(command) => self.restore_part(command),
             Kind::RestoreEnd(command) => self.restore_end(command),
@@ -246,7 +246,7 @@ impl Step<'_> {
             Kind::ChangeGrants(command) => self.change_grants(command),
             Kind::SetOwner(command) => self.set_owner(command),
             Kind::ChangePolicy(command) => self.change_policy(command),
-            Kind::HandOverPolicies(command) => self.hand_over_policies(command),
+            Kind::ReassignPolicies(command) => self.reassign_policies(command),
             Kind::NoteRangerPoll(command) => Ok(self.note_ranger_poll(command)),
             Kind::NoteSessionState(command) => self.note_session_state(command),
             Kind::NoteAnswer(command) => self.note_answer(command),
@@ -258,15 +258,15 @@ impl Step<'_> {
             Kind::RestartBatch(command) => self.restart_batch(command),
             Kind::CancelBatch(command) => self.cancel_one_batch(command),
             Kind::PutFile(command) => self.put_file(command),
-            Kind::PutCopies(command) => self.put_copies(command),
+            Kind::PutFileReplicas(command) => self.put_file_replicas(command),
             Kind::RemoveFiles(command) => self.remove_files(command),
             Kind::SyncLocks(command) => self.sync_locks(command),
-            Kind::ReportReuse(command) => self.report_reuse(command),
+            Kind::ReportCacheLookup(command) => self.report_cache_lookup(command),
             Kind::NoteWriter(command) => self.note_writer(command),
             Kind::NoteLineage(command) => Ok(self.note_lineage(command)),
             Kind::MoveCursor(command) => self.move_cursor(command),
             Kind::FreeLocks(command) => self.free_locks(command),
-            Kind::RecordDeath(command) => self.record_death(command),
+            Kind::RecordTermination(command) => self.record_termination(command),
             Kind::ResolveWrite(command) => self.resolve_write(command),
         }
     }

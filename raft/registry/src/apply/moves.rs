@@ -1,4 +1,4 @@
-//! Moves sessions between nodes, together with their queued and running statements and their clean-ups. Each move
+//! Moves sessions between nodes, together with their queued and running statements and their orphaned operations. Each move
 //! starts the session's next epoch (invariant I1 in `ARCHITECTURE.md`).
 
 use std::collections::BTreeSet;
@@ -127,7 +127,7 @@ impl Step<'_> {
             running: running.len() as u64,
         }));
         for job in running {
-            self.move_copies(job, id, from, to);
+            self.move_replicas(job, id, from, to);
         }
     }
 

@@ -94,8 +94,8 @@ impl Step<'_> {
         Ok(done(changed))
     }
 
-    /// Removes the record of a node. Results may still name this node as one that has a copy. `background/repair` makes
-    /// new copies on other nodes.
+    /// Removes the record of a node. Results may still name this node as one that has a replica. `background/repair` makes
+    /// new replicas on other nodes.
     pub(super) fn remove_node(&mut self, command: &RemoveNode) -> Outcome {
         let node_id = command.node_id;
         let ranger = self.registry.ranger().cloned();

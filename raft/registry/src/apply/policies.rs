@@ -1,11 +1,11 @@
 //! Changes row filters, column masks and hidden columns.
 //!
-//! **Invariant:** while there are policies, the setting `rights` is `on`.
+//! **Invariant:** while there are policies, the setting `authorization` is `on`.
 
 use libra_proto::events::{PolicyChanged, event};
 use libra_proto::registry::{
-    ChangePolicy, HandOverPolicies, Policy, PolicyAction, PolicyKind, PolicyRecord, Rejection,
-    RejectionCode, RightsMode,
+    ChangePolicy, ReassignPolicies, Policy, PolicyAction, PolicyKind, PolicyRecord, Rejection,
+    RejectionCode, AuthorizationMode,
 };
 use libra_proto::types::RANGER_DECIDES;
 use prost::Message as _;
@@ -72,9 +72,9 @@ impl Step<'_> {
                 "{RANGER_DECIDES}. Create row filters and masks in Ranger"
             )));
         }
-        if self.registry.rights_mode() != RightsMode::On {
+        if self.registry.authorization_mode() != AuthorizationMode::On {
             return Err(conflict(
-                "A policy needs the setting `rights` to be `on`. An administrator can run: libra admin settings set rights on",
+                "A policy needs the setting `authorization` to be `on`. An administrator can run: libra admin settings set authorization on",
             ));
         }
         Ok(())
@@ -145,17 +145,17 @@ impl Step<'_> {
     }
 
     /// Refuses a setting with which Spark would ignore the policies.
-    pub(super) fn check_rights_mode(&self, wanted: RightsMode) -> Result<(), Rejection> {
+    pub(super) fn check_authorization_mode(&self, wanted: AuthorizationMode) -> Result<(), Rejection> {
         match self.registry.policies().next() {
-            Some(first) if wanted != RightsMode::On => Err(conflict(format!(
-                "The setting `rights` must stay `on` while there are policies, such as {}. SHOW POLICIES lists them. Remove each with DROP POLICY first",
+            Some(first) if wanted != AuthorizationMode::On => Err(conflict(format!(
+                "The setting `authorization` must stay `on` while there are policies, such as {}. SHOW POLICIES lists them. Remove each with DROP POLICY first",
                 first.label()
             ))),
             _ => Ok(()),
         }
     }
 
-    pub(super) fn hand_over_policies(&mut self, command: &HandOverPolicies) -> Outcome {
+    pub(super) fn reassign_policies(&mut self, command: &ReassignPolicies) -> Outcome {
         if command.to.is_empty() || command.to == command.from {
             return Err(malformed("to"));
         }
@@ -167,7 +167,7 @@ impl Step<'_> {
             moved.push(policy.clone());
         }
         for policy in &moved {
-            self.policy_changed("handed-over", policy);
+            self.policy_changed("reassigned", policy);
         }
         Ok(done(!moved.is_empty()))
     }

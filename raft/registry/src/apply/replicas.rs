@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use libra_proto::registry::{
-    PutHolders, PutReplicas, Rejection, RejectionCode, ResultManifest, StatementState,
+    PutResultReplicas, PutReplicas, Rejection, RejectionCode, ResultManifest, StatementState,
 };
 use libra_proto::types::JobId;
 
@@ -13,7 +13,7 @@ use crate::error::reject;
 impl Step<'_> {
     /// Chooses the nodes that store the result of a running statement, after its session has moved from the node
     /// `from` to the node `to`.
-    pub(super) fn move_copies(&mut self, job: JobId, session: &str, from: u64, to: u64) {
+    pub(super) fn move_replicas(&mut self, job: JobId, session: &str, from: u64, to: u64) {
         let Ok(statement) = self.statement(job) else {
             return;
         };
@@ -66,13 +66,13 @@ impl Step<'_> {
     }
 
     /// Replaces the list of nodes that have a result. The new list must not be empty, because a node that is down may
-    /// come back with its copy.
-    pub(super) fn put_holders(&mut self, command: &PutHolders) -> Outcome {
+    /// come back with its replica.
+    pub(super) fn put_result_replicas(&mut self, command: &PutResultReplicas) -> Outcome {
         let job = JobId(command.job);
-        let same = self.result_of(job, command.file_hash)?.holders == command.holders;
-        let nodes: Vec<u64> = command.holders.iter().map(|it| it.node_id).collect();
+        let same = self.result_of(job, command.file_hash)?.replicas == command.replicas;
+        let nodes: Vec<u64> = command.replicas.iter().map(|it| it.node_id).collect();
         if nodes.is_empty() || nodes.contains(&0) || has_twice(&nodes) {
-            return Err(malformed("holders"));
+            return Err(malformed("replicas"));
         }
         if same {
             return Ok(done(false));
@@ -80,7 +80,7 @@ impl Step<'_> {
         let id = self.statement(job)?.session_id.clone();
         self.registry.update_statement(job, |statement| {
             if let Some(result) = &mut statement.result {
-                result.holders.clone_from(&command.holders);
+                result.replicas.clone_from(&command.replicas);
             }
         });
         self.statement_changed(job, &id);

@@ -31,7 +31,7 @@ impl Step<'_> {
         if command.restore_id.is_empty() {
             return Err(malformed("restore_id"));
         }
-        self.check_fresh()?;
+        self.check_empty()?;
         let level = self.registry.feature_level();
         if command.feature_level > level {
             let (code, wanted) = (
@@ -83,7 +83,7 @@ impl Step<'_> {
             return Err(malformed("seed"));
         }
         let parts = staged.parts.clone();
-        self.check_fresh()?;
+        self.check_empty()?;
         let level = self.registry.feature_level();
         let backup =
             snapshot::read_records(level, parts.iter().flat_map(|part| part.iter().cloned()))
@@ -129,19 +129,19 @@ impl Step<'_> {
     }
 
     /// Refuses a backup unless the registry is new: it must have no statements, and no session except `default`.
-    fn check_fresh(&self) -> Result<(), Rejection> {
+    fn check_empty(&self) -> Result<(), Rejection> {
         let records = &self.registry.records;
         let mut sessions = records.sessions.keys();
         if let Some(session) = sessions.find(|id| !self.registry.is_default(id)) {
-            return Err(reject(RejectionCode::NotFresh, session.as_str()));
+            return Err(reject(RejectionCode::NotEmpty, session.as_str()));
         }
         if records.last_job != 0 {
             let newest = JobId(records.last_job).to_string();
-            return Err(reject(RejectionCode::NotFresh, newest));
+            return Err(reject(RejectionCode::NotEmpty, newest));
         }
         if records.last_batch != 0 {
             let newest = BatchId(records.last_batch).to_string();
-            return Err(reject(RejectionCode::NotFresh, newest));
+            return Err(reject(RejectionCode::NotEmpty, newest));
         }
         Ok(())
     }

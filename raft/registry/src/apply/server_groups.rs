@@ -12,7 +12,7 @@ use libra_proto::registry::{
     ServerGroupSample, ServerKind, ServerRecord, ServerState,
 };
 use libra_proto::types::{
-    Change, DEFAULT_GROUP, ErrorClass, JobId, MAX_FAILED_STARTS, ServerGroupName, parking_name,
+    Change, DEFAULT_GROUP, ErrorClass, JobId, MAX_FAILED_STARTS, ServerGroupName, suspended_server_name,
     stored_group,
 };
 
@@ -65,7 +65,7 @@ impl Step<'_> {
                 .filter(|it| it.incarnation.is_none())
                 .map(|it| it.session_id.clone());
             for id in unopened.collect::<Vec<_>>() {
-                self.park(
+                self.suspend(
                     &id,
                     "its server group was changed from fixed to launched servers",
                 );
@@ -212,12 +212,12 @@ impl Step<'_> {
             }
             _ => {}
         }
-        self.add_sample(name, Some(command.need));
+        self.add_sample(name, Some(command.desired_servers));
         match action {
             ServerAction::Unspecified => {}
             ServerAction::Started => self.add_elastic_server(command),
             ServerAction::Ended | ServerAction::Failed | ServerAction::Abandoned => {
-                self.end_and_park(id, &command.reason, action)
+                self.end_and_suspend(id, &command.reason, action)
             }
             _ => self.change_server(id, action, &command.reason),
         }
@@ -291,8 +291,8 @@ impl Step<'_> {
         }
     }
 
-    /// Ends an elastic or a spare server. Its sessions are parked, and the leader places those that have work.
-    pub(super) fn end_and_park(&mut self, id: &str, reason: &str, action: ServerAction) {
+    /// Ends an elastic or a spare server. Its sessions are suspended, and the leader places those that have work.
+    pub(super) fn end_and_suspend(&mut self, id: &str, reason: &str, action: ServerAction) {
         let Some(server) = self.registry.server(id) else {
             return;
         };
@@ -311,7 +311,7 @@ impl Step<'_> {
         self.mark_ending(id, reason, action);
         let loss = format!("the Spark server {id} has ended: {reason}");
         for session in sessions {
-            self.park(&session, &loss);
+            self.suspend(&session, &loss);
         }
         let left_behind = self
             .registry
@@ -323,7 +323,7 @@ impl Step<'_> {
         {
             self.lose_left_behind(&session, &loss, |it| it.server == id);
         }
-        self.drop_cleanups_at(id);
+        self.drop_orphans_at(id);
         if has_failed {
             self.note_failed_start(
                 &group,
@@ -339,7 +339,7 @@ impl Step<'_> {
         name: &str,
         launched_at_ms: u64,
         reason: &str,
-        lacked_room: bool,
+        no_capacity: bool,
     ) {
         let Some(group) = self.registry.records.server_groups.get_mut(name) else {
             return;
@@ -352,7 +352,7 @@ impl Step<'_> {
             count,
             at_ms: self.now,
             reason: reason.to_owned(),
-            lacked_room,
+            no_capacity,
         });
         if count < MAX_FAILED_STARTS
             || self
@@ -365,9 +365,9 @@ impl Step<'_> {
         let message = format!(
             "{count} servers of the server group {name} have failed to start. The last one: {reason}"
         );
-        let parked = parking_name(name);
+        let suspended = suspended_server_name(name);
         let waiting = self.registry.active_statements().filter(|it| {
-            it.server == parked && self.registry.pool(&it.pool).is_none_or(|it| !it.paused)
+            it.server == suspended && self.registry.pool(&it.pool).is_none_or(|it| !it.paused)
         });
         for job in waiting.map(|it| JobId(it.job)).collect::<Vec<_>>() {
             self.end(
@@ -440,7 +440,7 @@ impl Step<'_> {
     fn log_change(&mut self, name: &str, server: &str, action: ServerAction, reason: &str) {
         let ServerGroupSample {
             at_ms,
-            need,
+            desired_servers,
             servers,
         } = self.add_sample(name, None);
         let (server, reason) = (server.to_owned(), reason.to_owned());
@@ -451,7 +451,7 @@ impl Step<'_> {
                 action: action.into(),
                 server,
                 reason,
-                need,
+                desired_servers,
                 servers,
             });
             group
@@ -464,19 +464,19 @@ impl Step<'_> {
             action,
             server,
             reason,
-            need,
+            desired_servers,
             servers,
         }));
     }
 
-    /// Records need and servers for the chart. `need` = `None` if it has not changed.
-    fn add_sample(&mut self, name: &str, need: Option<u32>) -> ServerGroupSample {
+    /// Records desired and actual servers for the chart. `desired_servers` = `None` if it has not changed.
+    fn add_sample(&mut self, name: &str, desired_servers: Option<u32>) -> ServerGroupSample {
         let registry = &self.registry;
         let earlier = if registry.is_elastic(name) {
             registry
                 .server_group(name)
                 .and_then(|it| it.samples.last())
-                .map_or(0, |it| it.need)
+                .map_or(0, |it| it.desired_servers)
         } else {
             registry
                 .launched_in(name)
@@ -485,7 +485,7 @@ impl Step<'_> {
         };
         let sample = ServerGroupSample {
             at_ms: self.now,
-            need: need.unwrap_or(earlier),
+            desired_servers: desired_servers.unwrap_or(earlier),
             servers: registry
                 .launched_in(name)
                 .filter(|it| !it.is_ending())
@@ -502,9 +502,9 @@ impl Step<'_> {
 /// Keeps two samples of each minute: the highest values, and the latest ones.
 fn push_sample(samples: &mut Vec<ServerGroupSample>, sample: ServerGroupSample) {
     match samples.as_mut_slice() {
-        [.., last] if (last.need, last.servers) == (sample.need, sample.servers) => {}
+        [.., last] if (last.desired_servers, last.servers) == (sample.desired_servers, sample.servers) => {}
         [.., highest, last] if highest.at_ms / MINUTE_MS == sample.at_ms / MINUTE_MS => {
-            highest.need = highest.need.max(last.need);
+            highest.desired_servers = highest.desired_servers.max(last.desired_servers);
             highest.servers = highest.servers.max(last.servers);
             *last = sample;
         }

@@ -60,10 +60,10 @@ impl Step<'_> {
         if id.is_empty() {
             return;
         }
-        // The server's driver ends too. So none of its operations can still run, and none needs a cleanup.
+        // The server's driver ends too. So none of its operations can still run, and none is orphaned.
         let server = session.server.clone();
         self.fail_guests(session_id, reason);
-        self.drop_cleanups_at(&server);
+        self.drop_orphans_at(&server);
         self.registry
             .amend_session(session_id, |session| session.exclusive_server_id.clear());
         self.mark_ending(&id, reason, ServerAction::Ended);
@@ -159,7 +159,7 @@ impl Step<'_> {
         }
         let session_id = known.session_id.clone();
         if session_id.is_empty() {
-            self.end_and_park(id, &command.reason, action_of(command));
+            self.end_and_suspend(id, &command.reason, action_of(command));
         } else if let Some(next) = &command.next {
             self.replace_server(command, &session_id, next)?;
         } else {
@@ -208,7 +208,7 @@ impl Step<'_> {
             self.end_with_spark_session(&reset);
             self.fail_guests(session_id, &command.reason);
         }
-        self.drop_cleanups_at(&server);
+        self.drop_orphans_at(&server);
         self.mark_ending(&command.id, &command.reason, action_of(command));
         if state == SessionState::Closing {
             self.registry

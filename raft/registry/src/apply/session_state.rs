@@ -240,7 +240,7 @@ impl Step<'_> {
         let group = |it: &StatementRecord| {
             let session = self.session(&it.session_id).ok()?;
             let is_shared =
-                session.is_parked() || self.registry.shared_server(&it.server).is_some();
+                session.is_suspended() || self.registry.shared_server(&it.server).is_some();
             is_shared.then(|| session.group())
         };
         let repeated = self.registry.running_statements();

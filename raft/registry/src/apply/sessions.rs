@@ -406,7 +406,7 @@ impl Step<'_> {
         Ok(done(true))
     }
 
-    /// Ends the statements that ran in the lost Spark session or were accepted for it. The session's clean-ups
+    /// Ends the statements that ran in the lost Spark session or were accepted for it. The session's orphaned operations
     /// stay, because tasks can outlive their Spark session.
     pub(super) fn end_with_spark_session(&mut self, command: &ResetSession) {
         let id = &command.session_id;

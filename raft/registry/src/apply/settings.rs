@@ -27,7 +27,7 @@ impl Step<'_> {
                 present,
             ));
         }
-        self.check_rights_mode(wanted.rights())?;
+        self.check_authorization_mode(wanted.authorization())?;
         let settings = Settings {
             version: present.saturating_add(1),
             ..wanted

@@ -13,7 +13,7 @@ use crate::error::{over_limit, reject};
 use crate::indexes::Target;
 use crate::lost_state;
 use crate::records::{Submission, forwarded_key, is_open};
-use crate::shortcuts::Lookup;
+use crate::coordinator_cache::Lookup;
 
 /// Maximum lengths of the W3C trace headers, in bytes. Longer headers are invalid and are not stored.
 const MAX_TRACEPARENT_BYTES: usize = 55;
@@ -22,7 +22,7 @@ const MAX_TRACESTATE_BYTES: usize = 512;
 /// Updates the session's record for later statements. Records the client's pool, who has used the Spark session, and
 /// whether the Spark session may have state.
 fn record_use(session: &mut SessionRecord, command: &Submit, statement: &StatementRecord) {
-    if !statement.is_shortcut_hit() {
+    if !statement.is_coordinator_hit() {
         session.last_spark_job = statement.job;
     }
     session.has_connect_client |= command.forwarded.is_some();
@@ -299,7 +299,7 @@ impl Step<'_> {
         self.expire_writers();
         let lookup = match state {
             StatementState::Failed => Lookup::Excluded,
-            _ => self.registry.look_up_shortcut(command, self.now),
+            _ => self.registry.look_up_cache_entry(command, self.now),
         };
         let state = match lookup {
             Lookup::Hit(_) => StatementState::Succeeded,
@@ -314,7 +314,7 @@ impl Step<'_> {
         let mut statement = self.new_statement(job, command, session, state);
         match lookup {
             Lookup::Hit(hit) => self.answer_hit(&mut statement, &hit),
-            Lookup::Miss(stamp) => statement.shortcut = Some(Box::new(stamp)),
+            Lookup::Miss(entry) => statement.cache_entry = Some(Box::new(entry)),
             Lookup::Excluded => {}
         }
         let now = self.now;
@@ -398,13 +398,13 @@ impl Step<'_> {
                 .map(|requester| requester.proxy)
                 .unwrap_or_default(),
             only_reads: command.only_reads,
-            // A client sends a forwarded operation to Spark itself, so no other node needs the user's rights.
+            // A client sends a forwarded operation to Spark itself, so no other node needs the user's privileges.
             access: command
                 .access
                 .clone()
                 .filter(|_| command.forwarded.is_none()),
             waits_for_earlier: state == StatementState::Queued && self.waits_for_earlier(command),
-            reuse: self.new_reuse(command),
+            cache: self.new_lookup(command),
             ..StatementRecord::default()
         };
         if state.has_ended() {

@@ -40,7 +40,7 @@ impl Step<'_> {
             );
             if let Some(source) = self.registry.result_source(statement) {
                 let usage = usage.get_or_insert_default();
-                usage.reused_results = 1;
+                usage.cache_hits = 1;
                 usage.saved_core_ms = source.usage.unwrap_or_default().core_ms;
                 if reads.is_empty() {
                     // Spark forgets a skipped query while it waits for a long one. Both read the same tables.

@@ -68,7 +68,7 @@ impl Step<'_> {
                 server_of(owner).to_owned(),
                 job.to_string(),
                 EVERYTHING,
-                owner.death.is_none(),
+                owner.termination.is_none(),
             );
         }
     }
@@ -103,7 +103,7 @@ impl Step<'_> {
         }
         let (id, may_run) = (
             BatchId(command.batch).to_string(),
-            command.proof_of_death.is_empty(),
+            command.termination_evidence.is_empty(),
         );
         if may_run || command.error.as_ref().is_some_and(is_unknown) {
             self.detach_writer(id.clone(), id, EVERYTHING, may_run);
@@ -112,7 +112,7 @@ impl Step<'_> {
     }
 
     /// Lets ended work count as a writer. `owner` is its server or batch.
-    fn detach_writer(&mut self, owner: String, name: String, scope: &str, needs_proof: bool) {
+    fn detach_writer(&mut self, owner: String, name: String, scope: &str, needs_confirmed_termination: bool) {
         if !self.registry.is_sole_writer() {
             return;
         }
@@ -126,7 +126,7 @@ impl Step<'_> {
             writer.scope = EVERYTHING.to_owned();
         }
         writer.name = name;
-        writer.needs_proof |= needs_proof;
+        writer.needs_confirmed_termination |= needs_confirmed_termination;
         writer.until_ms = self.now.saturating_add(LATE_COMMIT_MS);
     }
 
@@ -138,18 +138,19 @@ impl Step<'_> {
             .revisions
             .detached_writers
             .get_mut(owner);
-        if let Some(writer) = writer.filter(|it| it.needs_proof) {
-            (writer.needs_proof, writer.until_ms) =
+        if let Some(writer) = writer.filter(|it| it.needs_confirmed_termination) {
+            (writer.needs_confirmed_termination, writer.until_ms) =
                 (false, self.now.saturating_add(LATE_COMMIT_MS));
         }
     }
 
-    /// Libra can forget a server that it cannot reach. If the registry knows its process, the proof of its death is still due.
+    /// Libra can forget a server that it cannot reach. If the registry knows its process, its termination is still
+    /// unconfirmed.
     pub(super) fn note_removal_of(&mut self, id: &str) {
         if !self
             .registry
             .lock_owners()
-            .any(|it| it.server_id == id && it.death.is_none())
+            .any(|it| it.server_id == id && it.termination.is_none())
         {
             self.note_writers_stopped(id);
         }
@@ -177,7 +178,7 @@ impl Step<'_> {
     pub(super) fn expire_writers(&mut self) {
         let writers = &mut self.registry.records.revisions.detached_writers;
         let ended: Vec<_> = writers
-            .extract_if(.., |_, it| !it.needs_proof && it.until_ms <= self.now)
+            .extract_if(.., |_, it| !it.needs_confirmed_termination && it.until_ms <= self.now)
             .collect();
         for (_, writer) in ended {
             self.registry.raise_revision(&writer.scope);

@@ -68,7 +68,7 @@ pub(super) fn end(batch: u64, process: &str, error: Option<ErrorClass>) -> Kind 
         exit_code: Some(i32::from(error.is_some())),
         error: error.map(|class| class.error("x")),
         log_length: 7,
-        proof_of_death: "seen".to_owned(),
+        termination_evidence: "seen".to_owned(),
         log_nodes: vec![1],
         ..EndBatch::default()
     })
@@ -127,7 +127,7 @@ fn only_the_first_driver_is_ever_admitted() {
     assert_eq!(state(&bench, batch), (BatchState::Succeeded, ""));
     bench.rejects(admit(batch, "third", &SECRET), refused);
     let log = record(&bench, batch).log.clone().unwrap();
-    assert_eq!((log.length, log.holders.len()), (7, 1));
+    assert_eq!((log.length, log.replicas.len()), (7, 1));
 }
 
 #[test]
@@ -420,7 +420,7 @@ fn a_batch_keeps_the_files_that_were_there_when_it_was_accepted() {
 }
 
 #[test]
-fn uploads_have_a_limit_and_lost_copies_are_found() {
+fn uploads_have_a_limit_and_lost_replicas_are_found() {
     let mut bench = bench();
     bench.change_settings(|it| {
         it.uploaded_bytes = 100;
@@ -433,16 +433,16 @@ fn uploads_have_a_limit_and_lost_copies_are_found() {
     bench.done(put("ann", "c", 1, 60));
     bench.done(remove_file("c"));
     bench.done(put("ann", "a", 2, 100));
-    let missing = bench.registry.missing_copies(9);
+    let missing = bench.registry.missing_replicas(9);
     let targets: Vec<_> = missing.iter().map(|it| (it.length, it.target.0)).collect();
     assert_eq!(targets, [(100, 2)]);
-    let copied = PutCopies {
+    let replicated = PutFileReplicas {
         attempt: 1,
-        of: Some(put_copies::Of::Sha256(vec![2; 32])),
+        of: Some(put_file_replicas::Of::Sha256(vec![2; 32])),
         nodes: vec![1, 2],
     };
-    bench.done(Kind::PutCopies(copied));
-    assert_eq!(bench.registry.missing_copies(9), []);
+    bench.done(Kind::PutFileReplicas(replicated));
+    assert_eq!(bench.registry.missing_replicas(9), []);
 }
 
 #[test]
@@ -567,7 +567,7 @@ fn a_cancel_or_a_time_limit_ends_the_restarts() {
 }
 
 #[test]
-fn without_proof_of_death_a_batch_keeps_its_locks_and_does_not_restart() {
+fn without_confirmed_termination_a_batch_keeps_its_locks_and_does_not_restart() {
     let mut bench = bench();
     let batch = restarting(&mut bench, None, 0);
     let owner = LockOwner {

@@ -239,10 +239,10 @@ pub(super) fn settings(mode: Mode, slots: u32) -> Settings {
         streaming_queries: 20,
         key_retention_ms: 86_400_000,
         user_share: 1_000,
-        rights: RightsMode::Off.into(),
+        authorization: AuthorizationMode::Off.into(),
         running_batches: 4,
         uploaded_bytes: 10 << 30,
-        reuse_results: false,
+        result_cache: false,
         sole_writer: false,
     }
 }
@@ -439,7 +439,7 @@ pub(super) fn ends(job: u64, state: StatementState) -> Kind {
 /// Ends the statement and keeps its slot.
 pub(super) fn ends_unknown(job: u64) -> Kind {
     Kind::Finish(Finish {
-        needs_cleanup: true,
+        leaves_orphan: true,
         ..finish(job, 1, StatementState::Failed)
     })
 }
@@ -468,8 +468,8 @@ pub(super) fn time_out(jobs: &[u64]) -> Kind {
     })
 }
 
-pub(super) fn cleanup_done(job: u64, epoch: u64) -> Kind {
-    Kind::CleanupDone(CleanupDone { job, epoch })
+pub(super) fn orphan_stopped(job: u64, epoch: u64) -> Kind {
+    Kind::OrphanStopped(OrphanStopped { job, epoch })
 }
 
 pub(super) fn retire(jobs: &[u64]) -> Kind {

@@ -49,7 +49,7 @@ fn a_slot_stays_taken_until_its_tasks_are_gone_whatever_happens_to_the_session()
     bench.open("b", "spark-c");
     bench.done(submit("b", "op-2"));
     assert_eq!(bench.jobs(start(&[job + 1])), [0; 0]);
-    bench.done(cleanup_done(job, 1));
+    bench.done(orphan_stopped(job, 1));
     assert_eq!(bench.jobs(start(&[job + 1])), [job + 1]);
 }
 

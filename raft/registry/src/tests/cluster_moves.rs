@@ -1,4 +1,4 @@
-//! Random commands about nodes, moves and copies. There are four nodes, and they come up more often than they
+//! Random commands about nodes, moves and replicas. There are four nodes, and they come up more often than they
 //! go down.
 
 use libra_proto::registry::command::Kind;
@@ -36,7 +36,7 @@ pub(super) fn kind(step: &Move, registry: &Registry) -> Kind {
             [0, 1, 2, 3][usize::from(step.pick % 4)],
         ),
         59 | 60 => replicas(step, registry),
-        _ => copies(step, registry),
+        _ => result_replicas(step, registry),
     }
 }
 
@@ -76,10 +76,10 @@ fn replicas(step: &Move, registry: &Registry) -> Kind {
     put_replicas(job.0, epoch, &[owner, id(step)])
 }
 
-/// New holders of the oldest result. Its hash is the job id.
-fn copies(step: &Move, registry: &Registry) -> Kind {
+/// New replicas of the oldest result. Its hash is the job id.
+fn result_replicas(step: &Move, registry: &Registry) -> Kind {
     let held = (1..=6).flat_map(|node| held_by(registry, node));
     let job = held.min().unwrap_or(1);
     let hash = if step.is_right() { job } else { job + 1 };
-    put_holders(job, hash, &[id(step), 5 + u64::from(step.pick % 2)])
+    put_result_replicas(job, hash, &[id(step), 5 + u64::from(step.pick % 2)])
 }

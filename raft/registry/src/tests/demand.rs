@@ -10,7 +10,7 @@ use super::bench::*;
 
 fn pool(name: &str, running: u32, eligible: u32, max_running: Option<u32>) -> PoolDemand {
     PoolDemand {
-        unused_reserve: 0,
+        unused_reservation: 0,
         name: name.to_owned(),
         weight: 2,
         min_share: 1,
@@ -111,7 +111,7 @@ fn a_backlog_is_what_waits_what_holds_and_what_ended_last() {
             (3, EntryState::Waiting { open: true })
         ]
     );
-    bench.done(cleanup_done(1, 1));
+    bench.done(orphan_stopped(1, 1));
     let freed = Change::Statement(JobId(1), sid("a"));
     assert!(bench.changes.contains(&freed), "its pool has a slot more");
     assert_eq!(

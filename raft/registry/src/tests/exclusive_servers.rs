@@ -198,8 +198,8 @@ fn kept_slots_become_free_with_the_driver() {
         let mut bench = with_open_session();
         let job = bench.run("op-1").job;
         bench.done(ends_unknown(job));
-        assert_eq!(bench.registry.totals().cleanups, 1);
+        assert_eq!(bench.registry.totals().orphaned_operations, 1);
         bench.done(end);
-        assert_eq!(bench.registry.totals().cleanups, 0);
+        assert_eq!(bench.registry.totals().orphaned_operations, 0);
     }
 }

@@ -1,4 +1,4 @@
-//! Rights on tables.
+//! Privileges on tables.
 
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
@@ -29,7 +29,7 @@ fn grants(registry: &Registry) -> Vec<(String, bool)> {
 }
 
 #[test]
-fn rights_are_granted_revoked_and_reported_once() {
+fn privileges_are_granted_revoked_and_reported_once() {
     let mut bench = Bench::with_open_session(1);
     assert!(bench.changed(change(GrantChange::Report, "bob")));
     assert_eq!(event_texts(&bench), [""; 0], "nobody has changed anything");

@@ -2,7 +2,7 @@
 
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{
-    Finish, FreeLocks, Lock, LockOwner, Mode, RecordDeath, StatementState, SyncLocks,
+    Finish, FreeLocks, Lock, LockOwner, Mode, RecordTermination, StatementState, SyncLocks,
 };
 use libra_proto::types::{LockAnswer, LockReport};
 
@@ -76,7 +76,7 @@ fn waits_for(bench: &Bench, process: &str) -> String {
 }
 
 #[test]
-fn a_silent_stream_keeps_its_checkpoint_and_leaves_no_table_half_written() {
+fn a_silent_stream_keeps_its_checkpoint_and_leaves_no_incomplete_commit() {
     let checkpoint = |directory| Lock {
         has_grant: true,
         ..lock(&format!("checkpoint file://{directory}"), true)
@@ -192,11 +192,11 @@ fn the_lock_on_a_commit_file_in_an_object_store_outlasts_the_death_of_its_owner(
         },
     );
     bench.done(sync("a", 1, locks));
-    bench.done(Kind::RecordDeath(RecordDeath {
+    bench.done(Kind::RecordTermination(RecordTermination {
         process: "a".to_owned(),
-        proof: "any".to_owned(),
+        evidence: "any".to_owned(),
     }));
-    // The leader has proposed this timeout before it knew of the death.
+    // The leader has proposed this timeout before it knew of the termination.
     bench.done(free("a", Some(1)));
     assert_eq!(
         Vec::from_iter(answer(&bench, "a").locks.iter().map(|it| it.ticket)),

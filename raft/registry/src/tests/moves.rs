@@ -95,7 +95,7 @@ impl Move {
             ),
             39 => self.close(registry),
             40 => closed(self.session(), self.epoch(registry)),
-            41 | 42 => self.cleanup_done(registry),
+            41 | 42 => self.orphan_stopped(registry),
             43 | 44 => self.retire(registry),
             45 => self.pools(),
             46 => self.settings(registry),
@@ -227,13 +227,13 @@ impl Move {
         let sealed = ResultManifest {
             epoch,
             file_hash: job.0,
-            holders: holders(&[1, 1 + u64::from(self.who)][usize::from(self.who == 0)..]),
+            replicas: replicas_on(&[1, 1 + u64::from(self.who)][usize::from(self.who == 0)..]),
             inline: vec![0; usize::from(self.luck / 4 % 3)].into(),
             ..ResultManifest::default()
         };
         Finish {
             result: (state == StatementState::Succeeded).then_some(sealed),
-            needs_cleanup: self.pick.is_multiple_of(5),
+            leaves_orphan: self.pick.is_multiple_of(5),
             ..finish(
                 job.0,
                 if self.is_right() { epoch } else { epoch + 1 },
@@ -285,14 +285,14 @@ impl Move {
         )
     }
 
-    fn cleanup_done(&self, registry: &Registry) -> Kind {
+    fn orphan_stopped(&self, registry: &Registry) -> Kind {
         let held: Vec<u64> = ["default", "a", "b", "c"]
             .iter()
-            .flat_map(|id| registry.cleanups_of(&sid(id)).map(|cleanup| cleanup.job))
+            .flat_map(|id| registry.orphaned_operations_of(&sid(id)).map(|orphan| orphan.job))
             .collect();
         let job = held.first().copied().unwrap_or(1);
         let (_, epoch) = owner_and_epoch(registry, JobId(job));
-        cleanup_done(job, if self.is_right() { epoch } else { 0 })
+        orphan_stopped(job, if self.is_right() { epoch } else { 0 })
     }
 
     fn retire(&self, registry: &Registry) -> Kind {

@@ -1,4 +1,4 @@
-//! Commands about nodes, moves and copies, for tests.
+//! Commands about nodes, moves and replicas, for tests.
 
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
@@ -66,29 +66,29 @@ pub(super) fn put_replicas(job: u64, epoch: u64, replicas: &[u64]) -> Kind {
     })
 }
 
-/// Holders with store `store-<id>`.
-pub(super) fn holders(nodes: &[u64]) -> Vec<Holder> {
-    let holder = |node: &u64| Holder {
+/// Replicas with store `store-<id>`.
+pub(super) fn replicas_on(nodes: &[u64]) -> Vec<Replica> {
+    let replica = |node: &u64| Replica {
         node_id: *node,
         store_uuid: format!("store-{node}"),
     };
-    nodes.iter().map(holder).collect()
+    nodes.iter().map(replica).collect()
 }
 
-pub(super) fn put_holders(job: u64, file_hash: u64, nodes: &[u64]) -> Kind {
-    Kind::PutHolders(PutHolders {
+pub(super) fn put_result_replicas(job: u64, file_hash: u64, nodes: &[u64]) -> Kind {
+    Kind::PutResultReplicas(PutResultReplicas {
         job,
         file_hash,
-        holders: holders(nodes),
+        replicas: replicas_on(nodes),
     })
 }
 
-/// The jobs whose results should have a copy on `node`.
+/// The jobs whose results should have a replica on `node`.
 pub(super) fn held_by(registry: &Registry, node: u64) -> impl Iterator<Item = u64> {
     let statements = registry.records.statements.values();
     let held = statements.filter(move |statement| {
         let result = statement.result.as_ref();
-        result.is_some_and(|it| it.holders.iter().any(|holder| holder.node_id == node))
+        result.is_some_and(|it| it.replicas.iter().any(|replica| replica.node_id == node))
     });
     held.map(|statement| statement.job)
 }

@@ -37,8 +37,8 @@ pub(super) fn change(action: PolicyAction, policy: &Policy) -> Kind {
     })
 }
 
-pub(super) fn hand_over() -> Kind {
-    Kind::HandOverPolicies(HandOverPolicies {
+pub(super) fn reassign() -> Kind {
+    Kind::ReassignPolicies(ReassignPolicies {
         from: "alice".to_owned(),
         to: "ben".to_owned(),
     })
@@ -74,9 +74,9 @@ pub(super) fn poll(service: &str, known_at_ms: u64, version: Option<i64>, error:
     })
 }
 
-fn with_rights() -> Bench {
+fn with_authorization() -> Bench {
     let mut bench = Bench::with_open_session(1);
-    bench.change_settings(|it| it.set_rights(RightsMode::On));
+    bench.change_settings(|it| it.set_authorization(AuthorizationMode::On));
     bench
 }
 
@@ -93,7 +93,7 @@ fn copy_version(registry: &Registry) -> Option<i64> {
 
 #[test]
 fn policies_are_created_replaced_and_dropped_by_table_and_name() {
-    let mut bench = with_rights();
+    let mut bench = with_authorization();
     let ssn = mask("ssn", "ssn");
     assert!(bench.changed(change(Create, &ssn)));
     conflicts(&mut bench, change(Create, &ssn), "exists already");
@@ -119,7 +119,7 @@ fn policies_are_created_replaced_and_dropped_by_table_and_name() {
     assert!(bench.changed(change(Drop, &ssn)));
     conflicts(&mut bench, change(Drop, &ssn), "There is no policy");
     assert!(!bench.changed(change(DropIfExists, &ssn)));
-    assert!(bench.changed(hand_over()) && !bench.changed(hand_over()));
+    assert!(bench.changed(reassign()) && !bench.changed(reassign()));
     assert_eq!(
         Vec::from_iter(bench.registry.policies().map(|it| &it.author)),
         ["ben"]
@@ -127,12 +127,12 @@ fn policies_are_created_replaced_and_dropped_by_table_and_name() {
 }
 
 #[test]
-fn policies_exist_only_while_rights_are_on() {
-    let mut bench = with_rights();
+fn policies_exist_only_while_authorization_is_on() {
+    let mut bench = with_authorization();
     bench.done(change(Create, &filter("eu")));
-    for mode in [RightsMode::Off, RightsMode::Report] {
+    for mode in [AuthorizationMode::Off, AuthorizationMode::Report] {
         let mut settings = *bench.registry.settings().unwrap();
-        settings.set_rights(mode);
+        settings.set_authorization(mode);
         conflicts(
             &mut bench,
             put_settings(settings, settings.version),
@@ -140,15 +140,15 @@ fn policies_exist_only_while_rights_are_on() {
         );
     }
     bench.done(change(Drop, &filter("eu")));
-    for mode in [RightsMode::Off, RightsMode::Report] {
-        bench.change_settings(|it| it.set_rights(mode));
-        conflicts(&mut bench, change(Create, &filter("eu")), "rights on");
+    for mode in [AuthorizationMode::Off, AuthorizationMode::Report] {
+        bench.change_settings(|it| it.set_authorization(mode));
+        conflicts(&mut bench, change(Create, &filter("eu")), "authorization on");
     }
 }
 
 #[test]
 fn one_author_cannot_take_all_the_room() {
-    let mut bench = with_rights();
+    let mut bench = with_authorization();
     for number in 0..100 {
         bench.done(change(Create, &filter(&format!("p{number}"))));
     }
@@ -197,7 +197,7 @@ fn a_bound_statement_keeps_only_times_even_if_its_last_report_has_no_policies() 
         }];
         Kind::RecordUsage(RecordUsage { statements })
     };
-    let mut bench = with_rights();
+    let mut bench = with_authorization();
     bench.run_many(1);
     bench.done(report(&["eu on t"], true));
     bench.done(ends(1, StatementState::Succeeded));
@@ -216,13 +216,13 @@ fn a_bound_statement_keeps_only_times_even_if_its_last_report_has_no_policies() 
 
 #[test]
 fn ranger_decides_on_all_nodes_while_one_has_it() {
-    let grant = |change: GrantChange, right, object| {
+    let grant = |change: GrantChange, privilege, object| {
         Kind::ChangeGrants(ChangeGrants {
-            grants: vec![Grant::parse(right, object, "bob", Naming::Sql).unwrap()],
+            grants: vec![Grant::parse(privilege, object, "bob", Naming::Sql).unwrap()],
             change: change.into(),
         })
     };
-    let mut bench = with_rights();
+    let mut bench = with_authorization();
     bench.done(grant(GrantChange::Grant, "SELECT", "hr.pay"));
     bench.done(change(Create, &filter("eu")));
     bench.done(node_with_ranger(7, None));
@@ -242,11 +242,11 @@ fn ranger_decides_on_all_nodes_while_one_has_it() {
         assert!(bench.changed(allowed));
     }
     for (set, counted) in [
-        (RightsMode::Report, RightsMode::Report),
-        (RightsMode::Off, RightsMode::On),
+        (AuthorizationMode::Report, AuthorizationMode::Report),
+        (AuthorizationMode::Off, AuthorizationMode::On),
     ] {
-        bench.change_settings(|it| it.set_rights(set));
-        assert_eq!(bench.registry.rights_mode(), counted);
+        bench.change_settings(|it| it.set_authorization(set));
+        assert_eq!(bench.registry.authorization_mode(), counted);
     }
     assert!(
         bench
@@ -257,12 +257,12 @@ fn ranger_decides_on_all_nodes_while_one_has_it() {
             .contains(&7)
     );
     bench.done(node_with_ranger(8, None));
-    assert_eq!(bench.registry.rights_mode(), RightsMode::Off);
+    assert_eq!(bench.registry.authorization_mode(), AuthorizationMode::Off);
 }
 
 #[test]
 fn only_a_newer_copy_of_the_same_source_counts() {
-    let mut bench = with_rights();
+    let mut bench = with_authorization();
     bench.done(node_with_ranger(8, Some("hive")));
     assert!(!bench.changed(poll("other", 0, Some(9), "")));
     assert!(bench.changed(poll("hive", 0, Some(2), "")));

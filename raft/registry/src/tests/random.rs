@@ -23,7 +23,7 @@ fn taken(records: &Records) -> Taken {
         .filter(|s| s.state() == StatementState::Running);
     let running = running.map(|s| (s.server.clone(), s.pool.clone()));
     let kept = records
-        .cleanups
+        .orphaned_operations
         .values()
         .map(|c| (c.server.clone(), c.pool.clone()));
     let mut taken = Taken::default();
@@ -61,11 +61,11 @@ fn check_slots(before: &Records, after: &Records) {
     }
 }
 
-/// The statement without the holders of its result, which may change after its end.
-fn without_holders(statement: &StatementRecord) -> StatementRecord {
+/// The statement without the replicas of its result, which may change after its end.
+fn without_replicas(statement: &StatementRecord) -> StatementRecord {
     let mut statement = statement.clone();
     if let Some(result) = &mut statement.result {
-        result.holders.clear();
+        result.replicas.clear();
     }
     statement
 }
@@ -84,7 +84,7 @@ fn check_statements(before: &Records, after: &Records) {
         let legal = old.state() == new.state() || old.state().may_become(new.state());
         assert!(legal, "{job}: {:?} -> {:?}", old.state(), new.state());
         assert!(
-            !old.state().has_ended() || without_holders(old) == without_holders(new),
+            !old.state().has_ended() || without_replicas(old) == without_replicas(new),
             "{job} changed after its end"
         );
         let fixed = |s: &StatementRecord| {
@@ -115,7 +115,7 @@ fn check_statements(before: &Records, after: &Records) {
     }
 }
 
-/// I14: a batch has at most one driver, and only moves forward. A restart needs a request and a proof.
+/// I14: a batch has at most one driver, and only moves forward. A restart needs a request and confirmed termination.
 fn check_batches(before: &Records, after: &Records) {
     for (id, old) in &before.batches {
         let Some(new) = after.batches.get(id) else {
@@ -126,7 +126,7 @@ fn check_batches(before: &Records, after: &Records) {
         assert!(legal, "{id}: {:?} -> {:?}", old.state(), new.state());
         let driver = old.driver.as_ref().map(|driver| &driver.process_id);
         let next = new.driver.as_ref().map(|driver| &driver.process_id);
-        let restarts = old.may_restart() && next.is_none() && !new.proof_of_death.is_empty();
+        let restarts = old.may_restart() && next.is_none() && !new.termination_evidence.is_empty();
         assert!(
             driver.is_none() || driver == next || restarts,
             "{id} has two drivers"
@@ -210,7 +210,7 @@ fn check_changes(before: &Records, after: &Records, changes: &[Change]) {
     for id in ids {
         let kept = |records: &Records| -> Vec<_> {
             records
-                .cleanups
+                .orphaned_operations
                 .values()
                 .filter(|c| c.session_id == *id)
                 .cloned()

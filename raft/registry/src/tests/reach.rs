@@ -33,7 +33,7 @@ fn reached<'a>(before: &Records, after: &'a Records, command: &Command) -> Vec<&
         note(new.state().as_str_name(), true);
         note("replicas", new.replicas.len() > 1);
         note(
-            "new holders",
+            "new replicas",
             old.is_some_and(|old| old.state().has_ended() && old != new),
         );
     }
@@ -45,7 +45,7 @@ fn reached<'a>(before: &Records, after: &'a Records, command: &Command) -> Vec<&
             .any(|it| it.request_id == command.request_id),
     );
     note("of the leader", command.leader_term != 0);
-    names.extend(after.cleanups.keys().map(|_| "clean-up"));
+    names.extend(after.orphaned_operations.keys().map(|_| "orphaned operation"));
     names.extend(after.nodes.values().map(|it| it.state().as_str_name()));
     let errors = after.statements.values().filter_map(|it| it.error.as_ref());
     names.extend(errors.map(|it| it.error_class.as_str()));
@@ -81,10 +81,10 @@ fn random_sequences_reach_every_state() {
         ("moved while running", 10),
         ("stranded", 10),
         ("replicas", 10),
-        ("new holders", 10),
+        ("new replicas", 10),
         ("answered again", 10),
         ("of the leader", 10),
-        ("clean-up", 100),
+        ("orphaned operation", 100),
         ("reopened", 100),
     ] {
         assert!(counts.get(name) > Some(&more_than), "{name}: {counts:?}");

@@ -1,4 +1,4 @@
-//! Nodes that store a result, and holders of its copies.
+//! Nodes that store a result while it is written, and afterwards.
 
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
@@ -23,7 +23,7 @@ fn succeeds(nodes: &[u64]) -> Finish {
     Finish {
         result: Some(ResultManifest {
             file_hash: HASH,
-            holders: holders(nodes),
+            replicas: replicas_on(nodes),
             ..ResultManifest::default()
         }),
         ..finish(1, 1, StatementState::Succeeded)
@@ -60,31 +60,31 @@ fn the_owner_names_other_replicas() {
 }
 
 #[test]
-fn holders_follow_the_copies_of_a_sealed_result() {
+fn the_manifest_lists_the_replicas_of_a_sealed_result() {
     let mut bench = bench();
-    bench.rejects(put_holders(1, HASH, &[1]), RejectionCode::IllegalTransition);
+    bench.rejects(put_result_replicas(1, HASH, &[1]), RejectionCode::IllegalTransition);
     bench.done(Kind::Finish(succeeds(&[1, 2])));
     assert_eq!(
         (held(&bench, 1), held(&bench, 2), held(&bench, 3)),
         (vec![1], vec![1], vec![])
     );
-    assert!(bench.changed(put_holders(1, HASH, &[2, 3])));
+    assert!(bench.changed(put_result_replicas(1, HASH, &[2, 3])));
     assert_eq!(bench.changes, [Change::Statement(JobId(1), sid("a"))]);
     assert_eq!(
         (held(&bench, 1), held(&bench, 2), held(&bench, 3)),
         (vec![], vec![1], vec![1])
     );
-    assert!(!bench.changed(put_holders(1, HASH, &[2, 3])));
+    assert!(!bench.changed(put_result_replicas(1, HASH, &[2, 3])));
     // The owner got no answer to its commit, and repeats it.
     assert!(!bench.changed(Kind::Finish(succeeds(&[1, 2]))));
     assert_eq!(held(&bench, 3), [1]);
     bench.rejects(
-        put_holders(1, HASH + 1, &[1]),
+        put_result_replicas(1, HASH + 1, &[1]),
         RejectionCode::IllegalTransition,
     );
-    bench.rejects(put_holders(2, HASH, &[1]), RejectionCode::UnknownJob);
+    bench.rejects(put_result_replicas(2, HASH, &[1]), RejectionCode::UnknownJob);
     for list in [vec![], vec![0], vec![2, 2]] {
-        bench.rejects(put_holders(1, HASH, &list), RejectionCode::Malformed);
+        bench.rejects(put_result_replicas(1, HASH, &list), RejectionCode::Malformed);
     }
     bench.done(retire(&[1]));
     assert_eq!(held(&bench, 3), [0_u64; 0]);
@@ -101,7 +101,7 @@ fn small_results_have_room_until_there_are_too_many() {
     }
     bench.done(Kind::Finish(small));
     assert!(room(&bench, MAX_INLINE_BYTES - 100) && !room(&bench, MAX_INLINE_BYTES - 99));
-    // The result has no file, so there is nothing to copy.
+    // The result has no file, so there is nothing to replicate.
     assert_eq!(bench.registry.under_replicated(JobId(0), 10, 10).found, []);
     bench.done(retire(&[1]));
     assert!(room(&bench, MAX_INLINE_BYTES));
@@ -114,10 +114,10 @@ fn a_removed_node_stays_named_and_out_of_reach() {
     let reach = |bench: &Bench| -> Vec<u64> {
         let result = bench.statement(1).result.as_ref().unwrap();
         let near = result
-            .holders
+            .replicas
             .iter()
-            .filter(|holder| bench.registry.is_reachable(holder));
-        near.map(|holder| holder.node_id).collect()
+            .filter(|replica| bench.registry.is_reachable(replica));
+        near.map(|replica| replica.node_id).collect()
     };
     assert_eq!(reach(&bench), [1, 2, 3]);
     bench.done(remove(3));
@@ -132,7 +132,7 @@ fn a_removed_node_stays_named_and_out_of_reach() {
         ..node(2, "boot-2b")
     };
     bench.done(register_as(wiped));
-    assert_eq!(reach(&bench), [1], "its copy went with its store");
+    assert_eq!(reach(&bench), [1], "its replica went with its store");
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn results_on_too_few_nodes_are_found_in_turn() {
     assert_eq!(look(&bench, 0, 2, 100), (all[..1].to_vec(), Some(3)));
     assert_eq!(look(&bench, 0, 100, 1), (all[..1].to_vec(), Some(2)));
     assert_eq!(look(&bench, 5, 100, 100), (vec![], None));
-    // Result 3 has no reachable copy left, so nothing can be copied. Result 5 has lost one of its copies.
+    // Result 3 has no reachable replica left, so nothing can be replicated. Result 5 has lost one of its replicas.
     bench.done(down(3, "boot-3"));
     let left = vec![(1, vec![2]), (4, vec![1]), (5, vec![2])];
     assert_eq!(look(&bench, 0, 100, 100), (left, None));

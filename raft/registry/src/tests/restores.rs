@@ -61,7 +61,7 @@ fn old() -> Bench {
     let with_rows = Finish {
         result: Some(ResultManifest {
             rows: 3,
-            holders: holders(&[1, 2]),
+            replicas: replicas_on(&[1, 2]),
             ..ResultManifest::default()
         }),
         ..finish(1, bench.session("a").epoch, StatementState::Succeeded)
@@ -152,14 +152,14 @@ fn sessions_live_again_and_what_had_no_end_gets_one() {
 
     assert_eq!(new.state(1), StatementState::Succeeded);
     let result = new.statement(1).result.as_ref().unwrap();
-    assert_eq!((result.rows, result.holders.len()), (3, 0));
+    assert_eq!((result.rows, result.replicas.len()), (3, 0));
     for job in 2..=4 {
         assert_eq!(new.state(job), StatementState::Failed, "{job}");
         assert_eq!(new.error_class(job), "LIBRA_OUTCOME_UNKNOWN");
         assert_eq!(new.statement(job).completed_at_ms, 500_000);
     }
     // Statements that ran may still run, so they keep their slots until they are cleaned up.
-    let kept: Vec<u64> = new.registry.cleanups_of(&sid("a")).map(|c| c.job).collect();
+    let kept: Vec<u64> = new.registry.orphaned_operations_of(&sid("a")).map(|c| c.job).collect();
     assert_eq!(kept, [2, 3]);
     assert_eq!(new.registry.demand(SERVER).taken, 2);
     let owned = new.registry.settings().unwrap();
@@ -174,7 +174,7 @@ fn sessions_live_again_and_what_had_no_end_gets_one() {
     let spark = new.session("a").spark_session_id.clone();
     new.done(open("a", old.session("a").epoch + 1, &spark));
     assert_eq!(new.run("op-9").job, 1_000_005);
-    new.done(cleanup_done(2, old.session("a").epoch + 1));
+    new.done(orphan_stopped(2, old.session("a").epoch + 1));
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn sessions_of_a_server_that_is_not_there_go_to_another() {
     }
     assert_eq!(new.statement(1).server, SERVER, "it ran there");
     assert_eq!(
-        new.registry.cleanups_of(&sid("a")).count(),
+        new.registry.orphaned_operations_of(&sid("a")).count(),
         0,
         "out of reach"
     );
@@ -208,7 +208,7 @@ fn sessions_of_a_server_that_is_not_there_go_to_another() {
 }
 
 #[test]
-fn the_shared_session_of_a_fresh_cluster_gives_way() {
+fn the_shared_session_of_an_empty_cluster_gives_way() {
     let mut old = Bench::new(Mode::Shared, 2);
     old.register(&[1]);
     old.open("default", "spark-old");
@@ -235,7 +235,7 @@ fn the_shared_session_of_a_fresh_cluster_gives_way() {
 }
 
 #[test]
-fn only_a_fresh_registry_takes_a_backup_and_says_so_at_the_end_too() {
+fn only_an_empty_registry_takes_a_backup_and_says_so_at_the_end_too() {
     let mut bench = fresh(Mode::Isolated);
     bench.done(begin(ID, 1));
     bench.done(part(ID, 0, &old().records()));
@@ -243,21 +243,21 @@ fn only_a_fresh_registry_takes_a_backup_and_says_so_at_the_end_too() {
     let refusal = bench.refused(Kind::RestoreEnd(end(1)));
     assert_eq!(
         (refusal.code(), refusal.subject.as_str()),
-        (RejectionCode::NotFresh, "mine")
+        (RejectionCode::NotEmpty, "mine")
     );
-    bench.rejects(begin("restore-2", 1), RejectionCode::NotFresh);
+    bench.rejects(begin("restore-2", 1), RejectionCode::NotEmpty);
 
     let mut bench = fresh(Mode::Shared);
     bench.open("default", "spark-d");
     assert!(
         bench.changed(begin(ID, 1)),
-        "the shared session alone is fresh"
+        "the shared session alone counts as empty"
     );
     bench.done(submit("default", "op-1"));
     let refusal = bench.refused(begin("restore-2", 1));
     assert_eq!(
         (refusal.code(), refusal.subject.as_str()),
-        (RejectionCode::NotFresh, "job-1")
+        (RejectionCode::NotEmpty, "job-1")
     );
 }
 
@@ -349,8 +349,8 @@ fn check(before: &Records, after: &Records) {
                 (statement.state(), &statement.error)
             );
         }
-        let holders = statement.result.iter().flat_map(|result| &result.holders);
-        assert_eq!(holders.count(), 0);
+        let replicas = statement.result.iter().flat_map(|result| &result.replicas);
+        assert_eq!(replicas.count(), 0);
     }
     for (id, session) in &before.sessions {
         let new = &after.sessions[id];

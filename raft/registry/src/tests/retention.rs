@@ -93,8 +93,8 @@ fn retiring_forgets_the_statement_its_operation_and_its_key() {
         "it runs, the session is open"
     );
     bench.done(ends_unknown(1));
-    assert!(!bench.changed(retire(&[1])), "a clean-up still needs it");
-    bench.done(cleanup_done(1, 1));
+    assert!(!bench.changed(retire(&[1])), "an orphaned operation still needs it");
+    bench.done(orphan_stopped(1, 1));
     assert!(bench.changed(retire_with_sessions(&[1], &["a"])));
     assert_eq!(bench.registry.statement(JobId(1)), None);
     assert_eq!(bench.registry.by_operation("op-1"), None);

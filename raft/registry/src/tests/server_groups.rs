@@ -8,7 +8,7 @@ use super::bench::*;
 use super::locks::{lock, sync};
 use crate::revive::{Plan, revive};
 
-const PARKED: &str = "group/bi";
+const SUSPENDED: &str = "group/bi";
 
 fn put_group(name: &str, max: u32, sharing: Sharing) -> Kind {
     Kind::PutServerGroup(PutServerGroup {
@@ -50,7 +50,7 @@ fn decision(action: ServerAction, server: &str) -> ScaleServerGroup {
         action: action.into(),
         server: server.to_owned(),
         reason: "why".to_owned(),
-        need: 1,
+        desired_servers: 1,
     }
 }
 
@@ -128,7 +128,7 @@ impl Bench {
         self.accept(submit).job
     }
 
-    fn hand_over(&mut self, id: &str, to: &str, left_behind: &[u64]) {
+    fn hand_off(&mut self, id: &str, to: &str, left_behind: &[u64]) {
         let session = self.session(id);
         self.done(Kind::ResetSession(ResetSession {
             session_id: id.to_owned(),
@@ -213,7 +213,7 @@ fn a_session_is_leaving_until_it_has_moved_or_its_move_has_expired() {
     };
     bench.done(bench.placing("a", "bi-2"));
     assert_eq!([0, 3_600_000].map(|it| leaving(&bench, it)), ["a", ""]);
-    bench.hand_over("a", "bi-2", &[]);
+    bench.hand_off("a", "bi-2", &[]);
     assert_eq!(leaving(&bench, 0), "");
     bench.done(scale(ServerAction::Drained, "bi-1"));
     assert_eq!(leaving(&bench, 0), "b");
@@ -243,10 +243,10 @@ fn a_server_ends_only_without_sessions_statements_and_locks() {
     );
     let end = || scale(ServerAction::Ended, "bi-1");
     bench.rejects(end(), RejectionCode::NotIdle);
-    bench.hand_over("a", "bi-2", &[write]);
+    bench.hand_off("a", "bi-2", &[write]);
     bench.rejects(end(), RejectionCode::NotIdle);
     bench.done(Kind::Finish(Finish {
-        needs_cleanup: true,
+        leaves_orphan: true,
         ..finish(write, 2, StatementState::Failed)
     }));
     bench.done(sync("bi-1", 1, [lock("t", false)]));
@@ -274,7 +274,7 @@ fn a_query_that_fells_its_server_runs_again_once_and_alone_in_its_group() {
     bench.done(lose("bi-1"));
     assert_eq!(bench.waiting_in_bi(), 3);
     for id in ["a", "b"] {
-        assert!(bench.session(id).is_parked());
+        assert!(bench.session(id).is_suspended());
         bench.done(bench.placing(id, "bi-2"));
         bench.open_with_state(id);
     }
@@ -296,7 +296,7 @@ fn a_query_that_was_left_behind_runs_again_unless_its_session_has_changed() {
         let mut bench = with_open_session();
         bench.add_ready_server();
         let (query, write) = (bench.report("a", true), bench.report("a", false));
-        bench.hand_over("a", "bi-2", &[query, write]);
+        bench.hand_off("a", "bi-2", &[query, write]);
         bench.open_with_state("a");
         if has_changed {
             bench.add_object("a", "schema");
@@ -327,7 +327,7 @@ fn max_running_does_not_grow_with_the_servers_and_calls_for_none() {
 #[test]
 fn after_three_failed_starts_waiting_statements_get_sparks_reason() {
     let mut bench = bench();
-    bench.done(Kind::CreateSession(in_bi("a", PARKED)));
+    bench.done(Kind::CreateSession(in_bi("a", SUSPENDED)));
     let job = bench.report("a", false);
     for number in 1..=3 {
         assert_eq!(bench.state(job), StatementState::Queued);
@@ -341,7 +341,7 @@ fn after_three_failed_starts_waiting_statements_get_sparks_reason() {
         }));
     }
     assert!(bench.error_message(job).ends_with("too little memory"));
-    assert!(bench.session("a").is_parked());
+    assert!(bench.session("a").is_suspended());
     bench.add_ready_server();
     assert_eq!(
         bench.registry.server_group("bi").unwrap().failed_starts,
@@ -357,7 +357,7 @@ fn a_session_stays_in_the_group_of_its_first_pool() {
     bench.open("b", "spark-b");
     bench.rejects(bench.placing("b", "bi-1"), RejectionCode::UnknownServer);
     let job = bench.report("a", true);
-    assert_eq!(bench.statement(job).server, PARKED);
+    assert_eq!(bench.statement(job).server, SUSPENDED);
     bench.rejects(submit("a", "other"), RejectionCode::OtherServerGroup);
     let remove = || {
         Kind::RemoveServerGroup(RemoveServerGroup {
@@ -384,7 +384,7 @@ fn who_had_state_in_default_hears_once_that_the_pool_has_another_group() {
         changes_session: true,
         ..submit_to("default", "narrow", "use")
     }));
-    bench.done(Kind::CreateSession(in_bi("default.bi", PARKED)));
+    bench.done(Kind::CreateSession(in_bi("default.bi", SUSPENDED)));
     let in_other_pool = bench.report("default.bi", false);
     assert_eq!(bench.state(in_other_pool), StatementState::Queued);
     bench.done(put_pool_in("narrow", 0, "bi"));
@@ -395,7 +395,7 @@ fn who_had_state_in_default_hears_once_that_the_pool_has_another_group() {
 }
 
 #[test]
-fn a_parked_client_outlasts_the_night_and_its_uploads_are_released_once() {
+fn a_suspended_client_outlasts_the_night_and_its_uploads_are_released_once() {
     let mut bench = bench_in(Mode::Shared);
     bench.add_ready_server();
     let call = || {
@@ -408,7 +408,7 @@ fn a_parked_client_outlasts_the_night_and_its_uploads_are_released_once() {
     bench.done(call());
     bench.open_with_state("a");
     bench.add_object("a", UPLOAD_OBJECT);
-    bench.hand_over("a", PARKED, &[]);
+    bench.hand_off("a", SUSPENDED, &[]);
     bench.now += 16 * 3_600_000;
     assert_eq!(bench.registry.idle_sessions(bench.now), []);
     bench.done(Kind::TouchSession(TouchSession {
@@ -503,27 +503,27 @@ fn the_history_of_a_group_stays_small() {
     for step in 0..300 {
         bench.now += if step < 200 { 3_600_000 } else { 100 };
         bench.done(Kind::ScaleServerGroup(ScaleServerGroup {
-            need: step % 7,
+            desired_servers: step % 7,
             ..decision(ServerAction::Drained, "bi-1")
         }));
     }
     let group = bench.registry.server_group("bi").unwrap();
     assert_eq!((group.changes.len(), group.samples.len()), (100, 26));
     assert_eq!(
-        [group.samples[24].need, group.samples[25].need],
+        [group.samples[24].desired_servers, group.samples[25].desired_servers],
         [6, 299 % 7]
     );
 }
 
 #[test]
-fn a_parked_session_that_has_ended_tells_its_user_of_the_loss() {
+fn a_suspended_session_that_has_ended_tells_its_user_of_the_loss() {
     let mut bench = with_open_session();
     bench.done(Kind::Submit(Submit {
         changes_session: true,
         ..submit_to("a", "reports", "use")
     }));
     bench.done(ends(1, StatementState::Succeeded));
-    bench.hand_over("a", PARKED, &[]);
+    bench.hand_off("a", SUSPENDED, &[]);
     let plan = Plan {
         now: bench.now,
         servers: &[],
@@ -532,9 +532,9 @@ fn a_parked_session_that_has_ended_tells_its_user_of_the_loss() {
     };
     let fresh = bench_in(Mode::Isolated).registry.records;
     let (restored, _) = revive(&fresh, bench.registry.records.clone(), &plan).unwrap();
-    assert!(restored.sessions["a"].is_parked() && restored.sessions["a"].lost_state.is_some());
+    assert!(restored.sessions["a"].is_suspended() && restored.sessions["a"].lost_state.is_some());
     bench.done(close("a"));
-    let create_if_missing = Some(Box::new(in_bi("a", PARKED)));
+    let create_if_missing = Some(Box::new(in_bi("a", SUSPENDED)));
     bench.done(Kind::Submit(Submit {
         create_if_missing,
         ..submit_to("a", "reports", "insert")
@@ -551,11 +551,11 @@ fn a_client_whose_pool_is_removed_goes_on_in_its_group() {
     }));
     bench.done(Kind::CreateSession(CreateSession {
         client,
-        ..in_bi("a", PARKED)
+        ..in_bi("a", SUSPENDED)
     }));
     bench.done(delete_pool("reports"));
     let job = bench.report("a", true);
-    assert_eq!(bench.statement(job).server, PARKED);
+    assert_eq!(bench.statement(job).server, SUSPENDED);
 }
 
 #[test]

@@ -264,7 +264,7 @@ fn statements_end_on_a_drained_server_and_new_ones_begin_on_the_next() {
         "it has all it needs"
     );
     bench.done(Kind::Finish(Finish {
-        needs_cleanup: true,
+        leaves_orphan: true,
         ..finish(1, 2, StatementState::Succeeded)
     }));
     let kept = bench.registry.kept_slots(SERVER).next().unwrap();

@@ -177,7 +177,7 @@ fn a_reset_ends_what_relied_on_the_lost_spark_session() {
     let unknown = bench.run("op-2").job;
     bench.done(ends_unknown(unknown));
     let queued = bench.run("op-3").job;
-    assert_eq!(bench.registry.totals().cleanups, 1);
+    assert_eq!(bench.registry.totals().orphaned_operations, 1);
     bench.now = 2_000;
     bench.rejects(
         reset("a", 1, "spark-a", "spark-a"),
@@ -207,7 +207,7 @@ fn a_reset_ends_what_relied_on_the_lost_spark_session() {
         bench.registry.totals(),
         crate::Totals {
             ended: 3,
-            cleanups: 1,
+            orphaned_operations: 1,
             ..Default::default()
         }
     );
@@ -233,7 +233,7 @@ fn a_reset_ends_what_relied_on_the_lost_spark_session() {
         "it relied on no Spark session yet"
     );
     bench.done(open("a", 1, "spark-c"));
-    bench.done(cleanup_done(unknown, 1));
+    bench.done(orphan_stopped(unknown, 1));
     assert_eq!(bench.jobs(start(&[4, 5])), [4, 5]);
     assert_eq!(bench.statement(4).spark_session_id, "spark-c");
 }
@@ -283,7 +283,7 @@ fn a_reset_of_a_closing_session_closes_it() {
     bench.done(reset("a", 1, "spark-a", "spark-b"));
     assert_eq!(bench.session("a").state(), SessionState::Closed);
     assert_eq!(bench.error_class(running), "LIBRA_OUTCOME_UNKNOWN");
-    assert_eq!(bench.registry.totals().cleanups, 0);
+    assert_eq!(bench.registry.totals().orphaned_operations, 0);
 }
 
 #[test]
@@ -297,7 +297,7 @@ fn a_failed_session_takes_its_statements_along_and_keeps_their_slots() {
     bench.rejects(fail("a", 1, "OTHER"), RejectionCode::SessionFailed);
     assert_eq!(bench.error_class(running), "LIBRA_OUTCOME_UNKNOWN");
     assert_eq!(bench.error_class(queued), "LIBRA_SPARK_UNREACHABLE");
-    assert_eq!(bench.registry.cleanups_of(&sid("a")).count(), 1);
+    assert_eq!(bench.registry.orphaned_operations_of(&sid("a")).count(), 1);
     bench.rejects(submit("a", "op-3"), RejectionCode::SessionFailed);
 
     // The slot stays taken, and the session stays with its node, until the owner has cleaned up.
@@ -313,9 +313,9 @@ fn a_failed_session_takes_its_statements_along_and_keeps_their_slots() {
     assert_eq!(bench.jobs(start(&[3])), [0; 0]);
     let owned = |bench: &Bench| bench.registry.sessions_owned_by(NodeId(1)).count();
     assert_eq!(owned(&bench), 2);
-    bench.rejects(cleanup_done(running, 2), RejectionCode::StaleEpoch);
-    assert!(bench.changed(cleanup_done(running, 1)));
-    assert!(!bench.changed(cleanup_done(running, 1)));
+    bench.rejects(orphan_stopped(running, 2), RejectionCode::StaleEpoch);
+    assert!(bench.changed(orphan_stopped(running, 1)));
+    assert!(!bench.changed(orphan_stopped(running, 1)));
     assert_eq!(owned(&bench), 1);
     assert_eq!(bench.jobs(start(&[3])), [3]);
 }
@@ -332,7 +332,7 @@ fn failing_before_opening_leaves_nothing_to_clean_up() {
         ..FailSession::default()
     }));
     assert_eq!(bench.error_class(queued), "LIBRA_SESSION_CLOSED");
-    assert_eq!(bench.registry.totals().cleanups, 0);
+    assert_eq!(bench.registry.totals().orphaned_operations, 0);
 }
 
 #[test]
@@ -343,7 +343,7 @@ fn clean_ups_of_an_earlier_life_outlive_a_reset_of_the_next() {
     bench.done(reopen("a", "spark-2"));
     bench.done(open("a", 2, "spark-2"));
     bench.done(reset("a", 2, "spark-2", "spark-3"));
-    assert_eq!(bench.registry.cleanups_of(&sid("a")).count(), 1);
-    bench.done(cleanup_done(1, 2));
-    assert_eq!(bench.registry.cleanups_of(&sid("a")).count(), 0);
+    assert_eq!(bench.registry.orphaned_operations_of(&sid("a")).count(), 1);
+    bench.done(orphan_stopped(1, 2));
+    assert_eq!(bench.registry.orphaned_operations_of(&sid("a")).count(), 0);
 }

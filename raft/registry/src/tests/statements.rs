@@ -28,10 +28,10 @@ fn the_referee_starts_no_more_than_the_slots() {
     assert_eq!(bench.statement(3).started_at_ms, 1_234);
     assert_eq!(bench.statement(3).spark_session_id, "spark-a");
     bench.done(ends_unknown(1));
-    assert_eq!(bench.jobs(start(&[2])), [0; 0], "a clean-up holds the slot");
+    assert_eq!(bench.jobs(start(&[2])), [0; 0], "an orphaned operation holds the slot");
     bench.done(ends(3, Succeeded));
     assert_eq!(bench.jobs(start(&[2, 4])), [2]);
-    bench.done(cleanup_done(1, 1));
+    bench.done(orphan_stopped(1, 1));
     assert_eq!(bench.jobs(start(&[2, 4])), [4]);
 }
 

@@ -1,4 +1,4 @@
-//! The gate, proof of death, and the recovery of writes. The numbers are those of the attacks in `ARCHITECTURE.md`.
+//! The gate, confirmed termination, and the recovery of writes. The numbers are those of the attacks in `ARCHITECTURE.md`.
 
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::resolve_write::Outcome;
@@ -96,16 +96,16 @@ fn repeat() -> Outcome {
     Outcome::Repeat(StatementAccess::default())
 }
 
-fn death() -> Kind {
-    let (process, proof) = (attempt("spark-a"), "exit code 137".to_owned());
-    Kind::RecordDeath(RecordDeath { process, proof })
+fn termination() -> Kind {
+    let (process, evidence) = (attempt("spark-a"), "exit code 137".to_owned());
+    Kind::RecordTermination(RecordTermination { process, evidence })
 }
 
 #[test]
 fn attack_1_a_grant_outlasts_its_lock() {
     let mut bench = guarded(Some(""));
     assert!(bench.asks(&attempt("spark-a"), Some("a later receipt")));
-    bench.done(death());
+    bench.done(termination());
     assert_eq!(bench.registry.locks().count(), 0);
     bench.loses_server();
     assert_eq!(bench.failure(), UNKNOWN);
@@ -252,7 +252,7 @@ fn attack_18_a_server_that_was_only_given_up_keeps_its_lock() {
 #[test]
 fn attack_19_death_passes_the_lock_to_the_recovery() {
     let mut bench = guarded(Some("r"));
-    bench.done(death());
+    bench.done(termination());
     bench.loses_server();
     assert_eq!(
         (bench.registry.locks().count(), bench.jobs(start(&[1]))),
@@ -263,7 +263,7 @@ fn attack_19_death_passes_the_lock_to_the_recovery() {
 }
 
 #[test]
-fn a_commit_that_stays_unknown_suspends_shortcuts_until_the_death_of_its_own_server() {
+fn a_commit_that_stays_unknown_suspends_cache_entries_until_the_death_of_its_own_server() {
     for closes in [false, true] {
         let mut bench = guarded(Some("receipt"));
         bench.change_settings(|it| it.sole_writer = true);
@@ -273,10 +273,10 @@ fn a_commit_that_stays_unknown_suspends_shortcuts_until_the_death_of_its_own_ser
         } else {
             bench.resolves(1, Outcome::Unknown("why".to_owned()));
         }
-        assert_eq!(Vec::from_iter(bench.registry.unproven_writers()), [SERVER]);
-        bench.done(death());
+        assert_eq!(Vec::from_iter(bench.registry.writers_awaiting_termination()), [SERVER]);
+        bench.done(termination());
         assert!(
-            bench.registry.unproven_writers().next().is_none()
+            bench.registry.writers_awaiting_termination().next().is_none()
                 && bench.registry.has_detached_writer(SERVER)
         );
     }

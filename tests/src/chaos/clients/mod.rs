@@ -100,7 +100,7 @@ impl Clients {
         if this.options.pools.is_empty() {
             this.work(&stopped);
             let twice =
-                this.options.dialect == Dialect::Stub && !this.options.fault.copies_all_anew();
+                this.options.dialect == Dialect::Stub && !this.options.fault.loses_replicas();
             this.once = twice.then(|| RetryingClients::on(&targets, ONCE, true, LONG_TIMEOUT));
         } else {
             this.fill_pools(&stopped);
@@ -140,8 +140,8 @@ impl Clients {
     fn probe(&mut self, stop: &Stop) {
         for (n, session) in self.options.sessions.clone().iter().enumerate() {
             let calls = self.client(session, n, SHORT_TIMEOUT);
-            // Few results, if all of them are copied again after each fault.
-            let rest_ms = if self.options.fault.copies_all_anew() {
+            // Few results, if all of them are replicated again after each fault.
+            let rest_ms = if self.options.fault.loses_replicas() {
                 LONG_PROBE_PAUSE_MS
             } else {
                 PROBE_PAUSE_MS

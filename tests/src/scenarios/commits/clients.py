@@ -32,7 +32,7 @@ class Libra:
 
     def sql(self, code):
         """Runs a statement through REST."""
-        statement = self.api.run(code, reuse=False)
+        statement = self.api.run(code, cache=False)
         error = statement.get("error")
         text = f"{error['errorClass']}: {error['message']}" if error else ""
         return End(statement["state"] == "succeeded", statement.get("written"), text, statement.get("result", {}).get("rows"))

@@ -2,7 +2,7 @@
 
     main.py SETUP_AS_JSON
 
-Prints a line for each failure, and at last one line of JSON with the counts and the broken promises.
+Prints a line for each failure, and at last one line of JSON with the counts and the broken guarantees.
 """
 
 import collections
@@ -95,7 +95,7 @@ class Series:
         return sorted(read.rows) if read.has_succeeded else None, partitions, data_files(self.files, f"schema/{self.directory}")
 
     def run(self, fault):
-        """Runs the write. Returns its end, its steps, the step that has failed, and a broken promise or None."""
+        """Runs the write. Returns its end, its steps, the step that has failed, and a broken guarantee or None."""
         self.prepare()
         code = self.write.code
         self.faults.arm(fault)

@@ -62,10 +62,10 @@ const FAULTS: [Fault; 4] = [
     },
     Fault {
         name: "a result key without the list of files misses the write of another program",
-        found_by: Check::Reuse,
+        found_by: Check::ResultCache,
         shown_with: "program.",
         edits: &[[
-            "reuse/TableStates.java",
+            "cache/TableStates.java",
             "return files;",
             "return Set.of();",
         ]],

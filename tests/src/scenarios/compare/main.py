@@ -15,12 +15,12 @@ import warnings
 from moves import Moves
 from on_hdfs import WritesOnHdfs
 from reads import Reads
-from reuse import Reuse
-from rights import Rights
+from result_cache import ResultCache
+from privileges import Privileges
 from steps import Setup
 from writes import Pairs, Writes
 
-CHECKS = {"writes": Writes, "pairs": Pairs, "reads": Reads, "moves": Moves, "rights": Rights, "reuse": Reuse}
+CHECKS = {"writes": Writes, "pairs": Pairs, "reads": Reads, "moves": Moves, "privileges": Privileges, "result-cache": ResultCache}
 # Shrinking ends after this many runs, with the shortest sequence so far.
 SHRINK_RUNS = 25
 # A sequence can end before it has counted anything. A check gives up after this many more sequences than its count.

@@ -8,8 +8,8 @@
 //! | writes, pairs | Spark without the plug-in | `writes.py` |
 //! | writes with `--kerberos` | Spark without the plug-in, with the user's keytab | `on_hdfs.py` |
 //! | reads | a Spark server that remembers nothing | `reads.py` |
-//! | rights | Libra with rights off | `rights.py` |
-//! | reuse | the same query, run again | `reuse.py` |
+//! | privileges | Libra with authorization off | `privileges.py` |
+//! | result-cache | the same query, run again | `result_cache.py` |
 //! | moves | a session that has not moved | `moves.py` |
 //!
 //! **Invariant:** only the differences in `deploy/docs/differences.md` are tolerated.
@@ -88,8 +88,8 @@ enum Check {
     Writes,
     Pairs,
     Reads,
-    Rights,
-    Reuse,
+    Privileges,
+    ResultCache,
     Moves,
 }
 
@@ -100,8 +100,8 @@ impl Check {
             Self::Writes => ("statements that write", WRITES),
             Self::Pairs => ("pairs of writes at once", 100),
             Self::Reads => ("reads", 1_000),
-            Self::Rights => ("statements under rights", 1_000),
-            Self::Reuse => ("queries with reuse", 5_000),
+            Self::Privileges => ("statements with authorization", 1_000),
+            Self::ResultCache => ("queries with the result cache", 5_000),
             Self::Moves => ("moves", 300),
         }
     }
@@ -162,10 +162,10 @@ impl Scenario for Compare {
         for &check in &checks {
             report.require(check.size().0, count(check));
         }
-        if !options.short && checks.contains(&Check::Reuse) {
+        if !options.short && checks.contains(&Check::ResultCache) {
             report.require(
-                "reused results",
-                report.count(Check::Reuse.size().0).div_ceil(3),
+                "cache hits",
+                report.count(Check::ResultCache.size().0).div_ceil(3),
             );
         }
         let resets = report.count("moves that ended in a reset");
@@ -256,8 +256,8 @@ impl Servers {
         let addresses = self.with_plugin.each_ref().map(SparkServer::address);
         // Servers that share tables must be in one cluster.
         let remotes = match check {
-            Check::Pairs | Check::Reads | Check::Reuse => vec![addresses.join(",")],
-            Check::Writes | Check::Rights | Check::Moves => addresses.into(),
+            Check::Pairs | Check::Reads | Check::ResultCache => vec![addresses.join(",")],
+            Check::Writes | Check::Privileges | Check::Moves => addresses.into(),
         };
         for remote in remotes {
             let node = Libra::on(&remote).with_logins();

@@ -198,7 +198,7 @@ def difference_of(one, other):
     return list(collections.Counter(one) - collections.Counter(other))
 
 
-def broken_promise(step, libra, before):
+def broken_guarantee(step, libra, before):
     """What Libra must never do, whatever plain Spark does."""
     if step.kind not in OBSTACLES and libra.snapshots != before.snapshots:
         return "a snapshot has changed", before.snapshots, libra.snapshots
@@ -226,7 +226,7 @@ class WritesOnHdfs(Writes):
                     count_write(counts, plain, libra, before)
                 elif step.kind in OBSTACLES:
                     counts[f"steps that set {step.kind}"] += bool(libra.outcome)
-                if broken := broken_promise(step, libra, before):
+                if broken := broken_guarantee(step, libra, before):
                     return differing(index, broken[0], before=broken[1], Libra=broken[2])
                 if plain != libra:
                     title = self.known_on_hdfs(steps, index, plain, libra, before, ours)

@@ -1,4 +1,4 @@
-//! Checks all promises after the notebooks have ended.
+//! Checks all guarantees after the notebooks have ended.
 
 use std::collections::BTreeMap;
 

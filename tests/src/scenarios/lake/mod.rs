@@ -1,4 +1,4 @@
-//! Libra's promises on an object store, for Parquet, Delta Lake and Iceberg.
+//! Libra's guarantees on an object store, for Parquet, Delta Lake and Iceberg.
 //!
 //! The store is behind a proxy that can hold a request back. So a fault hits a commit at a chosen step, not by luck.
 

@@ -35,7 +35,7 @@ impl Scenario for Mcp {
         )?;
         let mut cluster = Cluster::on(&spark.address())
             .set("libra.mcp", "write")
-            .set("libra.rights", "on")
+            .set("libra.authorization", "on")
             .set("libra.results.inline-bytes", 0)
             .with_logins()
             .start()

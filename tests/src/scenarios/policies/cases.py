@@ -191,7 +191,7 @@ def plans_and_counts_tell_nothing(format):
         without_mark(frame._explain_string(True), "explain()")
         equal(frame.collect(), [])
         equal(frame.executionInfo.metrics, None, "executionInfo")
-        ended = bob.run(sql, reuse=False)
+        ended = bob.run(sql, cache=False)
         statement = wait_until("the policies", lambda: (now := bob.current(ended)).get("policies") and now)
         assert any(name.startswith("by_region on ") for name in statement["policies"]), statement
         profile = without_mark(json.dumps(bob.call("GET", f"statements/{ended['jobId']}/profile")), "the profile")
@@ -289,7 +289,7 @@ def changes_count_at_once_on_all_nodes_and_ports():
         (lambda: alice.sql(f"CREATE OR REPLACE POLICY p ON {table} ROW FILTER (id = 1) EXCEPT USER eve"), 1),
     ][: 2 if IS_SHORT else None]:
         change()
-        # The second round gets reused results and shortcuts.
+        # The second round gets hits at both cache levels.
         equal([read(sql)[0][0] for read in readers * 2], [expected] * len(readers) * 2)
     without_mark(tool("bob", "query", sql=f"SELECT * FROM {table}"), "MCP")
     frame.unpersist()
@@ -322,7 +322,7 @@ def statements_are_checked():
     fails(lambda: alice.sql(f"CREATE POLICY p ON {other}_view ROW FILTER (true)"), "is not a table")
     condition = f"s <> ')' AND /* ( */ id IN (SELECT id FROM {other})"
     alice.sql(f"create policy `P` on {table} row filter ({condition}) to bob, GROUP night except USER eve; -- )")
-    # An unknown outcome would suspend all shortcuts for minutes.
+    # An unknown outcome would suspend the coordinator cache for minutes.
     again = alice.run(f"CREATE POLICY p ON {table} ROW FILTER (true)")
     assert "OR REPLACE" in again["error"]["message"] and again["written"] == "no", again
     row = [f"spark_catalog.{table}", "p", "ROW FILTER", "", condition, "bob, group night", "eve", "alice", ""]
@@ -347,16 +347,16 @@ def statements_are_checked():
     assert "Warning" in alice.sql(f"DROP POLICY IF EXISTS p ON {table}")[0][0]
 
 
-def a_new_row_of_the_mapping_table_counts_at_once_and_a_clock_allows_no_shortcut():
+def a_new_row_of_the_mapping_table_counts_at_once_and_a_clock_allows_no_coordinator_hit():
     table, teams = new_table("SELECT id FROM range(1, 3)"), new_table("SELECT 1L id")
     alice.sql(f"CREATE POLICY p ON {table} ROW FILTER (id IN (SELECT id FROM {teams}))")
     sql = f"SELECT sum(id) FROM {table}"
-    hit = wait_until("a shortcut", lambda: (it := bob.run(sql)).get("reusedBy") == "coordinator" and it, seconds=60)
+    hit = wait_until("a coordinator cache hit", lambda: (it := bob.run(sql))["cache"].get("level") == "coordinator" and it, seconds=60)
     eventually(lambda: bob.current(hit).get("policies"), [f"p on spark_catalog.{table}"], "the policies of a hit")
     alice.sql(f"INSERT INTO {teams} VALUES (2)")
     equal(bob.sql(sql), [[3]])
     alice.sql(f"CREATE OR REPLACE POLICY p ON {table} ROW FILTER (TIMESTAMP 'now' > TIMESTAMP '2000-01-01')")
-    equal({bob.run(sql).get("reusedBy") for _ in range(3)}, {None})
+    equal({bob.run(sql)["cache"].get("level") for _ in range(3)}, {None})
 
 
 def a_policy_or_a_revoke_ends_a_stream(format):
@@ -416,7 +416,7 @@ def cases():
         yield a_policy_that_fails_on_a_row_gives_null
         yield the_readers_time_zone_cannot_shift_a_filter
         yield statements_are_checked
-        yield a_new_row_of_the_mapping_table_counts_at_once_and_a_clock_allows_no_shortcut
+        yield a_new_row_of_the_mapping_table_counts_at_once_and_a_clock_allows_no_coordinator_hit
         yield from ((a_policy_or_a_revoke_ends_a_stream, it) for it in formats if it in ("parquet", "delta"))
 
 

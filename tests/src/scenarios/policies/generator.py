@@ -114,8 +114,8 @@ class Attacker:
 
     def ask_over_rest(self, sql, looks_everywhere):
         statement = without_mark(self.rest.run(sql), "the statement")
-        if "reusedBy" in statement and "hr_" in sql:
-            count(f"reused by {statement['reusedBy']}")
+        if statement["cache"]["hit"] and "hr_" in sql:
+            count(f"{statement['cache']['level']} cache hits")
         elif looks_everywhere and "hr_" in sql:
             job = statement["jobId"]
             without_mark(self.rest.call("GET", f"statements/{job}/profile"), "the profile")

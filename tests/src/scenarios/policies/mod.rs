@@ -72,7 +72,7 @@ impl Scenario for Policies {
         let (one, other) = tokio::try_join!(spark()?.start(), spark()?.start())?;
         let cluster = Cluster::on(&format!("{},{}", one.address(), other.address()))
             .with_logins()
-            .set("libra.rights", "on")
+            .set("libra.authorization", "on")
             .set("libra.results.sole-writer", true)
             .start()
             .await?;
@@ -128,8 +128,8 @@ impl Policies {
             report.require("leaks found", 1);
         } else {
             report.require("queries with rows", count / 4);
-            // The streams that the fixed cases end suspend shortcuts for ten minutes, longer than a short run takes.
-            report.require("reused by coordinator", count / 1_000);
+            // The streams that the fixed cases end suspend the cache for ten minutes, longer than a short run takes.
+            report.require("coordinator cache hits", count / 1_000);
         }
     }
 }
@@ -155,7 +155,7 @@ pub fn with_ranger(spark: SparkBuilder) -> Result<SparkBuilder> {
         .fold(spark, |it, jar| it.class_path(Path::new(jar))))
 }
 
-/// Runs the short form of the fixed cases, on a node with rights on.
+/// Runs the short form of the fixed cases, on a node with authorization on.
 ///
 /// # Errors
 /// If a case fails.

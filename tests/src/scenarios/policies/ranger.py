@@ -177,7 +177,7 @@ def the_last_copy_holds_while_ranger_is_down():
     serve(READ, row_filter(10, "id = 1"))
     served.update(isUp=False, policies=[])
     await_polls(2)
-    equal(bob.sql("SELECT id FROM rg.pay", reuse=False), [[1]])
+    equal(bob.sql("SELECT id FROM rg.pay", cache=False), [[1]])
 
 
 server = ThreadingHTTPServer(("127.0.0.1", ORDER["port"]), StandIn)

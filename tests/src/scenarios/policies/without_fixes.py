@@ -17,7 +17,7 @@ from pathlib import Path
 PLUGIN = Path(__file__).resolve().parents[4] / "coordinator/spark-plugin"
 # A fault, a class, the fix in it, what replaces the fix, and a pattern that the generator's report must match.
 FAULTS = [
-    ("a view passes on what its owner cannot see", "rights/TableUses", "users.add(owner);", "", "FROM pay_of_"),
+    ("a view passes on what its owner cannot see", "privileges/TableUses", "users.add(owner);", "", "FROM pay_of_"),
     ("a name moves to another column", "policies/ApplyPolicies", ".requireSameMeaning()", "", "DROP TABLE"),
     ("an error prints a value from a mask's table", "policies/OptimizeBarriers", "&& !hasSubquery(barrier)", "", "CAST_INVALID_INPUT.*SECRET"),
     ("a filter has the reader's time zone", "policies/PolicyExpressions", "part instanceof CurrentTimeZone", "false", "convert_timezone.*timeZone"),

@@ -1,4 +1,4 @@
-"""Preempts tasks of mixed load: `preempt.py SEED COUNT`. Prints counts and broken promises as JSON."""
+"""Preempts tasks of mixed load: `preempt.py SEED COUNT`. Prints counts and broken guarantees as JSON."""
 
 import collections
 import json
@@ -30,8 +30,8 @@ def check(kind, found, wanted):
 
 
 def victim(sql):
-    # The load repeats its queries, and a reused result has no tasks to preempt.
-    statements.append(statement := submit(sql, VICTIMS, reuse=False))
+    # The load repeats its queries, and a cached result has no tasks to preempt.
+    statements.append(statement := submit(sql, VICTIMS, cache=False))
     return api.rows_of(statement)
 
 

@@ -48,7 +48,7 @@ def create_common_table(name, definition="(id BIGINT) USING parquet"):
 
 
 def submit_program(user, code, **fields):
-    shell(f"libra admin rights grant CODE --to {user}")
+    shell(f"libra admin privileges grant CODE --to {user}")
     headers = api(user).headers | {"Content-Type": "application/octet-stream"}
     request("PUT", f"{REST}/api/v1/files/job.py", (PROGRAM + code).encode(), headers).close()
     return call(user, "POST", "batches", {"file": "libra:job.py", **fields})["batchId"]
@@ -111,15 +111,15 @@ def a_table_that_hdfs_closes_stays_unchanged():
     equal(alice("SELECT * FROM closed"), [(1,)])
 
 
-def users_share_no_result_and_get_no_exact_shortcut():
+def users_share_no_result_and_get_no_exact_coordinator_hit():
     alice("CREATE TABLE report USING parquet AS SELECT 7 AS id")
     call("admin", "PUT", "pools/stale", {"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "maxStalenessSeconds": 600})
     query = "SELECT sum(id) FROM report"
-    reused_by = lambda user, **fields: api(user).run(query, **fields).get("reusedBy")
-    equal(reused_by("alice"), None)
-    eventually(lambda: reused_by("alice"), "spark", "Alice's second query")
-    equal([reused_by("alice"), reused_by("alice", pool="stale")], ["spark", "coordinator"])
-    equal(reused_by("bob", pool="stale"), None)
+    cache_level = lambda user, **fields: api(user).run(query, **fields)["cache"].get("level")
+    equal(cache_level("alice"), None)
+    eventually(lambda: cache_level("alice"), "spark", "Alice's second query")
+    equal([cache_level("alice"), cache_level("alice", pool="stale")], ["spark", "coordinator"])
+    equal(cache_level("bob", pool="stale"), None)
     hdfs("warehouse/report", "SETPERMISSION", permission=700)
     fails(lambda: bob(query), "Permission denied: user=bob")
 
@@ -226,7 +226,7 @@ def a_late_executor_gets_tokens():
     if ORDER["on"] != "local":
         executor = process_of("alice", "range(1)")
         os.kill(executor, signal.SIGKILL)
-        equal(api("alice").sql("SELECT sum(id) FROM late", reuse=False), [[30]])
+        equal(api("alice").sql("SELECT sum(id) FROM late", cache=False), [[30]])
         assert process_of("alice", "range(1)") != executor
 
 
@@ -260,7 +260,7 @@ GROUPS = {
         each_user_reads_only_their_own_private_directory,
         both_users_insert_into_one_table,
         a_table_that_hdfs_closes_stays_unchanged,
-        users_share_no_result_and_get_no_exact_shortcut,
+        users_share_no_result_and_get_no_exact_coordinator_hit,
         hadoop_decides_for_whom_libra_acts,
     ],
     "drivers": [

@@ -53,7 +53,7 @@ parser.add_argument("--warehouse", type=pathlib.Path, help="if it is on this mac
 parser.add_argument("--worker-group", type=int, help="for `killed-driver`: the process group of the Standalone worker")
 parser.add_argument("--worker-cores", help="for `slow-start`: the cores of that worker")
 parser.add_argument("--format", default="parquet", help="the format of the tables")
-parser.add_argument("--rights", action="store_true", help="the cluster checks rights: grants what alice and bob need")
+parser.add_argument("--authorization", action="store_true", help="the cluster checks privileges: grants what alice and bob need")
 ARGS = parser.parse_args()
 TOKENS = json.loads(os.environ["TOKENS"])
 
@@ -150,7 +150,7 @@ def check_session(client):
     expect(found == f"{client.name} of-{client.name} {client.user} {ZONE}", f"{client.name} has the state {found}")
     if isinstance(client, PySpark):
         expect(client.run("SELECT sum(n) FROM uploaded") == "499500", f"{client.name} has other uploaded rows")
-    if ARGS.rights and client.user == "alice":
+    if ARGS.authorization and client.user == "alice":
         error = error_of(client, f"SELECT * FROM {TABLE}_of_bob")
         expect("LIBRA_PERMISSION_DENIED" in error, f"{client.name} reads a table of bob, and gets: {error}")
 
@@ -203,22 +203,22 @@ def stay_at_zero(action, clients=None):
     each(action, clients)
     # The leader decides once a second.
     time.sleep(3)
-    expect(not servers() and not group()["need"], f"a call that needs no Spark has asked for a server: {group()['why']}")
+    expect(not servers() and not group()["desiredServers"], f"a call without Spark asked for a server: {group()['why']}")
 
 
 def begin():
     configure()
     admin("PUT", f"pools/{POOL}", {"weight": 2, "minShare": 0, "schedulingMode": "FAIR", "serverGroup": GROUP})
     expect(not servers(), "the group has a server before its first statement")
-    if ARGS.rights:
+    if ARGS.authorization:
         for user in ("alice", "bob"):
-            admin("POST", "rights", {"right": "CODE", "to": f"user:{user}"})
-        admin("POST", "rights", {"right": "CREATE", "object": "spark_catalog.default", "to": "user:bob"})
+            admin("POST", "privileges", {"privilege": "CODE", "to": f"user:{user}"})
+        admin("POST", "privileges", {"privilege": "CREATE", "object": "spark_catalog.default", "to": "user:bob"})
     places = [*kinds(), (Rest, ARGS.rest, "alice"), (Rest, ARGS.rest, "bob"), (PySpark, ARGS.connect, "bob")]
     users.update((it.name, it) for it in each(lambda place: sit_down(*place), places))
     bob = users["Rest-bob"]
     bob.run(f"CREATE TABLE {TABLE} (mark STRING) USING {ARGS.format}")
-    if ARGS.rights:
+    if ARGS.authorization:
         bob.run(f"GRANT ALL ON {TABLE} TO alice")
         bob.run(f"CREATE TABLE {TABLE}_of_bob (mark STRING) USING {ARGS.format}")
 
@@ -389,7 +389,7 @@ def bad_settings():
 
 
 def slow_start():
-    """Another group takes all cores for three minutes. Parked sessions and new ones wait."""
+    """Another group takes all cores for three minutes. Suspended sessions and new ones wait."""
     night()
     other = {"min": 1, "max": 1, "config": {**ARGS.config, "spark.driver.cores": ARGS.worker_cores}}
     admin("PUT", "server-groups/other", other)

@@ -38,7 +38,7 @@ pub(super) struct ServerGroups {
     /// Runs only these steps.
     #[arg(long, value_delimiter = ',', value_parser = STEPS)]
     steps: Vec<String>,
-    /// Keeps Delta tables on s3a, and checks rights. Needs what `tests/lake.sh` installs.
+    /// Keeps Delta tables on s3a, and checks privileges. Needs what `tests/lake.sh` installs.
     #[arg(long)]
     lake: bool,
 }
@@ -68,7 +68,7 @@ impl Scenario for ServerGroups {
             .set("libra.session.mode", "SHARED")
             .set("spark.server-groups.default.sharing", "per-user")
             .with_logins()
-            .set("libra.rights", if self.lake { "on" } else { "off" })
+            .set("libra.authorization", if self.lake { "on" } else { "off" })
             .set("spark.catalog.metastore", metastore.uri())
             .set("spark.catalog.warehouse", metastore.warehouse())
             .start()
@@ -81,7 +81,7 @@ impl Scenario for ServerGroups {
         let mut python = script_for(node, ADMIN_TOKEN).await?;
         python.args(&steps);
         if self.lake {
-            python.args(["--format=delta", "--rights"]);
+            python.args(["--format=delta", "--authorization"]);
         } else {
             python.arg(format!("--warehouse={}", metastore.warehouse()));
         }

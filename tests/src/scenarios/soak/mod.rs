@@ -39,7 +39,7 @@ const DISTURBED_GROUP: &str = "bi";
 const SETTINGS: [(&str, &str); 8] = [
     ("libra.session.mode", "SHARED"),
     ("libra.session.timeout-minutes", "10"),
-    ("libra.rights", "on"),
+    ("libra.authorization", "on"),
     ("libra.results.sole-writer", "true"),
     ("libra.results.retention-minutes", "10"),
     ("libra.results.idempotency-minutes", "20"),
@@ -102,7 +102,7 @@ impl Scenario for Soak {
         add_outcome(&run.users.printed()?, report).with_context(|| run.users.tail(40))?;
         for count in [
             "writes that succeeded",
-            "shortcuts",
+            "coordinator cache hits",
             "refusals",
             "rows of the stream",
         ] {

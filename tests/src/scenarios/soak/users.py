@@ -194,7 +194,7 @@ class Dashboard(User):
     def read(self):
         api = Rest(self.node["rest"], TOKENS["alice"])
         statement = api.run("SELECT n FROM soak.counter", pool=DASHBOARD)
-        count("shortcuts", statement.get("reusedBy") == "coordinator")
+        count("coordinator cache hits", statement["cache"].get("level") == "coordinator")
         return api.rows_of(statement)[0][0]
 
 
@@ -232,7 +232,7 @@ class Intruder(User):
             expect(seen == "eu1234", f"{client.name} sees {seen} in spite of the policies")
             self.is_refused(client, "INSERT INTO soak.marks VALUES ('of bob')")
             admin.sql("GRANT SELECT ON soak.notices TO bob")
-            # The third answer can be a shortcut, which the REVOKE must end.
+            # The third answer can come from the coordinator cache, which the REVOKE must invalidate.
             for _ in range(3):
                 client.run("SELECT notice FROM soak.notices")
             admin.sql("REVOKE SELECT ON soak.notices FROM bob")
@@ -258,7 +258,7 @@ class Intruder(User):
 def prepare():
     pool = {"weight": 1, "minShare": 0, "schedulingMode": "FAIR"}
     admin.call("PUT", f"pools/{DISTURBED}", pool | {"serverGroup": SETUP["group"]})
-    # The stream's batch would suspend the shortcuts of a pool without a staleness. Completed writes still count at once.
+    # The stream's batch would suspend the cache for a pool without a staleness. Completed writes still count at once.
     admin.call("PUT", f"pools/{DASHBOARD}", pool | {"serverGroup": SETUP["group"], "maxStalenessSeconds": 60})
     for sql in TABLES.split(";"):
         admin.sql(sql)

@@ -60,11 +60,11 @@ impl Engine {
                 if self.is_behind(argument["revision"].as_str()?) {
                     self.pushed_state = argument.clone();
                 }
-                // A result tells Libra that the stub checks rights.
+                // A result tells Libra that the stub checks privileges.
                 let revision = &self.pushed_state["revision"];
-                self.settings.has_rights.then(|| revision.clone())
+                self.settings.has_authorization.then(|| revision.clone())
             }
-            "next-grant-request" if self.settings.has_rights => {
+            "next-grant-request" if self.settings.has_authorization => {
                 Some(json!(self.settings.grant_request))
             }
             "answer-grant" => {

@@ -92,8 +92,8 @@ pub struct Settings {
     /// What Libra's plug-in reports about all operations. `None` = it does not know them, and runs statements without a
     /// pushed state.
     pub operations: Option<Value>,
-    /// Whether the plug-in confirms a pushed state, and has requests for grants. The stub still checks no right.
-    pub has_rights: bool,
+    /// Whether the plug-in confirms a pushed state, and has requests for grants. The stub still checks no privilege.
+    pub has_authorization: bool,
     /// What the plug-in hands out until Libra answers it.
     pub grant_request: Option<Value>,
     /// Whether the SparkContext has stopped although the process is still listening.
@@ -133,7 +133,7 @@ impl Default for Settings {
             ignores_interrupts: false,
             plans: json!({"plans": [[]], "stages": [], "coreWaitMs": 0}),
             operations: None,
-            has_rights: false,
+            has_authorization: false,
             grant_request: None,
             context_stopped: false,
             is_spark_3: false,

@@ -6,7 +6,7 @@ use libra_tests::scene::stub;
 use serde_json::json;
 
 use super::{browse, browse_with_one_slot, node_urls};
-use crate::rights::with_local_drivers;
+use crate::privileges::with_local_drivers;
 
 #[tokio::test]
 async fn long_real_statements_are_found_by_text_and_the_url_has_the_filters() -> Result<()> {

@@ -62,7 +62,7 @@ def start_work(tour):
     """Makes groups, a table and its grants, and takes all slots. Returns further pages by name."""
     for group, users in GROUPS.items():
         tour.libra("admin", "groups", "add", group, *users)
-    tour.libra("admin", "rights", "grant", "CREATE", "spark_catalog", "--to", "ann")
+    tour.libra("admin", "privileges", "grant", "CREATE", "spark_catalog", "--to", "ann")
     for code in (
         "CREATE SCHEMA hr",
         "CREATE TABLE hr.salaries USING parquet AS SELECT id, id % 7 AS office, 3000 + id AS amount FROM range(500)",
@@ -121,7 +121,7 @@ def ask_questions(tour, pages):
     tour.open("/servers")
     for label, text in (load | {"Version": re.compile(r"^4\.")}).items():
         expect(page.locator(f"#group-default [data-label='{label}']")).to_have_text(text)
-    expect(page.locator("#promises")).to_contain_text("holds")
+    expect(page.locator("#guarantees")).to_contain_text("holds")
 
     tour.open("/statements?state=succeeded")
     expect(page.locator("tbody tr").nth(17)).to_be_in_viewport(ratio=1)

@@ -12,7 +12,7 @@ use libra_tests::harness::{
 use serde_json::json;
 
 use super::browse_within;
-use crate::rights::with_local_drivers;
+use crate::privileges::with_local_drivers;
 
 const PAST_STATEMENTS: u64 = 5_000;
 /// Each with the pool and the cores of their statements. Erik uses most, but Bob and Carla together use more.
@@ -32,7 +32,7 @@ async fn long_real_all_pages_are_accessible_and_show_the_state_of_the_cluster() 
         .start()
         .await?;
     let node = with_local_drivers(Libra::on(&spark.address()).with_logins())?
-        .set("libra.rights", "on")
+        .set("libra.authorization", "on")
         .set("libra.scheduler.slots", 2)
         .set("libra.batches.master", "local[1]")
         .start()

@@ -11,7 +11,7 @@ use super::{compile_file_system, on_file_system};
 use crate::browser::browse;
 use crate::common::{TIME_LIMIT, admin, begin, contains_all, finish, run, try_run};
 
-const HALF_WRITTEN: &str = "LIBRA_TABLE_HALF_WRITTEN";
+const INCOMPLETE_COMMIT: &str = "LIBRA_TABLE_INCOMPLETE_COMMIT";
 
 async fn metrics(api: &Api) -> Result<String> {
     Ok(api
@@ -53,7 +53,7 @@ fn has_replaced_files(table: &Path) -> Result<bool> {
 }
 
 #[tokio::test]
-async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() -> Result<()> {
+async fn long_real_a_table_with_an_incomplete_commit_is_refused_until_its_lock_is_released() -> Result<()> {
     let (classes, mut metastore) = (compile_file_system()?, Metastore::start().await?);
     let start = || on_file_system(metastore.spark(SparkServer::builder()), &classes).start();
     let (mut dying, other) = tokio::try_join!(start(), start())?;
@@ -77,7 +77,7 @@ async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() 
         &["spark_catalog.default.pay", "partly written", &dead],
     )?;
 
-    queries_of_the_table_fail(api, &directory, &[HALF_WRITTEN, &dead, &write]).await?;
+    queries_of_the_table_fail(api, &directory, &[INCOMPLETE_COMMIT, &dead, &write]).await?;
     let repair = begin(api, "INSERT OVERWRITE pay VALUES (7)").await?;
     until(
         "the lock to be stuck, with a waiter",
@@ -106,7 +106,7 @@ async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() 
         .error
         .context("no error")?
         .message;
-    contains_all(&error, &[HALF_WRITTEN])?;
+    contains_all(&error, &[INCOMPLETE_COMMIT])?;
 
     let page = api.get_as("/servers", "text/html").await?.text();
     contains_all(&page, &["/locks/release", &write])?;

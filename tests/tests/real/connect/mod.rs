@@ -13,7 +13,7 @@ mod flight;
 mod flight_jdbc;
 mod gone;
 mod limits;
-mod rights;
+mod privileges;
 mod streams;
 mod tools;
 mod waiting;

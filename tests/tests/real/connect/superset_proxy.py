@@ -50,7 +50,7 @@ def refused(response, words):
     assert response.status_code >= 400 and words in response.text, response.text
 
 
-def each_user_has_their_own_rights(app, url):
+def each_user_has_their_own_privileges(app, url):
     alice, bob, mallory = (log_in(app, name) for name in USERS)
     database = accepted(alice("database/", database_name="Libra", sqlalchemy_uri=url, impersonate_user=True))["id"]
 
@@ -87,6 +87,6 @@ with tempfile.TemporaryDirectory() as home:
     app = create_app()
     with app.app_context():
         install()
-    each_user_has_their_own_rights(app, sys.argv[1])
+    each_user_has_their_own_privileges(app, sys.argv[1])
     with app.app_context():
         nothing_runs_without_a_user()

@@ -88,8 +88,8 @@ async fn long_real_superset_acts_for_its_users_without_an_administrators_token()
     let spark = SparkServer::builder().with_plugin().start().await?;
     let node = Libra::on(&spark.address())
         .with_logins()
-        .set("libra.rights", "on")
-        .set("libra.security.proxies.superset.users", "alice,bob");
+        .set("libra.authorization", "on")
+        .set("libra.security.proxy-users.superset.users", "alice,bob");
     let node = node.start().await?;
     // Bob would get the rows if his query ran as the proxy.
     let setup = "CREATE TABLE pay USING parquet AS SELECT 7 AS amount; \

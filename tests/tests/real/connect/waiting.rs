@@ -55,7 +55,7 @@ async fn real_a_query_waits_for_its_slot_and_can_be_cancelled() -> Result<()> {
 
 #[tokio::test]
 async fn real_a_client_waits_when_the_queue_is_full() -> Result<()> {
-    const REFUSED: &str = r#"libra_limits_met_total{limit="libra.scheduler.max-queued"}"#;
+    const REFUSED: &str = r#"libra_limit_rejections_total{limit="libra.scheduler.max-queued"}"#;
     let spark = SharedSpark::find()?;
     let libra = Libra::on(&spark.address)
         .set("libra.scheduler.slots", 1)

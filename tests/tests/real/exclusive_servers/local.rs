@@ -31,14 +31,14 @@ fn driver_pids(libra: &Libra) -> Result<Vec<u32>> {
 }
 
 /// Starts a coordinator whose drivers outlive it for this time.
-async fn start(outlives_minutes: f64) -> Result<Libra> {
+async fn start(orphan_timeout_minutes: f64) -> Result<Libra> {
     let home = std::env::var("SPARK_HOME").context("SPARK_HOME is not set")?;
     Libra::on(NOWHERE)
         .set("libra.session.mode", "ISOLATED")
         .set("spark.launch.master", "local[2]")
         .set("spark.launch.spark-home", home)
         .set("spark.launch.config", r#"{"spark.driver.memory": 700m}"#)
-        .set("spark.launch.outlives-minutes", outlives_minutes)
+        .set("spark.launch.orphan-timeout-minutes", orphan_timeout_minutes)
         // Relative to the working directory.
         .set("libra.node.data-dir", "my data, #1 [ü]%20")
         .env("SPARK_LOCAL_IP", "127.0.0.1")

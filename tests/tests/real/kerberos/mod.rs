@@ -26,7 +26,7 @@ async fn node_with(
         .into_iter()
         .fold(node, |node, (key, value)| node.set(key, value))
         .set("libra.security.kerberos.protection", protection)
-        .set("libra.security.proxies.airflow.users", "alice")
+        .set("libra.security.proxy-users.airflow.users", "alice")
         .env("KRB5_CONFIG", &kdc.config().display().to_string())
         .start()
         .await

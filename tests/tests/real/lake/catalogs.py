@@ -12,15 +12,15 @@ def create_schemas():
         admin(f"GRANT CREATE ON SCHEMA {catalog}.hr TO alice")
 
 
-def creator_owns_jdbc_table_until_hand_over():
+def creator_owns_jdbc_table_until_reassign_owned():
     alice("CREATE TABLE db.hr.pay AS SELECT 4711 AS salary")
     equal(alice("SELECT * FROM db.hr.pay"), [(4711,)])
     fails(lambda: bob("SELECT * FROM db.hr.pay"), DENIED, "the owner alice")
-    call("alice", "POST", "rights", {"right": "SELECT", "object": "db.hr.pay", "to": "user:bob"})
+    call("alice", "POST", "privileges", {"privilege": "SELECT", "object": "db.hr.pay", "to": "user:bob"})
     equal(bob("SELECT * FROM db.hr.pay"), [(4711,)])
     reader = session("reader").read.option("sessionInitStatement", "VALUES 1")
     fails(lambda: reader.table("db.hr.pay").collect(), DENIED, "sessionInitStatement")
-    shell("libra admin users hand-over alice --to bob")
+    shell("libra admin users reassign-owned alice --to bob")
     fails(lambda: alice("SELECT * FROM db.hr.pay"), DENIED)
     bob("DROP TABLE db.hr.pay")
 
@@ -36,7 +36,7 @@ def failed_jdbc_overwrite_is_unknown_and_doctor_says_so():
 def command_line_keeps_case_and_uses_default_catalog():
     for name in ["Bonus", "bonus"]:
         admin(f"CREATE TABLE hr.{name} (n INT)")
-    shell("libra admin rights grant SELECT hr.Bonus --to bob")
+    shell("libra admin privileges grant SELECT hr.Bonus --to bob")
     equal(bob("SELECT * FROM hr.Bonus"), [])
     fails(lambda: bob("SELECT * FROM hr.bonus"), DENIED)
     admin("REVOKE SELECT ON hr.Bonus FROM bob")
@@ -50,7 +50,7 @@ def iceberg_view_reads_with_owners_privileges():
     for _ in range(3):
         statement = api("bob").run("SELECT * FROM hr.ids")
         equal(api("bob").rows_of(statement), [[1]])
-    assert statement.get("reused"), statement
+    assert statement["cache"]["hit"], statement
     alice("CREATE OR REPLACE VIEW hr.ids AS SELECT id + 1 AS id FROM hr.pay")
     equal(bob("SELECT * FROM hr.ids"), [(2,)])
     admin("ALTER VIEW hr.ids OWNER TO bob")
@@ -59,7 +59,7 @@ def iceberg_view_reads_with_owners_privileges():
 
 run_cases([
     create_schemas,
-    creator_owns_jdbc_table_until_hand_over,
+    creator_owns_jdbc_table_until_reassign_owned,
     failed_jdbc_overwrite_is_unknown_and_doctor_says_so,
     command_line_keeps_case_and_uses_default_catalog,
     iceberg_view_reads_with_owners_privileges,

@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::Result;
 use libra_tests::harness::{Libra, SparkServer};
 
-use crate::rights::run_with_rights;
+use crate::privileges::run_with_authorization;
 
 #[tokio::test]
 async fn real_owners_and_names_of_jdbc_and_iceberg_reach_the_registry() -> Result<()> {
@@ -31,7 +31,7 @@ async fn real_owners_and_names_of_jdbc_and_iceberg_reach_the_registry() -> Resul
         spark = spark.conf(&format!("spark.sql.{key}"), value);
     }
     let spark = spark.start().await?;
-    run_with_rights(Libra::on(&spark.address()), "real/lake/catalogs.py", &[]).await?;
+    run_with_authorization(Libra::on(&spark.address()), "real/lake/catalogs.py", &[]).await?;
 
     // Only sessions get these, so the server's own settings do not tell of them.
     let iceberg = "org.apache.iceberg.spark.SparkCatalog";
@@ -45,6 +45,6 @@ async fn real_owners_and_names_of_jdbc_and_iceberg_reach_the_registry() -> Resul
         "spark.sql.catalog.dead.uri": "http://127.0.0.1:1",
     });
     let node = Libra::on(&spark.address()).set("spark.config", catalogs.to_string());
-    run_with_rights(node, "real/lake/lists.py", &[]).await?;
+    run_with_authorization(node, "real/lake/lists.py", &[]).await?;
     Ok(())
 }

@@ -10,7 +10,7 @@ admin, alice = rest("admin"), rest("alice")
 
 
 def create_schemas(*catalogs):
-    """Alice may create tables there, but does not own the schemas: that would give her all rights."""
+    """Alice may create tables there, but does not own the schemas: that would give her all privileges."""
     for catalog in catalogs:
         admin(f"CREATE SCHEMA {catalog}.{SCHEMA}")
         admin(f"GRANT CREATE ON SCHEMA {catalog}.{SCHEMA} TO alice")

@@ -1,4 +1,4 @@
-//! Libra beside extensions of Spark that commit writes themselves. Privileges are off.
+//! Libra beside extensions of Spark that commit writes themselves. Authorization is off.
 
 use std::path::Path;
 use std::process::{Command, Stdio};

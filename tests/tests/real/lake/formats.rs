@@ -1,4 +1,4 @@
-//! Users of Delta Lake and Iceberg, with rights on. The cases are in the Python scripts of this directory.
+//! Users of Delta Lake and Iceberg, with authorization on. The cases are in the Python scripts of this directory.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use libra_tests::harness::{
 use libra_tests::scenarios::lake::{cancel_inserts, recover_commits};
 use libra_tests::scenarios::policies;
 
-const OWNERS: &str = "real/rights/owners.py";
+const OWNERS: &str = "real/privileges/owners.py";
 
 /// For tables of three rows, generated code costs more than it saves.
 fn quick_spark(lake: &Lake) -> SparkBuilder {
@@ -22,19 +22,19 @@ fn quick_spark(lake: &Lake) -> SparkBuilder {
 }
 
 /// Returns the node, and the tokens of the scripts' users.
-async fn start_with_rights(node: LibraBuilder) -> Result<(Libra, String)> {
-    let node = node.with_logins().set("libra.rights", "on").start().await?;
+async fn start_with_authorization(node: LibraBuilder) -> Result<(Libra, String)> {
+    let node = node.with_logins().set("libra.authorization", "on").start().await?;
     let tokens = tokens_of_users(&node, ADMIN_TOKEN).await?;
     Ok((node, tokens))
 }
 
 #[tokio::test]
-async fn real_delta_and_iceberg_on_s3a_have_rights_policies_exact_cancels_and_recovered_commits()
+async fn real_delta_and_iceberg_on_s3a_have_privileges_policies_exact_cancels_and_recovered_commits()
 -> Result<()> {
     let lake = Lake::start().await?;
     let mut spark = policies::with_ranger(quick_spark(&lake))?.start().await?;
-    let (node, tokens) = start_with_rights(Libra::on(&spark.address())).await?;
-    run_users("real/lake/rights.py", &node, &[&tokens, "short"]).await?;
+    let (node, tokens) = start_with_authorization(Libra::on(&spark.address())).await?;
+    run_users("real/lake/privileges.py", &node, &[&tokens, "short"]).await?;
     policies::check_briefly(&node, &tokens, &["parquet", "delta", "iceberg"]).await?;
     drop(node);
     policies::check_ranger(&spark, true).await?;
@@ -45,18 +45,18 @@ async fn real_delta_and_iceberg_on_s3a_have_rights_policies_exact_cancels_and_re
 }
 
 #[tokio::test]
-async fn long_real_commands_pipelines_and_streams_of_delta_and_iceberg_need_their_rights()
+async fn long_real_commands_pipelines_and_streams_of_delta_and_iceberg_need_their_privileges()
 -> Result<()> {
     let lake = Lake::start().await?;
     let spark = quick_spark(&lake).start().await?;
-    let (node, tokens) = start_with_rights(Libra::on(&spark.address())).await?;
+    let (node, tokens) = start_with_authorization(Libra::on(&spark.address())).await?;
     let arguments = [tokens.as_str(), "iceberg", "parquet", "delta"];
-    run_users("real/lake/rights.py", &node, &arguments).await?;
+    run_users("real/lake/privileges.py", &node, &arguments).await?;
     run_users("real/lake/flows.py", &node, &[&tokens]).await
 }
 
 #[tokio::test]
-async fn long_real_rights_hold_with_iceberg_in_the_place_of_sparks_catalog() -> Result<()> {
+async fn long_real_privileges_hold_with_iceberg_in_the_place_of_sparks_catalog() -> Result<()> {
     let lake = Lake::start().await?;
     let extensions = "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions";
     let catalog = "org.apache.iceberg.spark.SparkSessionCatalog";
@@ -67,9 +67,9 @@ async fn long_real_rights_hold_with_iceberg_in_the_place_of_sparks_catalog() -> 
         // The metastore of the tests has no tables for locks.
         .conf("spark.hadoop.iceberg.engine.hive.lock-enabled", "false");
     let spark = spark.start().await?;
-    let (node, tokens) = start_with_rights(Libra::on(&spark.address())).await?;
+    let (node, tokens) = start_with_authorization(Libra::on(&spark.address())).await?;
     let arguments = [tokens.as_str(), "iceberg_in_metastore", "parquet"];
-    run_users("real/lake/rights.py", &node, &arguments).await?;
+    run_users("real/lake/privileges.py", &node, &arguments).await?;
     run_users(OWNERS, &node, &[&tokens, "spark_catalog:iceberg"]).await
 }
 
@@ -87,7 +87,7 @@ async fn long_real_two_servers_a_batch_and_dbt_share_tables() -> Result<()> {
         .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
         .set("spark.launch.config", serde_json::to_string(&of_batches)?)
         .env("SPARK_LOCAL_IP", "127.0.0.1");
-    let (node, tokens) = start_with_rights(node).await?;
+    let (node, tokens) = start_with_authorization(node).await?;
     let formats = [
         &tokens,
         "spark_catalog:delta",

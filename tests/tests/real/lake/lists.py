@@ -67,11 +67,11 @@ def mcp_beside_deltas_parser():
 def the_command_line_knows_the_catalogs_of_sessions():
     for table in ["Bonus", "bonus"]:
         admin(f"CREATE TABLE hr.{table} (id INT) USING iceberg")
-    printed = shell("libra admin rights grant SELECT hr.Bonus --to bob 2>&1")
+    printed = shell("libra admin privileges grant SELECT hr.Bonus --to bob 2>&1")
     assert "Spark" not in printed, printed
-    equal([it["object"] for it in call("bob", "GET", "rights?object=files.hr.Bonus")["grants"]], ["files.hr.`Bonus`"])
+    equal([it["object"] for it in call("bob", "GET", "privileges?object=files.hr.Bonus")["grants"]], ["files.hr.`Bonus`"])
     equal(tree("files", "hr"), [("Bonus", "table")])
-    shell("libra admin rights revoke SELECT hr.Bonus --from bob")
+    shell("libra admin privileges revoke SELECT hr.Bonus --from bob")
     equal(tree("files", "hr"), [])
 
 

@@ -1,4 +1,4 @@
-"""Two users share tables of Delta and Iceberg, on two Spark servers and in a batch. Rights are on."""
+"""Two users share tables of Delta and Iceberg, on two Spark servers and in a batch. Authorization is on."""
 
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
@@ -53,13 +53,14 @@ def a_reader_sees_each_write_of_the_other_server(using, writer, reader):
         reader.catalog.dropTempView(view)
 
 
-def a_result_is_reused_until_the_next_commit(using, writer):
-    t = TABLES[using] + "_reused"
+def a_result_is_cached_until_the_next_commit(using, writer):
+    t = TABLES[using] + "_cached"
     create(writer, t, using)
     for count in (2, 1):
-        for is_reused in (False, True):
+        for is_hit in (False, True):
             statement = api("bob").run(f"SELECT id FROM {t}")
-            equal((len(statement["result"]["rows"]), "reused" in statement, statement.get("notReused")), (count, is_reused, None))
+            cache = statement["cache"]
+            equal((len(statement["result"]["rows"]), cache["hit"], cache.get("missReason")), (count, is_hit, None))
         writer.sql(f"DELETE FROM {t} WHERE id = 1")
 
 
@@ -142,7 +143,7 @@ def cases():
     reader = next(it for it in (session("bob") for _ in range(50)) if server(it) != first)
     for using, table in TABLES.items():
         create(writer, table, using)
-        yield a_result_is_reused_until_the_next_commit, using, writer
+        yield a_result_is_cached_until_the_next_commit, using, writer
         yield a_reader_sees_each_write_of_the_other_server, using, writer, reader
     yield (updates_at_the_same_time_count_only_if_they_succeed,)
     yield (a_batch_is_in_the_history_and_in_the_logs_of_its_tables,)

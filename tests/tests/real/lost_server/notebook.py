@@ -184,9 +184,9 @@ def read_everything():
     assert spark.sql("SELECT length(text) FROM compressed").collect()[0][0] == 5000
 
 
-def stays():
+def move_blockers():
     """What all sessions would lose with their servers."""
-    return [loss["what"] for session in api.call("GET", "sessions")["sessions"] for loss in session["stays"]]
+    return [loss["what"] for session in api.call("GET", "sessions")["sessions"] for loss in session["moveBlockers"]]
 
 
 def count(state):
@@ -244,7 +244,7 @@ for _ in range(LOSSES):
     wait_until("the next server", lambda: not (DIRECTORY / "killed").exists(), seconds=600)
     ends.clear()
     forgetful.sql("CREATE GLOBAL TEMPORARY VIEW everywhere AS SELECT 1")
-    assert stays() == ["global temporary view everywhere"], stays()
+    assert move_blockers() == ["global temporary view everywhere"], move_blockers()
     grows = DIRECTORY / "grows.csv"
     grows.write_text("a\n1\n")
     for session in (asks_sql, asks_columns):
@@ -280,7 +280,7 @@ for _ in range(LOSSES):
         fails(ask, "TABLE_OR_VIEW_NOT_FOUND")
     # The next statement after a loss is refused, once.
     fails(forgetful.range(1).collect, "LIBRA_SESSION_RESET", "everywhere")
-    assert forgetful.range(1).count() == 1 and not stays()
+    assert forgetful.range(1).count() == 1 and not move_blockers()
     assert not (DIRECTORY / "written" / "_SUCCESS").exists()
     read_everything()
     print("right", flush=True)

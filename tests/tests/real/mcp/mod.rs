@@ -1,10 +1,10 @@
-//! Agents use a real Spark through `/mcp`. The tests of rights try each kind of statement as a `query`.
+//! Agents use a real Spark through `/mcp`. The tests of privileges try each kind of statement as a `query`.
 
 use anyhow::Result;
 use libra_tests::harness::{BorrowedSpark, Libra, SparkServer};
 use libra_tests::scenarios;
 
-use crate::rights::{launching_node, run_with_logins, run_with_rights};
+use crate::privileges::{launching_node, run_with_logins, run_with_authorization};
 
 const SCRIPT: &str = "real/mcp/tools.py";
 
@@ -12,7 +12,7 @@ const SCRIPT: &str = "real/mcp/tools.py";
 async fn real_the_tools_of_two_agents_cut_page_refuse_and_write_once() -> Result<()> {
     let spark = BorrowedSpark::take()?;
     let node = Libra::on(&spark.address).set("libra.mcp", "write");
-    run_with_rights(node, SCRIPT, &[]).await.map(drop)
+    run_with_authorization(node, SCRIPT, &[]).await.map(drop)
 }
 
 #[tokio::test]
@@ -20,7 +20,7 @@ async fn long_real_agents_work_on_servers_of_their_own() -> Result<()> {
     let node = launching_node()?
         .set("libra.session.mode", "ISOLATED")
         .set("libra.mcp", "write");
-    run_with_rights(node, SCRIPT, &["repeats"]).await.map(drop)
+    run_with_authorization(node, SCRIPT, &["repeats"]).await.map(drop)
 }
 
 #[tokio::test]

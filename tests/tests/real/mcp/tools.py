@@ -21,7 +21,7 @@ def job_of(text):
     return re.search(r"job-\d+", text)[0]
 
 
-def rights():
+def privileges():
     for sql in [
         "CREATE SCHEMA my_shop",
         "CREATE TABLE my_shop.orders (id INT COMMENT 'the number', day INT) USING parquet PARTITIONED BY (day) COMMENT 'all sales'",
@@ -153,5 +153,5 @@ def without_plugin():
     assert not rest("admin")("SHOW TABLES")
 
 
-WITH_PLUGIN = [rights, cuts, long_texts, arguments, secrets, errors, repeats, meant_repeats, limits]
+WITH_PLUGIN = [privileges, cuts, long_texts, arguments, secrets, errors, repeats, meant_repeats, limits]
 run_cases([globals()[name] for name in sys.argv[5:]] or WITH_PLUGIN)

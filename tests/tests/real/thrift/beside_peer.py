@@ -142,17 +142,17 @@ def listed_tables(user):
     return {".".join(it).lower() for it in zip(*(column.stringVal.values for column in columns[:3]))}
 
 
-def listings_have_all_catalogs_and_follow_the_rights():
+def listings_have_all_catalogs_and_follow_the_privileges():
     rest("admin")("CREATE TABLE other.APP.items (id INT)")
     # Bob's group is in LDAP.
-    call("admin", "POST", "rights", {"right": "SELECT", "object": "other", "to": "group:sales"})
+    call("admin", "POST", "privileges", {"privilege": "SELECT", "object": "other", "to": "group:sales"})
     listed = [listed_tables("alice"), listed_tables("bob")]
     assert listed == [{"spark_catalog.sales.items"}, {"other.app.items"}], listed
     assert "LIBRA_PERMISSION_DENIED" in str(answers_of(cursor_of(LIBRA, "bob"), ["FROM sales.items"]))
 
 
 def prepare():
-    call("admin", "POST", "rights", {"right": "CREATE", "object": "spark_catalog", "to": "user:alice"})
+    call("admin", "POST", "privileges", {"privilege": "CREATE", "object": "spark_catalog", "to": "user:alice"})
     for cursor in map(cursor_of, [LIBRA, PEER]):
         for sql in TABLES:
             cursor.execute(sql)
@@ -162,4 +162,4 @@ if __name__ == "__main__":
     prepare()
     unexplained = [it for client in CLIENTS for it in differences(client)]
     assert not unexplained, "\n".join(unexplained)
-    listings_have_all_catalogs_and_follow_the_rights()
+    listings_have_all_catalogs_and_follow_the_privileges()

@@ -7,7 +7,7 @@ use libra_tests::harness::{
 };
 use libra_tests::scenarios;
 
-use crate::rights::launching_node;
+use crate::privileges::launching_node;
 
 #[tokio::test]
 async fn real_two_users_work_over_all_transports() -> Result<()> {
@@ -15,7 +15,7 @@ async fn real_two_users_work_over_all_transports() -> Result<()> {
     let mut node = Libra::on(&SharedSpark::find()?.address)
         .with_logins()
         .set("libra.tls.optional", true)
-        .set("libra.security.proxies.hue.users", "*")
+        .set("libra.security.proxy-users.hue.users", "*")
         .set("libra.results.max-rows", 5_000);
     for (key, value) in certificates.of_node(1) {
         node = node.env(key, &value);
@@ -55,7 +55,7 @@ async fn long_real_clients_get_the_same_as_from_sparks_thrift_server() -> Result
     )?;
     let mut node = Libra::on(&spark.address())
         .with_logins()
-        .set("libra.rights", "on");
+        .set("libra.authorization", "on");
     for (key, value) in directory.settings() {
         node = node.set(key, value);
     }

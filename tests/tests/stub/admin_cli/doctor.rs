@@ -21,13 +21,13 @@ async fn doctor_and_the_log_compare_only_keys_that_a_file_sets() -> Result<()> {
     let mut node = node.start().await?;
     Admin::of(&node)
         .script(
-            "$ settings set rights on history.days 7
+            "$ settings set authorization on history.days 7
              $ pools set default --weight 7",
         )
         .await?;
     let said = doctor(&node).await?;
     ensure!(said.contains("settings set history.days 30;"), "{said}");
-    ensure!(!said.contains("rights off"), "{said}");
+    ensure!(!said.contains("authorization off"), "{said}");
 
     node.stop().await?;
     node.start().await?;
@@ -35,7 +35,7 @@ async fn doctor_and_the_log_compare_only_keys_that_a_file_sets() -> Result<()> {
     node.stop().await?;
     let log = node.log()?;
     ensure!(
-        !log.contains("rights off") && !log.contains("pools differ"),
+        !log.contains("authorization off") && !log.contains("pools differ"),
         "{log}"
     );
     Ok(())

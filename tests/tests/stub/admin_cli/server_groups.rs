@@ -103,9 +103,9 @@ async fn operators_learn_why_a_start_has_failed_but_not_its_secrets() -> Result<
     says(&node, "doctor", 1, WHY).await?;
     says(&node, "server-groups show bi", 0, WHY).await?;
     says(&node, "events --kind server-group-changed", 0, WHY).await?;
-    says(&node, "sessions list", 0, "parked").await?;
+    says(&node, "sessions list", 0, "suspended").await?;
     let metrics = scrape(&node.api).await?;
-    for name in ["needed_servers", "parked_sessions", "failed_starts"] {
+    for name in ["desired_servers", "suspended_sessions", "failed_starts"] {
         let series = format!(r#"libra_server_group_{name}{{server_group="bi"}} "#);
         let value = metrics.lines().find_map(|it| it.strip_prefix(&series));
         ensure!(value.is_some_and(|it| it != "0"), "{name}: {value:?}");

@@ -34,14 +34,14 @@ async fn report(cluster: &Cluster, batch: &str, secret: &str, report: &Value) ->
 }
 
 /// Sends the whole log to the nodes that should have it. Returns those that have it.
-async fn copy_log(
+async fn replicate_log(
     cluster: &Cluster,
     answer: &Value,
     path: &str,
     secret: &str,
     log: &str,
 ) -> Vec<u64> {
-    let mut copies = Vec::new();
+    let mut replicas = Vec::new();
     for node in answer["logNodes"].as_array().into_iter().flatten() {
         let id = node["id"].as_u64().unwrap_or_default();
         let Ok(api) = cluster.api(id) else { continue };
@@ -49,10 +49,10 @@ async fn copy_log(
         let put = put.header("libra-secret", secret).body(log.to_owned());
         let reply = api.send(put.timeout(Duration::from_secs(5))).await;
         if reply.is_ok_and(|reply| reply.expect(&[200]).is_ok()) {
-            copies.push(id);
+            replicas.push(id);
         }
     }
-    copies
+    replicas
 }
 
 /// Kills the leader, and waits until the others have a new one. The killed node starts again.
@@ -129,17 +129,17 @@ async fn one_driver_is_admitted_though_the_leader_dies_between_all_steps() -> Re
 
     // The end counts once a node has the whole log.
     let path = format!("/spark/batches/{batch}");
-    let mut copies = Vec::new();
+    let mut replicas = Vec::new();
     let mut killed = false;
     for _ in 0..100 {
         let ended = json!({
-            "driver": driver, "phase": "ended", "exitCode": 0, "logLength": LOG.len(), "logCopies": copies,
+            "driver": driver, "phase": "ended", "exitCode": 0, "logLength": LOG.len(), "replicasWithFullLog": replicas,
         });
         let answer = report(&cluster, &batch, &latest, &ended).await?;
         if answer["wanted"] == false {
             break;
         }
-        copies = copy_log(&cluster, &answer, &path, &latest, LOG).await;
+        replicas = replicate_log(&cluster, &answer, &path, &latest, LOG).await;
         if !killed {
             replace_leader(&mut cluster).await?;
             killed = true;

@@ -80,19 +80,19 @@ async fn a_lost_replica_of_a_result_is_replaced() -> Result<()> {
         let results = cluster.node(id)?.data_dir().join("results");
         Ok(bytes_below(&results) > MEDIUM_BYTES)
     };
-    let (holders, spare): (Vec<_>, Vec<_>) = cluster
+    let (replicas, spare): (Vec<_>, Vec<_>) = cluster
         .ids()
         .into_iter()
         .partition(|id| holds(&cluster, *id).unwrap_or(false));
-    ensure!(holders.len() == 2, "held by {holders:?}");
-    // One holder of the result dies, so another node gets a copy.
-    cluster.kill9(holders[0])?;
-    until("a new copy", TIME_LIMIT, || async {
+    ensure!(replicas.len() == 2, "held by {replicas:?}");
+    // A node with a replica dies, so another node gets one.
+    cluster.kill9(replicas[0])?;
+    until("a new replica", TIME_LIMIT, || async {
         holds(&cluster, spare[0])
     })
     .await?;
-    cluster.restart(holders[0]).await?;
-    cluster.wipe(holders[1])?;
+    cluster.restart(replicas[0]).await?;
+    cluster.wipe(replicas[1])?;
     check_results(&cluster, &[result]).await
 }
 

@@ -85,7 +85,7 @@ async fn a_result_that_its_owner_cannot_store_is_stored_where_there_is_room() ->
     nothing_ran_twice(&stub).await
 }
 
-/// A copy that other nodes cannot store does not move the session.
+/// A replica that other nodes cannot store does not move the session.
 async fn check_full_replicas(cluster: &Cluster, session: &str) -> Result<()> {
     let before = cluster.any()?.session(session).await?;
     let others = cluster.others(before.owner.node_id);

@@ -41,7 +41,7 @@ async fn a_rolling_restart_fails_no_request_twice_and_no_statement() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sessions_are_spread_evenly_and_a_stopping_node_hands_its_own_over() -> Result<()> {
+async fn sessions_are_spread_evenly_and_a_stopping_node_hands_off_its_own() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).isolated(12).start().await?;
     for n in 0..9 {

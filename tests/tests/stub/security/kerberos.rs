@@ -166,7 +166,7 @@ async fn a_ticket_counts_on_all_ports_and_its_cookie_on_all_nodes() -> Result<()
             "libra.security.kerberos.names",
             json!({"hue/h1@LIBRA.TEST": "hue"}),
         )
-        .set("libra.security.proxies.hue.groups", "analysts")
+        .set("libra.security.proxy-users.hue.groups", "analysts")
         .set("libra.audit.file", "audit.log")
         .start()
         .await?;
@@ -215,7 +215,7 @@ async fn a_ticket_counts_on_all_ports_and_its_cookie_on_all_nodes() -> Result<()
 
     check_other_ports(&alice, node)?;
     check_web_pages(&alice, other, &cookie).await?;
-    check_proxies(&User::new(&kdc, HUE)?, &alice, node)?;
+    check_proxy_users(&User::new(&kdc, HUE)?, &alice, node)?;
 
     let (output, has_succeeded) = alice.libra_login(node)?;
     ensure!(
@@ -340,7 +340,7 @@ async fn check_web_pages(alice: &User, node: &Libra, cookie: &str) -> Result<()>
         .await
 }
 
-fn check_proxies(hue: &User, alice: &User, node: &Libra) -> Result<()> {
+fn check_proxy_users(hue: &User, alice: &User, node: &Libra) -> Result<()> {
     let (me, port) = (
         format!("{}/api/v1/me", node.api.base()),
         node.thrift().to_string(),

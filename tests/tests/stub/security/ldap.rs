@@ -36,7 +36,7 @@ async fn start_cluster(stub: &StubProcess, directory: &Directory) -> Result<Clus
     let settings = directory.settings().into_iter();
     settings
         .fold(guarded_cluster(stub), |it, (key, value)| it.set(key, value))
-        .set("libra.security.proxies.bob.groups", "readers")
+        .set("libra.security.proxy-users.bob.groups", "readers")
         .start()
         .await
 }
@@ -293,9 +293,9 @@ async fn names_and_groups_mean_what_the_directory_means() -> Result<()> {
     );
 
     // The administrator writes her name as the directory does, before she has ever logged in.
-    let grant = json!({"right": "SELECT", "object": "spark_catalog.a.b", "to": "user:Carol.Smith"});
+    let grant = json!({"privilege": "SELECT", "object": "spark_catalog.a.b", "to": "user:Carol.Smith"});
     admin
-        .answers(&format!("POST rights {grant}"), 201, "carol.smith")
+        .answers(&format!("POST privileges {grant}"), 201, "carol.smith")
         .await?;
     admin.json("PUT groups/own/members/Carol.Smith").await?;
     // Neither a second `cn` nor a group in another directory makes her an administrator.
@@ -344,7 +344,7 @@ async fn a_proxy_gets_the_groups_of_single_sign_on_but_never_its_administrators(
         .set("libra.security.jwt.audience", "libra")
         .set("libra.security.jwt.keys", format!("{}/jwks", provider.url))
         .set("libra.security.roles.admin.groups", "operators")
-        .set("libra.security.proxies.bob.users", "*");
+        .set("libra.security.proxy-users.bob.users", "*");
     let node = node.start().await?;
     let (api, accounts) = (&node.api, Client::new(&Api::new(&provider.url)?));
     let (admin, proxy) = (Client::with_token(api, BOOTSTRAP), user(api, "bob"));
@@ -410,7 +410,7 @@ async fn a_proxied_poll_of_livy_outlasts_a_short_outage() -> Result<()> {
 async fn long_changes_in_the_directory_count_and_lock_nobody_out() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
     let node =
-        node_without(&stub, &directory, &[]).set("libra.security.proxies.bob.groups", "readers");
+        node_without(&stub, &directory, &[]).set("libra.security.proxy-users.bob.groups", "readers");
     let node = node.start().await?;
     let api = &node.api;
     let (old, proxy) = (&user(api, "alice"), user(api, "bob"));

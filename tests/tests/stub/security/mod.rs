@@ -1,11 +1,11 @@
-//! Logins and access rights. This file tests the first token of a cluster, and revoked tokens.
+//! Logins and permissions. This file tests the first token of a cluster, and revoked tokens.
 
 mod kerberos;
 mod ldap;
 mod lost_quorum;
 pub(crate) mod policies;
 mod ports;
-mod proxies;
+mod proxy_users;
 mod ranger;
 mod restarts;
 mod thrift;

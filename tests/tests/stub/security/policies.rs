@@ -15,10 +15,10 @@ use crate::support::{Admin, Client, assert_contains};
 
 const APPLIED: &str = "eu on spark_catalog.hr.pay";
 
-pub(crate) async fn stub_with_rights() -> Result<Arc<StubProcess>> {
+pub(crate) async fn stub_with_authorization() -> Result<Arc<StubProcess>> {
     let stub = stub().await?;
     let none = json!({"next": 1, "operations": {}});
-    stub.configure(json!({"operations": none, "has_rights": true}))
+    stub.configure(json!({"operations": none, "has_authorization": true}))
         .await?;
     Ok(stub)
 }
@@ -45,11 +45,11 @@ async fn until_statement(
     .await
 }
 
-/// The rights that Spark has once it has run another statement of this client.
-pub(super) async fn rights_of_next_statement(stub: &StubProcess, client: &Client) -> Result<Value> {
+/// The privileges that Spark has once it has run another statement of this client.
+pub(super) async fn privileges_of_next_statement(stub: &StubProcess, client: &Client) -> Result<Value> {
     let submitted = submit(client, "rows=1").await?;
     until_statement(client, &submitted, |it| it["state"] == "succeeded").await?;
-    Ok(stub.pushed_state().await?["rights"].take())
+    Ok(stub.pushed_state().await?["privileges"].take())
 }
 
 pub(crate) fn filter() -> Value {
@@ -147,8 +147,8 @@ async fn names(client: &Client, query: &str) -> Result<Vec<Value>> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_policy_counts_on_all_nodes_once_and_outlasts_a_restore() -> Result<()> {
-    let (stub, audit) = (stub_with_rights().await?, NamedTempFile::new()?);
-    let cluster = guarded_cluster(&stub).set("libra.rights", "on");
+    let (stub, audit) = (stub_with_authorization().await?, NamedTempFile::new()?);
+    let cluster = guarded_cluster(&stub).set("libra.authorization", "on");
     let cluster = cluster
         .set("libra.audit.file", audit.path().display())
         .start()
@@ -168,14 +168,14 @@ async fn a_policy_counts_on_all_nodes_once_and_outlasts_a_restore() -> Result<()
     let mut stored = filter();
     stored["except"][0] = json!("group hr");
     until("a push without a new statement", TIME_LIMIT, || async {
-        Ok(stub.pushed_state().await?["rights"]["policies"] == json!([stored]))
+        Ok(stub.pushed_state().await?["privileges"]["policies"] == json!([stored]))
     })
     .await?;
     for (round, api) in apis.iter().enumerate() {
         stored["expression"] = json!(format!("id > {round}"));
         ask(&stub, &format!("round-{round}"), "REPLACE", stored.clone()).await?;
-        let rights = rights_of_next_statement(&stub, &Client::with_token(api, &bob)).await?;
-        assert_eq!(rights["policies"], json!([stored]));
+        let privileges = privileges_of_next_statement(&stub, &Client::with_token(api, &bob)).await?;
+        assert_eq!(privileges["policies"], json!([stored]));
     }
 
     change_leader(&cluster).await?;
@@ -227,9 +227,9 @@ async fn a_policy_counts_on_all_nodes_once_and_outlasts_a_restore() -> Result<()
     ensure!(!table_page(&hana).await?.contains("id &gt; 2"));
     admin
         .script(
-            "$ rights grant OWN hr.pay --to hana
-             $ rights grant CODE --to bob
-             $ settings set rights report
+            "$ privileges grant OWN hr.pay --to hana
+             $ privileges grant CODE --to bob
+             $ settings set authorization report
                exit 1
                DROP POLICY",
         )
@@ -244,23 +244,23 @@ async fn a_policy_counts_on_all_nodes_once_and_outlasts_a_restore() -> Result<()
         &["can bypass policies with their own programs: bob"],
     );
     assert_contains(
-        &admin.text("users hand-over alice --to hana").await?,
+        &admin.text("users reassign-owned alice --to hana").await?,
         &[APPLIED],
     );
     until("the audit", TIME_LIMIT, || async {
         let log = std::fs::read_to_string(&audit)?;
         Ok(log
             .lines()
-            .any(|it| it.contains("policy-changed") && it.contains("handed-over")))
+            .any(|it| it.contains("policy-changed") && it.contains("reassigned")))
     })
     .await?;
 
     let new = restored(cluster, guarded_cluster(&stub).nodes(1).start()).await?;
-    let rights =
-        rights_of_next_statement(&stub, &Client::with_token(new.api(1)?, BOOTSTRAP)).await?;
+    let privileges =
+        privileges_of_next_statement(&stub, &Client::with_token(new.api(1)?, BOOTSTRAP)).await?;
     stored["author"] = json!("hana");
     assert_eq!(
-        (&rights["mode"], &rights["policies"]),
+        (&privileges["mode"], &privileges["policies"]),
         (&json!("ON"), &json!([stored]))
     );
     Ok(())
@@ -270,9 +270,9 @@ async fn a_policy_counts_on_all_nodes_once_and_outlasts_a_restore() -> Result<()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_nobody_learns_the_counts_of_a_bound_statement() -> Result<()> {
     const COUNT: u64 = 987_654_321;
-    let stub = stub_with_rights().await?;
+    let stub = stub_with_authorization().await?;
     let cluster = guarded_cluster(&stub)
-        .set("libra.rights", "on")
+        .set("libra.authorization", "on")
         .start()
         .await?;
     let root = Client::with_token(cluster.api(1)?, BOOTSTRAP);
@@ -343,7 +343,7 @@ async fn long_nobody_learns_the_counts_of_a_bound_statement() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_ownership_record_reaches_spark_before_its_answer_and_outlasts_a_restore() -> Result<()>
 {
-    let (stub, audit) = (stub_with_rights().await?, NamedTempFile::new()?);
+    let (stub, audit) = (stub_with_authorization().await?, NamedTempFile::new()?);
     let cluster = guarded_cluster(&stub)
         .nodes(1)
         .set("libra.audit.file", audit.path().display())
@@ -361,11 +361,11 @@ async fn an_ownership_record_reaches_spark_before_its_answer_and_outlasts_a_rest
         let answer = answer_to(&stub, id, "ownership", record(sent)).await?;
         assert_eq!(answer["error"], "");
         assert_eq!(
-            stub.pushed_state().await?["rights"]["owners"],
+            stub.pushed_state().await?["privileges"]["owners"],
             json!([record(kept)])
         );
     }
-    assert_eq!(root.get("rights").await?["grants"], json!([]));
+    assert_eq!(root.get("privileges").await?["grants"], json!([]));
     until("the audit", TIME_LIMIT, || async {
         Ok(std::fs::read_to_string(&audit)?
             .matches("owner-changed")
@@ -374,18 +374,18 @@ async fn an_ownership_record_reaches_spark_before_its_answer_and_outlasts_a_rest
     })
     .await?;
 
-    let fresh = stub_with_rights().await?;
+    let fresh = stub_with_authorization().await?;
     let new = restored(cluster, guarded_cluster(&fresh).nodes(1).start()).await?;
-    let rights =
-        rights_of_next_statement(&fresh, &Client::with_token(new.api(1)?, BOOTSTRAP)).await?;
-    assert_eq!(rights["owners"], json!([record("bob")]));
+    let privileges =
+        privileges_of_next_statement(&fresh, &Client::with_token(new.api(1)?, BOOTSTRAP)).await?;
+    assert_eq!(privileges["owners"], json!([record("bob")]));
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_look_up_a_grant_keeps_its_case_in_the_configured_default_catalog() -> Result<()>
 {
-    let stub = stub_with_rights().await?;
+    let stub = stub_with_authorization().await?;
     let cluster = guarded_cluster(&stub)
         .nodes(1)
         .set("spark.config", "spark.sql.defaultCatalog=lake")
@@ -394,15 +394,15 @@ async fn without_a_look_up_a_grant_keeps_its_case_in_the_configured_default_cata
     let admin = Admin::with_token(cluster.node(1)?, BOOTSTRAP);
     admin
         .script(
-            "$ rights grant SELECT hr.Pay --to everyone
+            "$ privileges grant SELECT hr.Pay --to everyone
                Libra took it as lake.hr.`Pay`
-             $ rights grant SELECT hr.pay --to everyone
-             $ rights grant SELECT spark_catalog.HR.Pay --to everyone
-             $ rights revoke SELECT hr.pay --from everyone",
+             $ privileges grant SELECT hr.pay --to everyone
+             $ privileges grant SELECT spark_catalog.HR.Pay --to everyone
+             $ privileges revoke SELECT hr.pay --from everyone",
         )
         .await?;
     let listed = Client::with_token(cluster.api(1)?, BOOTSTRAP)
-        .get("rights")
+        .get("privileges")
         .await?;
     let grants = listed["grants"].as_array().into_iter().flatten();
     let objects: Vec<_> = grants.map(|it| &it["object"]).collect();

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
 use super::policies::{
-    ask, change_leader, filter, metrics, restored, rights_of_next_statement, stub_with_rights,
+    ask, change_leader, filter, metrics, restored, privileges_of_next_statement, stub_with_authorization,
     submit, table_page,
 };
 use super::{BOOTSTRAP, guarded_cluster, token};
@@ -91,7 +91,7 @@ fn policies(version: u64) -> Value {
 
 async fn until_pushed(stub: &StubProcess, part: &str, text: &str) -> Result<Value> {
     until(text, TIME_LIMIT, || async {
-        Ok(stub.pushed_state().await?["rights"]["ranger"][part] == text)
+        Ok(stub.pushed_state().await?["privileges"]["ranger"][part] == text)
     })
     .await?;
     stub.pushed_state().await
@@ -99,7 +99,7 @@ async fn until_pushed(stub: &StubProcess, part: &str, text: &str) -> Result<Valu
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ranger_decides_without_a_copy_and_its_last_good_copy_holds() -> Result<()> {
-    let (stub, ranger) = (stub_with_rights().await?, Ranger::new().await?);
+    let (stub, ranger) = (stub_with_authorization().await?, Ranger::new().await?);
     let cluster = ranger
         .start_nodes(guarded_cluster(&stub).nodes(1), &[1])
         .await?;
@@ -108,9 +108,9 @@ async fn ranger_decides_without_a_copy_and_its_last_good_copy_holds() -> Result<
         Admin::with_token(node, BOOTSTRAP),
         Client::with_token(api, BOOTSTRAP),
     );
-    let rights = rights_of_next_statement(&stub, &root).await?;
+    let privileges = privileges_of_next_statement(&stub, &root).await?;
     assert_eq!(
-        (&rights["mode"], &rights["ranger"]),
+        (&privileges["mode"], &privileges["ranger"]),
         (&json!("ON"), &json!({"service": "hive"}))
     );
     assert_contains(&metrics(&root).await?, &["libra_ranger_copy_missing 1"]);
@@ -127,10 +127,10 @@ async fn ranger_decides_without_a_copy_and_its_last_good_copy_holds() -> Result<
     token(node, "bob").await?;
     admin
         .script(
-            "$ rights grant SELECT hr.pay --to bob
+            "$ privileges grant SELECT hr.pay --to bob
                exit 1
                Ranger decides
-             $ rights grant CODE --to bob",
+             $ privileges grant CODE --to bob",
         )
         .await?;
     assert_contains(
@@ -138,19 +138,19 @@ async fn ranger_decides_without_a_copy_and_its_last_good_copy_holds() -> Result<
         &["Ranger"],
     );
     let why = root
-        .get("rights/reasons?user=bob&object=spark_catalog.hr.pay&right=SELECT")
+        .get("privileges/reasons?user=bob&object=spark_catalog.hr.pay&privilege=SELECT")
         .await?;
     ensure!(
         why["allowed"].is_null() && why["warnings"].to_string().contains("Ranger"),
         "{why}"
     );
     assert_eq!(
-        root.get("rights/reasons?user=bob&right=CODE").await?["allowed"],
+        root.get("privileges/reasons?user=bob&privilege=CODE").await?["allowed"],
         true
     );
     assert_contains(&table_page(&root).await?, &["Ranger decides"]);
     let pushed = until_pushed(&stub, "policies", &first).await?;
-    ensure!(pushed["rights"]["ranger"].get("tags").is_none(), "{pushed}");
+    ensure!(pushed["privileges"]["ranger"].get("tags").is_none(), "{pushed}");
 
     // New policies must not count without their roles.
     ranger.put("roles", "<html>Login</html>")?;
@@ -172,13 +172,13 @@ async fn ranger_decides_without_a_copy_and_its_last_good_copy_holds() -> Result<
     })
     .await?;
     assert_eq!(
-        rights_of_next_statement(&stub, &root).await?["ranger"],
-        pushed["rights"]["ranger"]
+        privileges_of_next_statement(&stub, &root).await?["ranger"],
+        pushed["privileges"]["ranger"]
     );
     let roles = ranger.put("roles", json!({"roleVersion": 3, "rangerRoles": []}))?;
     let pushed = until_pushed(&stub, "policies", &second).await?;
     assert_eq!(
-        pushed["rights"]["ranger"],
+        pushed["privileges"]["ranger"],
         json!({"service": "hive", "policies": second, "roles": roles, "tags": tags})
     );
     assert_contains(&metrics(&root).await?, &["libra_ranger_copy_missing 0"]);
@@ -193,7 +193,7 @@ async fn ranger_decides_without_a_copy_and_its_last_good_copy_holds() -> Result<
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_rangers_copy_outlasts_leaders_and_a_restore_though_one_node_has_ranger() -> Result<()>
 {
-    let (stub, ranger) = (stub_with_rights().await?, Ranger::new().await?);
+    let (stub, ranger) = (stub_with_authorization().await?, Ranger::new().await?);
     let mut text = ranger.put("policies", policies(0))?;
     let mut running = ranger.start()?;
     let cluster = ranger.start_nodes(guarded_cluster(&stub), &[2]).await?;
@@ -223,9 +223,9 @@ async fn long_rangers_copy_outlasts_leaders_and_a_restore_though_one_node_has_ra
         .until_prints("doctor", "still enforced. The last poll has failed")
         .await?;
     for api in cluster.apis() {
-        let rights = rights_of_next_statement(&stub, &Client::with_token(&api, BOOTSTRAP)).await?;
+        let privileges = privileges_of_next_statement(&stub, &Client::with_token(&api, BOOTSTRAP)).await?;
         assert_eq!(
-            (&rights["mode"], &rights["ranger"]["policies"]),
+            (&privileges["mode"], &privileges["ranger"]["policies"]),
             (&json!("ON"), &json!(text))
         );
     }
@@ -234,8 +234,8 @@ async fn long_rangers_copy_outlasts_leaders_and_a_restore_though_one_node_has_ra
         ranger.start_nodes(guarded_cluster(&stub).nodes(1), &[1]),
     )
     .await?;
-    let rights =
-        rights_of_next_statement(&stub, &Client::with_token(new.api(1)?, BOOTSTRAP)).await?;
-    assert_eq!(rights["ranger"]["policies"], text);
+    let privileges =
+        privileges_of_next_statement(&stub, &Client::with_token(new.api(1)?, BOOTSTRAP)).await?;
+    assert_eq!(privileges["ranger"]["policies"], text);
     Ok(())
 }

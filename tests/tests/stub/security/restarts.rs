@@ -1,4 +1,4 @@
-//! Batches that restart, while their users lose rights. The test plays the drivers.
+//! Batches that restart, while their users lose privileges. The test plays the drivers.
 
 use anyhow::{Context as _, Result, ensure};
 use libra_proto::types::{LockReport, PLUGIN_PROTOCOL};
@@ -66,7 +66,8 @@ impl Driver {
             ..Default::default()
         });
         self.report(json!({
-            "phase": "ended", "exitCode": exit_code, "logLength": text.len(), "logCopies": [1], "usage": usage, "reads": [text],
+            "phase": "ended", "exitCode": exit_code, "logLength": text.len(), "replicasWithFullLog": [1],
+            "usage": usage, "reads": [text],
         }))
         .await
     }
@@ -99,7 +100,7 @@ impl Driver {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restart_keeps_logs_and_files_but_no_secret_lock_or_lost_right() -> Result<()> {
+async fn a_restart_keeps_logs_and_files_but_no_secret_lock_or_lost_privilege() -> Result<()> {
     const SUBMIT: &str =
         r#"POST batches {"file": "libra:a.py", "pool": "high-priority", "restart": "on-failure"}"#;
     let (stub, master) = (stub().await?, StubMaster::without_drivers().await?);
@@ -115,7 +116,7 @@ async fn a_restart_keeps_logs_and_files_but_no_secret_lock_or_lost_right() -> Re
     let ann = Client::with_token(&node.api, &token(&node, "ann --group etl").await?);
     let eve = Client::with_token(&node.api, &token(&node, "eve").await?);
     admin
-        .script("$ pools set high-priority --groups etl\n$ rights grant CODE --to ann")
+        .script("$ pools set high-priority --groups etl\n$ privileges grant CODE --to ann")
         .await?;
     ann.answers(
         r#"POST batches {"file": "/a.py", "maxRestarts": 1}"#,
@@ -196,7 +197,7 @@ async fn a_restart_keeps_logs_and_files_but_no_secret_lock_or_lost_right() -> Re
         ("batch-2", "$ groups remove etl ann", "not open to `ann`"),
         (
             "batch-3",
-            "$ rights revoke CODE --from ann\n$ settings set rights on",
+            "$ privileges revoke CODE --from ann\n$ settings set authorization on",
             "CODE",
         ),
     ] {

@@ -1,4 +1,4 @@
-//! Users and groups on three nodes. `real/rights/leaving.py` has the other ports, and Spark.
+//! Users and groups on three nodes. `real/privileges/leaving.py` has the other ports, and Spark.
 
 use anyhow::{Context as _, Result, ensure};
 use libra_tests::harness::{Certificates, Libra, until};

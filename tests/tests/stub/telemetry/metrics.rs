@@ -125,7 +125,7 @@ async fn run_workload(
             return cluster.restart(roles.owner).await;
         }
     }
-    anyhow::bail!("no limit was met")
+    anyhow::bail!("no limit rejected a request")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -147,9 +147,9 @@ async fn metrics_have_right_values_and_match_their_documentation() -> Result<()>
         Vec::from_iter(documented.keys())
     );
     for (name, family) in &shown {
-        let promised = &documented[name];
-        assert_eq!(family.kind, promised.kind, "{name}");
-        assert_eq!(family.labels, promised.labels, "{name}");
+        let described = &documented[name];
+        assert_eq!(family.kind, described.kind, "{name}");
+        assert_eq!(family.labels, described.labels, "{name}");
         let secret = family.values.iter().find(|value| value.contains("secret-"));
         ensure!(secret.is_none(), "{name} has an id in a label: {secret:?}");
         let unit = ["_seconds", "_bytes", "_total", "_entries", "_index"];
@@ -195,7 +195,7 @@ async fn check_values(cluster: &Cluster, roles: &Roles) -> Result<()> {
         (&at_owner, "libra_cluster_nodes{state=\"down\"}", 0.0),
         (&at_owner, "libra_sessions_max", 8.0),
         (&at_owner, "libra_lease_held", 1.0),
-        (&at_owner, "libra_lease_lapses_total", 0.0),
+        (&at_owner, "libra_lease_expirations_total", 0.0),
     ] {
         assert_eq!(sample(text, series), Some(expected), "{series}");
     }

@@ -98,7 +98,7 @@ async fn one_statement_over_three_nodes_is_one_connected_tree() -> Result<()> {
             "statement.run",
             "spark.ExecutePlan",
             "libra.peer.v1.Peer/StoreResult",
-            "result.copy",
+            "result.replicate",
             "statement.finish",
             "spark.ReleaseExecute",
         ],

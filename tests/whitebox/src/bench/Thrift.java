@@ -39,7 +39,7 @@ class Thrift {
   }
 
   private static Side connect(String name, String port) throws SQLException {
-    String url = "jdbc:hive2://127.0.0.1:" + port + "/?spark.libra.reuseResults=false";
+    String url = "jdbc:hive2://127.0.0.1:" + port + "/?spark.libra.resultCache.enabled=false";
     List<Connection> connections = new ArrayList<>();
     while (connections.size() < CLIENTS) {
       connections.add(DriverManager.getConnection(url, "user" + connections.size(), ""));

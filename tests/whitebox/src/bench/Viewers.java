@@ -11,7 +11,7 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.Executors;
 
 /**
- * Refreshes a dashboard for {@code libra-bench reuse}: {@code Viewers URL USER PASSWORD TPCH_DIRECTORY
+ * Refreshes a dashboard for {@code libra-bench result-cache}: {@code Viewers URL USER PASSWORD TPCH_DIRECTORY
  * VIEWERS WARM_UP_SECONDS SECONDS [STATEMENT...]}. The statements run first. With 0 seconds, each
  * viewer gets the dashboard once. Prints the queries a second, then the milliseconds of each
  * refresh.

@@ -21,8 +21,8 @@ CALLS += [("tables", {}), ("describe", {"table": "orders"}), ("query", {"sql": "
 
 
 def tool(agent, name, arguments):
-    """Without reuse, so that each query costs Spark's time."""
-    headers = {"x-libra-pool": "agents", "x-libra-user": f"agent-{agent}", "x-libra-reuse": "false"}
+    """Without the result cache, so that each query costs Spark's time."""
+    headers = {"x-libra-pool": "agents", "x-libra-user": f"agent-{agent}", "x-libra-cache": "false"}
     return Rest(api.url, headers=headers).mcp("tools/call", {"name": name, "arguments": arguments})["content"][0]["text"]
 
 
@@ -52,9 +52,9 @@ for _ in range(ROUNDS):
         agents = threads.map(loop, range(AGENTS), [stop] * AGENTS)
         try:
             wait_until("the agents wait", lambda: len(api.statements("queued")) >= AGENTS - 5)
-            short_queries("with reserves", SHORT_QUERIES // ROUNDS)
+            short_queries("with reservations", SHORT_QUERIES // ROUNDS)
         finally:
             stop.set()
     for duration in sum(agents, []):
-        print(json.dumps({"measure": "queries of agents", "side": "with reserves", "ms": 1000 * duration}))
+        print(json.dumps({"measure": "queries of agents", "side": "with reservations", "ms": 1000 * duration}))
     cancel_all()

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
 use libra_tests::harness::HiveDriver;
-use libra_tests::scenarios::shortcuts::Site;
+use libra_tests::scenarios::coordinator_cache::Site;
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};

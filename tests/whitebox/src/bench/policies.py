@@ -17,7 +17,7 @@ admin, bob, lines = api("admin"), api("bob"), []
 
 def timed(measure, side, sql):
     began = time.monotonic()
-    rows = bob.sql(sql, reuse=False)
+    rows = bob.sql(sql, cache=False)
     lines.append(json.dumps({"measure": measure, "side": side, "ms": 1000 * (time.monotonic() - began)}))
     return sorted(map(str, rows))
 

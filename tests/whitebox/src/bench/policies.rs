@@ -31,7 +31,7 @@ pub async fn run(options: &Options) -> Result<Report> {
         .start()
         .await?;
     let node = Libra::on(&spark.address())
-        .set("libra.rights", "on")
+        .set("libra.authorization", "on")
         .with_logins()
         .start()
         .await?;

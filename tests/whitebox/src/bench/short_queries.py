@@ -1,4 +1,4 @@
-"""The short queries of `reserves.py` and `agents.py`. Prints each duration as a line of JSON."""
+"""The short queries of `reservations.py` and `agents.py`. Prints each duration as a line of JSON."""
 
 import itertools
 import json

@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
-use libra_whitebox::bench::{cluster, failover, policies, reserves, reuse, scale, start, thrift};
+use libra_whitebox::bench::{cluster, failover, policies, reservations, result_cache, scale, start, thrift};
 use tokio::runtime::Runtime;
 
 /// Measures Libra.
@@ -25,12 +25,12 @@ struct Arguments {
 enum Benchmark {
     /// How long statements stand still when nodes die, on the stub.
     Failover(failover::Options),
-    /// Short queries while long tasks hold all cores, with and without reserves.
-    Reserves(reserves::Options),
+    /// Short queries while long tasks hold all cores, with and without reservations.
+    Reservations(reservations::Options),
     /// Short queries while 50 agents loop through MCP.
-    Agents(reserves::Options),
-    /// A dashboard with and without shortcuts, and on Spark's Thrift Server.
-    Reuse(reuse::Options),
+    Agents(reservations::Options),
+    /// A dashboard with and without the coordinator cache, and on Spark's Thrift Server.
+    ResultCache(result_cache::Options),
     /// TPC-H under a row filter and two masks, beside a view.
     Policies(policies::Options),
     /// Hive's JDBC driver on Libra and on Spark's Thrift Server. Needs SPARK_HOME and Maven.
@@ -65,10 +65,10 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
         Benchmark::Cluster(options) => cluster::run(options).boxed_local(),
         Benchmark::Failover(options) => failover::run(options).boxed_local(),
         Benchmark::Thrift => thrift::run().boxed_local(),
-        Benchmark::Reuse(options) => reuse::run(options).boxed_local(),
+        Benchmark::ResultCache(options) => result_cache::run(options).boxed_local(),
         Benchmark::Policies(options) => policies::run(options).boxed_local(),
-        Benchmark::Agents(options) => reserves::run_beside_agents(options).boxed_local(),
-        Benchmark::Reserves(options) => reserves::run(options).boxed_local(),
+        Benchmark::Agents(options) => reservations::run_beside_agents(options).boxed_local(),
+        Benchmark::Reservations(options) => reservations::run(options).boxed_local(),
         Benchmark::Scale(options) => scale::run(options).boxed_local(),
         Benchmark::Start(options) => start::run(options).boxed_local(),
     })

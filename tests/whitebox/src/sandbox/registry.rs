@@ -164,7 +164,7 @@ impl RegistryPort for MemoryRegistry {
                 session: registry.session(id)?.clone(),
                 state: None,
                 running: registry.running_of(id).map(Arc::clone).collect(),
-                cleanups: registry.cleanups_of(id).cloned().collect(),
+                orphaned_operations: registry.orphaned_operations_of(id).cloned().collect(),
                 launched_with: None,
             })
         })

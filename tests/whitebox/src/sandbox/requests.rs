@@ -2,7 +2,7 @@
 
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{
-    Cancel, CleanupDone, CreateSession, Finish, Incarnation, Mode, OpenSession, PoolRecord,
+    Cancel, OrphanStopped, CreateSession, Finish, Incarnation, Mode, OpenSession, PoolRecord,
     PutPool, PutSettings, SchedulingMode, Settings, StatementError, StatementState, Submit,
 };
 use uuid::Uuid;
@@ -94,9 +94,9 @@ pub fn submit(session: &str, user: &str, pool: &str) -> Kind {
     })
 }
 
-/// Ends a statement: succeeded or failed. `needs_cleanup` = its operation may still run in Spark.
+/// Ends a statement: succeeded or failed. `leaves_orphan` = its operation may still run in Spark.
 #[must_use]
-pub fn finish(job: u64, succeeded: bool, needs_cleanup: bool) -> Kind {
+pub fn finish(job: u64, succeeded: bool, leaves_orphan: bool) -> Kind {
     let error = StatementError {
         error_class: "DIVIDE_BY_ZERO".to_owned(),
         ..StatementError::default()
@@ -112,7 +112,7 @@ pub fn finish(job: u64, succeeded: bool, needs_cleanup: bool) -> Kind {
         state: state.into(),
         result: None,
         error: (!succeeded).then_some(error),
-        needs_cleanup,
+        leaves_orphan,
         ..Finish::default()
     })
 }
@@ -123,8 +123,8 @@ pub fn cancel(job: u64) -> Kind {
     Kind::Cancel(Cancel { job })
 }
 
-/// Reports that the clean-up of a statement in Spark is complete.
+/// Reports that a statement's orphaned operation has stopped.
 #[must_use]
-pub fn cleanup_done(job: u64) -> Kind {
-    Kind::CleanupDone(CleanupDone { job, epoch: 1 })
+pub fn orphan_stopped(job: u64) -> Kind {
+    Kind::OrphanStopped(OrphanStopped { job, epoch: 1 })
 }

@@ -1,4 +1,4 @@
-//! The times that Libra promises. They are checked on simulated time, because a busy machine cannot stretch it.
+//! The times that Libra guarantees. They are checked on simulated time, because a busy machine cannot stretch it.
 
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ fn error_class(record: &StatementRecord) -> &str {
 }
 
 /// A statement is cancelled. Then the leader dies, which owns the session, then Spark, and at last a second node.
-pub(crate) async fn promised_times_hold(world: World) -> Result<()> {
+pub(crate) async fn guaranteed_times_hold(world: World) -> Result<()> {
     let leader = world.ready().await?;
     let session = world.session_owned_by(leader).await?;
     let rest = others(leader);

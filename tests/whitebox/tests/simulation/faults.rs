@@ -215,7 +215,7 @@ async fn inject(world: &World, fault: Fault, id: u64) -> Result<()> {
             let handed = world.at(leader, move |inside| async move {
                 inside.raft.transfer_leader(to).await
             });
-            world.tell(format!("handed over: {}", handed.await?.is_ok()));
+            world.tell(format!("leadership transferred: {}", handed.await?.is_ok()));
         }
     }
     Ok(())

@@ -94,7 +94,7 @@ pub(crate) async fn writes_survive_a_killed_server(world: World) -> Result<()> {
     .await
 }
 
-pub(crate) async fn a_closed_port_is_no_proof_of_death(world: World) -> Result<()> {
+pub(crate) async fn a_closed_port_does_not_confirm_termination(world: World) -> Result<()> {
     Box::pin(
         Script::start(world)
             .await?

@@ -47,7 +47,7 @@ macro_rules! scripts {
 
 scripts! {
     server_groups::SETUP, seeds: 1;
-    server_groups::a_spare_server_makes_room_for_another_group,
+    server_groups::a_spare_server_frees_capacity_for_another_group,
     server_groups::only_statements_wake_a_group_and_they_say_why_they_wait,
     server_groups::servers_come_and_go,
 }
@@ -60,7 +60,7 @@ scripts! {
 
 scripts! {
     guarded_writes::LAUNCHED, seeds: 1;
-    guarded_writes::a_closed_port_is_no_proof_of_death,
+    guarded_writes::a_closed_port_does_not_confirm_termination,
     guarded_writes::long_writes_survive_launched_servers,
 }
 
@@ -75,7 +75,7 @@ scripts! {
     world::FIXED_SERVERS, seeds: 1;
     cancels::the_next_owner_carries_out_cancels,
     cancels::the_next_owner_does_not_take_a_poison_for_the_statement,
-    deadlines::promised_times_hold,
+    deadlines::guaranteed_times_hold,
     leaders::a_leader_transfer_to_an_unreachable_node_fails,
     leaders::one_cluster_forms_despite_power_cuts,
     leaders::the_queue_and_idempotency_keys_survive_the_leader,

@@ -33,17 +33,17 @@ pub(crate) fn test_for(safety: Safety) -> Option<(&'static str, &'static str)> {
         Safety::SyncBeforeAck => ("the_power_fails", "starts again"),
         Safety::ReadIndex => ("the_leader_is_cut_off", "stale read"),
         Safety::OperationIdFirst => ("the_owner_crashes", "outlives ran 2 times"),
-        Safety::CopiesBeforeEnd => ("an_owner_dies_after_the_end", "has lost the result"),
+        Safety::ReplicasBeforeEnd => ("an_owner_dies_after_the_end", "has lost the result"),
         Safety::MonotonicLease => ("the_clock_is_set_back", "still holds its lease"),
         Safety::QuorumRenewal => ("a_leader_with_sessions_is_cut_off", "still holds its lease"),
         Safety::SlotReferee => ("more_is_submitted_than_may_run", "run at once"),
         Safety::WriteGate | Safety::CommitBarrier => {
             ("writes_survive_a_killed_server", "has taken effect twice")
         }
-        // They need the plug-in: `libra-chaos shortcuts --without-rules`.
+        // They need the plug-in: `libra-chaos coordinator-cache --without-rules`.
         Safety::RevisionAtEnd
         | Safety::BatchIsWriter
-        | Safety::HandOverIsWriter
+        | Safety::ReassignOwnedIsWriter
         | Safety::SessionReport
         | Safety::ReplicatedRevision => return None,
     })
@@ -81,7 +81,7 @@ pub(crate) async fn a_session_moves_again_and_again(world: World) -> Result<()> 
     Ok(())
 }
 
-/// The node that gets copies of results is cut off from the owner, so another node must get them
+/// The node that gets replicas of results is cut off from the owner, so another node must get them
 /// instead, which takes time. The owner dies as soon as the statements have succeeded.
 pub(crate) async fn an_owner_dies_after_the_end(world: World) -> Result<()> {
     let (leader, owner, session) = world.session_of_follower().await?;
@@ -105,13 +105,13 @@ pub(crate) async fn an_owner_dies_after_the_end(world: World) -> Result<()> {
     world.crash(owner).await;
     for (job, record) in results {
         let result = record.result.clone().unwrap_or_default();
-        let holders = result.holders.iter().map(|holder| holder.node_id);
-        for holder in holders.filter(|holder| *holder != owner) {
-            let read = world.bytes(holder, job).await;
+        let replicas = result.replicas.iter().map(|replica| replica.node_id);
+        for replica in replicas.filter(|replica| *replica != owner) {
+            let read = world.bytes(replica, job).await;
             let is_there = read.as_ref().is_ok_and(|bytes| !bytes.is_empty());
             ensure!(
                 is_there,
-                "node {holder} has lost the result of {job}: {read:?}"
+                "node {replica} has lost the result of {job}: {read:?}"
             );
         }
     }

@@ -89,7 +89,7 @@ pub(crate) async fn the_owner_crashes(world: World) -> Result<()> {
     world.ran_once("outlives")?;
     world.bounce(owner).await;
     world.until_registries_equal(&NODES).await?;
-    world.holders_give_the_same(job).await?;
+    world.replicas_give_the_same(job).await?;
     world.runs(owner, &session, "SELECT 5").await?;
     Ok(())
 }

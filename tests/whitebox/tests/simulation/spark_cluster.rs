@@ -37,7 +37,7 @@ pub(crate) struct SparkCluster(Mutex<ClusterState>);
 #[derive(Default)]
 pub(crate) struct ClusterState {
     /// No further driver starts while so many run. `None` = no limit.
-    pub(crate) room: Option<usize>,
+    pub(crate) capacity: Option<usize>,
     pub(crate) starts_fail: bool,
     /// All drivers that were ever submitted. The index is the id of the submission.
     pub(crate) drivers: Vec<Driver>,
@@ -100,7 +100,7 @@ impl Launcher for SparkCluster {
         )
     }
 
-    async fn proof_of_death(&self, _id: &str, submission: &str) -> Option<String> {
+    async fn termination_evidence(&self, _id: &str, submission: &str) -> Option<String> {
         let driver = &self.lock().drivers[submission.parse::<usize>().ok()?];
         let is_dead = driver.has_ended() && driver.spark.as_ref().is_none_or(|it| it.0.is_dead());
         is_dead.then(|| "its process has exited".to_owned())
@@ -115,7 +115,7 @@ impl Launcher for SparkCluster {
     }
 }
 
-/// Starts the submitted drivers in order, while there is room.
+/// Starts the submitted drivers in order, while there is capacity.
 pub(crate) async fn run(world: World) -> turmoil::Result {
     loop {
         sleep(PAUSE).await;
@@ -125,7 +125,7 @@ pub(crate) async fn run(world: World) -> turmoil::Result {
             .iter()
             .filter(|it| it.state == DriverState::Running)
             .count();
-        let free = cluster.room.unwrap_or(usize::MAX).saturating_sub(running);
+        let free = cluster.capacity.unwrap_or(usize::MAX).saturating_sub(running);
         let waiting = cluster
             .drivers
             .iter_mut()

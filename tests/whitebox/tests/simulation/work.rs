@@ -111,18 +111,18 @@ impl World {
     /// Does not read from other nodes. They would fetch the result in a thread of the result store,
     /// which waits for the network, while simulated time waits for the thread. The suites of real
     /// processes test that.
-    pub(crate) async fn holders_give_the_same(&self, job: JobId) -> Result<()> {
+    pub(crate) async fn replicas_give_the_same(&self, job: JobId) -> Result<()> {
         let at = self.leader_among(&NODES).await?;
         let record = self.read(at, job).await??;
-        let holders = record.result.iter().flat_map(|result| &result.holders);
-        let holders: Vec<_> = holders.map(|holder| holder.node_id).collect();
-        ensure!(holders.len() >= 2, "{job} is held by {holders:?}");
-        let first = self.bytes(holders[0], job).await?;
+        let replicas = record.result.iter().flat_map(|result| &result.replicas);
+        let replicas: Vec<_> = replicas.map(|replica| replica.node_id).collect();
+        ensure!(replicas.len() >= 2, "{job} is held by {replicas:?}");
+        let first = self.bytes(replicas[0], job).await?;
         ensure!(!first.is_empty(), "{job} has no bytes");
-        for id in &holders[1..] {
+        for id in &replicas[1..] {
             ensure!(self.bytes(*id, job).await? == first, "other bytes at {id}");
         }
-        self.tell(format!("{holders:?} give the same bytes"));
+        self.tell(format!("{replicas:?} give the same bytes"));
         Ok(())
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use libra_doctor::{Facts, NodeFacts, Reply};
 use libra_proto::admin::{
-    DiagnoseRequest, DiagnoseResponse, GatherFactsRequest, ListPromisesRequest, Promise,
+    DiagnoseRequest, DiagnoseResponse, GatherFactsRequest, ListGuaranteesRequest, Guarantee,
 };
 use libra_proto::types::Address;
 use tokio::time::timeout;
@@ -22,18 +22,18 @@ pub(super) async fn gather(client: &mut Client) -> Result<Facts, AdminError> {
     let gathered = call!(client, ACTION, gather_facts(GatherFactsRequest {}))?;
     let check_views = gathered.cluster.as_ref().is_some_and(|it| it.leader != 0);
     // A call of its own, so that a Spark server that hangs does not cost the other facts.
-    let request = ListPromisesRequest { check_views };
-    let promises = match call!(client, ACTION, list_promises(request)) {
-        Ok(response) => response.promises,
-        Err(error) => vec![Promise {
+    let request = ListGuaranteesRequest { check_views };
+    let guarantees = match call!(client, ACTION, list_guarantees(request)) {
+        Ok(response) => response.guarantees,
+        Err(error) => vec![Guarantee {
             server: "any server".to_owned(),
-            promise: "All promises about tables and cores".to_owned(),
+            guarantee: "All guarantees about tables and cores".to_owned(),
             reason: error.to_string(),
-            cure: "libra admin servers promises".to_owned(),
-            ..Promise::default()
+            cure: "libra admin servers guarantees".to_owned(),
+            ..Guarantee::default()
         }],
     };
-    let mut facts = Facts::new(gathered, promises);
+    let mut facts = Facts::new(gathered, guarantees);
     let silent = facts.nodes.iter_mut().filter(|it| it.diagnosis().is_none());
     join_all(silent.map(|node| ask_directly(client, node))).await;
     Ok(facts)

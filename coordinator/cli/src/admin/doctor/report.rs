@@ -5,10 +5,10 @@
 use chrono::{DateTime, Utc};
 use clap::ValueEnum;
 use libra_doctor::{Check, Facts, Finding, Severity};
-use libra_proto::admin::Promise;
+use libra_proto::admin::Guarantee;
 use serde::Serialize;
 
-use crate::admin::servers::promise_row;
+use crate::admin::servers::guarantee_row;
 use crate::output::{Cell, Page, Printable, Tone, count, json_name};
 
 #[derive(Debug, Clone, Serialize)]
@@ -25,9 +25,9 @@ pub(super) struct Report {
     checks: Vec<CheckView>,
     /// The most severe findings first.
     findings: Vec<Finding>,
-    /// Which promises hold on each Spark server.
+    /// Which guarantees hold on each Spark server.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    promises: Vec<Promise>,
+    guarantees: Vec<Guarantee>,
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -74,7 +74,7 @@ impl Report {
             leader: Some(facts.cluster.leader).filter(|leader| *leader != 0),
             checks: checks.collect(),
             findings: kept,
-            promises: facts.promises.clone(),
+            guarantees: facts.guarantees.clone(),
         }
     }
 
@@ -124,8 +124,8 @@ impl Printable for Report {
         };
         let checks = self.checks.iter().map(row);
         let mut page = Page::default().line(self.head()).grid("no checks", checks);
-        if !self.promises.is_empty() {
-            page = page.grid("", self.promises.iter().map(promise_row));
+        if !self.guarantees.is_empty() {
+            page = page.grid("", self.guarantees.iter().map(guarantee_row));
         }
         for found in &self.findings {
             let whose = match found.node {

@@ -68,9 +68,9 @@ fn a_batch_is_launched_until_a_driver_is_admitted() {
         ("the master does not answer", "id age=999", None),
         ("it is on the last leader's machine", "id unseen age=15", None),
         ("that machine may be dead", "id unseen age=16", Some(Act::Launch)),
-        ("there is no room", "id waiting", Some(Act::RecordWait(WAITS.into()))),
+        ("there is no capacity", "id waiting", Some(Act::RecordWait(WAITS.into()))),
         ("that is known", "id waiting waits age=9999", None),
-        ("there is room now", "id runs waits age=9999", Some(Act::RecordWait("".into()))),
+        ("there is capacity now", "id runs waits age=9999", Some(Act::RecordWait("".into()))),
         ("it starts", "id runs=300 age=9999", None),
         ("it was killed before its admission", "id ended", Some(Act::Launch)),
         ("its machine went away before its admission", "id gone", Some(Act::Launch)),
@@ -99,7 +99,7 @@ fn a_batch_is_only_lost_if_its_driver_is_known_to_be_gone() {
         ("an old answer does not count", "id silent=9999 gone", None),
         ("the answer is new", "id asked silent=46 gone", lose("why")),
         ("there was no answer", "id asked silent=601", lose("it has not reported for 601 s")),
-        ("a restart needs proof", "restarts silent=9999 gone", Some(Act::RecordWait(WAITS_FOR_PROOF.into()))),
+        ("a restart needs confirmed termination", "restarts silent=9999 gone", Some(Act::RecordWait(WAITS_FOR_TERMINATION.into()))),
         ("its driver is back", "restarts waits", Some(Act::RecordWait("".into()))),
         ("a cancel ends that wait", "restarts cancelled silent=9999 gone", lose("why")),
         ("it stops by itself", "cancelled", None),
@@ -191,7 +191,7 @@ fn pools_share_the_drivers() {
 }
 
 #[test]
-fn drivers_leave_room_for_an_executor() {
+fn drivers_leave_capacity_for_an_executor() {
     for (machines, largest, expected) in [
         (&[4_096][..], 1_024, Some(3)),
         // The rest of each machine is too small for anybody.
@@ -215,7 +215,7 @@ fn the_memory_of_a_batch_counts_before_that_of_the_operator() {
     };
     let usual = BatchRecord::default();
     let fit =
-        |batches: &[&BatchRecord]| leaves_room(&[8_192], batches, [&memory("2g"), &memory("8g")]);
+        |batches: &[&BatchRecord]| leaves_capacity(&[8_192], batches, [&memory("2g"), &memory("8g")]);
     assert!(fit(&[&usual; 3]));
     assert!(!fit(&[&usual; 4]));
     assert!(!fit(&[&usual, &large]));
@@ -229,7 +229,7 @@ fn a_batch_that_fits_on_no_machine_does_not_block_others() {
         conf.insert(key.to_owned(), "500g".to_owned());
         let batches = [&huge, &BatchRecord::default()];
         assert!(
-            leaves_room(&[8_192], &batches, [&BTreeMap::new(); 2]),
+            leaves_capacity(&[8_192], &batches, [&BTreeMap::new(); 2]),
             "{key}"
         );
     }

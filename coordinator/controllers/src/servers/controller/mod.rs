@@ -1,7 +1,7 @@
 //! Looks after servers: collects what this node observes, asks [`decide`] for the next step, and carries it out.
 
 mod attempt;
-mod deaths;
+mod terminations;
 mod launch;
 mod spares;
 mod warm_up;
@@ -64,7 +64,7 @@ pub async fn run(
         contacts: BTreeMap::new(),
         killings: BTreeMap::new(),
         warming: BTreeMap::new(),
-        proofs: BTreeMap::new(),
+        termination_checks: BTreeMap::new(),
         missing_since: BTreeMap::new(),
         submissions: BTreeSet::new(),
     };
@@ -92,8 +92,8 @@ struct Controller {
     contacts: BTreeMap<String, Contact>,
     killings: BTreeMap<String, AbortOnDropHandle<()>>,
     warming: BTreeMap<String, AbortOnDropHandle<()>>,
-    /// The tasks that ask for proof of death, by the id of the process.
-    proofs: BTreeMap<String, AbortOnDropHandle<()>>,
+    /// The tasks that confirm termination, by the id of the process.
+    termination_checks: BTreeMap<String, AbortOnDropHandle<()>>,
     /// The exclusive groups that lack spare servers, and since when.
     missing_since: BTreeMap<String, Instant>,
     /// See [`libra_launch::launch_hash`].
@@ -134,7 +134,7 @@ impl Controller {
         });
         self.forget_others(&all);
         self.forget_drivers(&all);
-        self.ask_for_proofs();
+        self.confirm_terminations();
         self.probe_ports(&all).await;
         for server in &all {
             let observed = self.observe(&config, server);

@@ -59,7 +59,7 @@ impl Controller {
 
 fn plan(registry: &Registry, config: &Config, now_ms: u64) -> Plan {
     let is_cluster_full = registry.servers().any(|it| match it.session_id.as_str() {
-        "" => it.is_elastic() && GroupLoad::lacks_room(it, now_ms),
+        "" => it.is_elastic() && GroupLoad::lacks_capacity(it, now_ms),
         _ => !it.waits_for().is_empty(),
     });
     let mut plan = Plan::default();
@@ -96,7 +96,7 @@ fn plan(registry: &Registry, config: &Config, now_ms: u64) -> Plan {
         }
     }
     let reason = if is_cluster_full {
-        "another server needs the room"
+        "another server needs the capacity"
     } else {
         "no session needs it"
     };

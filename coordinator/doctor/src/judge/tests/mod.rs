@@ -256,15 +256,15 @@ fn the_advice_for_a_stuck_lock_fits_its_owner() {
 }
 
 #[test]
-fn writers_that_suspend_shortcuts_are_named_with_their_cure() {
+fn writers_that_suspend_cache_entries_are_named_with_their_cure() {
     for (lost_with, advice) in [
         ("", "maxStalenessSeconds"),
         ("etl-1", "locks release etl-1"),
     ] {
         let mut facts = healthy(3);
         facts
-            .shortcut_blockers
-            .push(libra_proto::admin::ShortcutBlocker {
+            .cache_blockers
+            .push(libra_proto::admin::CacheBlocker {
                 writer: "job-3".to_owned(),
                 lost_with: lost_with.to_owned(),
             });
@@ -301,9 +301,9 @@ fn the_doctor_names_the_command_that_makes_file_and_cluster_agree() {
 }
 
 #[test]
-fn a_shared_default_is_a_problem_with_rights() {
-    let problem: Expected = &[(Check::Settings, Severity::Problem, None, "rights are on")];
-    for (level, rights, expected) in [
+fn a_shared_default_is_a_problem_with_authorization() {
+    let problem: Expected = &[(Check::Settings, Severity::Problem, None, "authorization is on")];
+    for (level, authorization, expected) in [
         (Sharing::Shared, "on", problem),
         (Sharing::Shared, "off", &[]),
         (Sharing::PerUser, "on", &[]),
@@ -313,11 +313,11 @@ fn a_shared_default_is_a_problem_with_rights() {
         server_groups::add_default(&mut facts, level);
         change_all(&mut facts, |diagnosis| {
             diagnosis.settings = vec![SettingDiagnosis {
-                key: "libra.rights".to_owned(),
-                in_force: rights.to_owned(),
+                key: "libra.authorization".to_owned(),
+                in_force: authorization.to_owned(),
                 ..SettingDiagnosis::default()
             }];
         });
-        assert_found(&format!("{level:?} {rights}"), &facts, expected);
+        assert_found(&format!("{level:?} {authorization}"), &facts, expected);
     }
 }

@@ -62,7 +62,7 @@ pub(super) const ROWS: &[Row] = &[
     (
         "no server runs at all",
         |facts| {
-            add_group(facts, &[]).parked_sessions = 2;
+            add_group(facts, &[]).suspended_sessions = 2;
             change_all(facts, |it| it.servers.clear());
         },
         &[],
@@ -81,7 +81,7 @@ pub(super) const ROWS: &[Row] = &[
         "the only server has no executor",
         |facts| {
             let group = add_group(facts, &[ServerState::Warming]);
-            (group.need, group.servers[0].waits_for) = (1, "a worker".to_owned());
+            (group.desired_servers, group.servers[0].waits_for) = (1, "a worker".to_owned());
         },
         &[(Servers, Problem, None, "cannot run bi-1")],
     ),

@@ -1,7 +1,7 @@
 //! Cases for Spark and settings.
 
 use libra_proto::admin::{
-    ComponentDiagnosis, KeptSlot, LockState, PluginState, Promise, PromiseState, Reachable,
+    ComponentDiagnosis, KeptSlot, LockState, PluginState, Guarantee, GuaranteeState, Reachable,
     TableLock, TaskReaper,
 };
 
@@ -11,18 +11,18 @@ use crate::judge::Severity::{Note, Problem, Warning};
 
 pub(super) const ROWS: &[Row] = &[
     (
-        "a promise is off on two of three servers",
+        "a guarantee is off on two of three servers",
         |facts| {
             let states = [
-                ("a", PromiseState::Off),
-                ("b", PromiseState::Holds),
-                ("c", PromiseState::Off),
+                ("a", GuaranteeState::Off),
+                ("b", GuaranteeState::Holds),
+                ("c", GuaranteeState::Off),
             ];
-            facts.promises.extend(states.map(|(server, state)| Promise {
+            facts.guarantees.extend(states.map(|(server, state)| Guarantee {
                 server: server.to_owned(),
                 state: state.into(),
                 cure: "use another committer".to_owned(),
-                ..Promise::default()
+                ..Guarantee::default()
             }));
         },
         &[(Tables, Warning, None, "does not hold on a and c")],
@@ -171,7 +171,7 @@ pub(super) const ROWS: &[Row] = &[
         )],
     ),
     (
-        "rights are on, and Spark asks for no token",
+        "authorization is on, and Spark asks for no token",
         |facts| server(facts).lacks_token = true,
         &[(Spark, Note, None, "sc://spark:15002 asks for no token")],
     ),

@@ -68,7 +68,7 @@ fn all(visit: &Visit, listing: &Listing, mut groups: Vec<Group>) -> Markup {
 fn group_table(groups: &[Group]) -> Markup {
     html! {
         table.stacked {
-            (head(&[("Group", ""), ("Members", ""), ("Role", ""), ("Pools", ""), ("Rights on tables", "")]))
+            (head(&[("Group", ""), ("Members", ""), ("Role", ""), ("Pools", ""), ("Privileges on tables", "")]))
             tbody { @for group in groups {
                 @let external = sorted_names(group.external_members.iter().map(|it| &it.user));
                 @let sources = sorted_names(group.external_members.iter().map(|it| &it.source));
@@ -82,7 +82,7 @@ fn group_table(groups: &[Group]) -> Markup {
                     }
                     td data-label="Role" { (role(group)) }
                     td data-label="Pools" { (pools(group)) }
-                    td data-label="Rights on tables" { (grants(group)) }
+                    td data-label="Privileges on tables" { (grants(group)) }
                 }
             } }
         }
@@ -98,7 +98,7 @@ fn pools(group: &Group) -> Markup {
 }
 
 fn grants(group: &Group) -> Markup {
-    html! { a href=(path_with("/rights", "to", &format!("group:{}", group.name))) { (group.grants) " grant" @if group.grants != 1 { "s" } } }
+    html! { a href=(path_with("/privileges", "to", &format!("group:{}", group.name))) { (group.grants) " grant" @if group.grants != 1 { "s" } } }
 }
 
 fn one(visit: &Visit, listing: &Listing, group: &Group) -> Markup {
@@ -107,7 +107,7 @@ fn one(visit: &Visit, listing: &Listing, group: &Group) -> Markup {
         .collect();
     members.sort_by_key(|(user, _)| *user);
     html! {
-        (facts(&[("Role", role(group)), ("Pools", pools(group)), ("Rights on tables", grants(group))]))
+        (facts(&[("Role", role(group)), ("Pools", pools(group)), ("Privileges on tables", grants(group))]))
         h2 { "Members" }
         (listing.show(visit.head.uri(), "members", &members, |it| member_table(visit, &group.name, it)))
         @if !group.external_members.is_empty() {

@@ -25,12 +25,12 @@ const MAX_EVENT_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) async fn follow(visit: Visit) -> Result<Response, Problem> {
     let open = visit.api.open_stream(&visit.caller)?;
     let changes = visit.api.services().core.changes(visit.caller);
-    let checkups = visit.api.services().cluster.checkup_changes();
+    let diagnostics = visit.api.services().cluster.diagnostics_changes();
     // The first event is sent at once, to confirm the connection.
-    let state = (changes, checkups, open, Duration::ZERO);
+    let state = (changes, diagnostics, open, Duration::ZERO);
     let events = stream::unfold(
         state,
-        |(mut changes, mut checkups, open, pause)| async move {
+        |(mut changes, mut diagnostics, open, pause)| async move {
             if !pause.is_zero() {
                 sleep(pause).await;
                 tokio::select! {
@@ -38,13 +38,13 @@ pub(super) async fn follow(visit: Visit) -> Result<Response, Problem> {
                     change = timeout(MAX_EVENT_INTERVAL, changes.next()) => if let Ok(None) = change {
                         return None;
                     },
-                    () = checkups.next() => {}
+                    () = diagnostics.next() => {}
                 }
             }
             let event = Event::default().event("change").data("now");
             Some((
                 Ok::<_, Infallible>(event),
-                (changes, checkups, open, MIN_EVENT_INTERVAL),
+                (changes, diagnostics, open, MIN_EVENT_INTERVAL),
             ))
         },
     );

@@ -52,7 +52,7 @@ fn release_button(owner: &str) -> Markup {
     let question = format!(
         "Release all locks of {owner}? Make sure that its process has ended. A process that is only paused or \
          unreachable can resume and delete rows that later statements write. The locked tables become readable \
-         again, but may be half written."
+         again, but may be incomplete."
     );
     html! {
         form.inline method="post" action="/locks/release" {

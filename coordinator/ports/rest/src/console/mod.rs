@@ -1,7 +1,7 @@
 //! The web console: HTML pages at `/` of the REST address. `console.js` refreshes the pages, and the modules in
 //! `editor/` run the SQL editor. Everything else works without JavaScript.
 //!
-//! **Invariant:** pages use only [`libra_service`], which checks the user's rights, and load no files from other
+//! **Invariant:** pages use only [`libra_service`], which checks the user's privileges, and load no files from other
 //! servers. For clients that do not accept HTML, the pages do not exist (404).
 
 mod assets;
@@ -25,9 +25,9 @@ mod pool_form;
 mod pools;
 mod problems;
 mod profile;
-mod promises;
+mod guarantees;
 mod query;
-mod rights;
+mod privileges;
 mod servers;
 mod sessions;
 mod settings;
@@ -87,9 +87,9 @@ pub(crate) fn routes() -> Router<Api> {
         .route("/pools", get(pools::show).post(pool_form::make))
         .route("/pools/{name}", post(pool_form::change))
         .route("/pools/{name}/remove", post(pool_form::remove))
-        .route("/rights", get(rights::show).post(rights::grant))
-        .route("/rights/revoke", post(rights::revoke))
-        .route("/rights/reasons", get(rights::show_user))
+        .route("/privileges", get(privileges::show).post(privileges::grant))
+        .route("/privileges/revoke", post(privileges::revoke))
+        .route("/privileges/reasons", get(privileges::show_user))
         .route("/table", get(table::show))
         .route("/servers", get(servers::show))
         .route("/locks/release", post(locks::release))

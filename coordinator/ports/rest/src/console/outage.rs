@@ -34,8 +34,8 @@ pub(crate) async fn explain_outage<F: Future<Output = Response>>(
     let Ok(caller) = credentials.access(api).await.caller() else {
         return response;
     };
-    let (checkup, status) = (
-        api.services().cluster.checkup(&caller).await,
+    let (diagnostics, status) = (
+        api.services().cluster.diagnostics(&caller).await,
         api.services().cluster.cluster(),
     );
     let content = html! {
@@ -47,5 +47,5 @@ pub(crate) async fn explain_outage<F: Future<Output = Response>>(
         }
         section { h2 { "Libra's nodes, as this node sees them" } (nodes(&cluster(status).nodes)) }
     };
-    error_page(response, "No leader", &checkup, &content)
+    error_page(response, "No leader", &diagnostics, &content)
 }

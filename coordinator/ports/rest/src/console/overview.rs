@@ -11,7 +11,7 @@ use libra_proto::admin::{NodeState, WaitReason};
 use libra_proto::registry::StatementState;
 use libra_proto::secrets;
 use libra_service::{
-    Checkup, Overview, PoolSnapshot, Role, ServiceError, SparkServer, StatementFilter,
+    Diagnostics, Overview, PoolSnapshot, Role, ServiceError, SparkServer, StatementFilter,
     StatementSnapshot,
 };
 use maud::{Markup, html};
@@ -55,7 +55,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let since_ms = services.core.now_ms().saturating_sub(period.duration_ms());
     let content = html! {
         div.title { h1 { "Overview" } (load::period_links(period)) }
-        dl.numbers { (spark(&visit.checkup, &servers)) (numbers(&overview, &nodes)) }
+        dl.numbers { (spark(&visit.diagnostics, &servers)) (numbers(&overview, &nodes)) }
         (load::section(&visit, period, &overview.pools).await?)
         div.columns {
             div {
@@ -275,13 +275,13 @@ async fn stream_list(visit: &Visit) -> Result<Markup, ServiceError> {
 }
 
 /// The tile that says whether Spark is up.
-fn spark(checkup: &Checkup, servers: &[SparkServer]) -> Markup {
-    let (up, down) = (checkup.servers_up, checkup.servers_down);
+fn spark(diagnostics: &Diagnostics, servers: &[SparkServer]) -> Markup {
+    let (up, down) = (diagnostics.servers_up, diagnostics.servers_down);
     let label = match (up, down) {
         (1.., 0) => "up",
         (1.., _) => "partly down",
-        _ if down > 0 || checkup.failed_checks.contains(&Check::Servers) => "down",
-        _ if checkup.servers_starting > 0 => "starting",
+        _ if down > 0 || diagnostics.failed_checks.contains(&Check::Servers) => "down",
+        _ if diagnostics.servers_starting > 0 => "starting",
         _ => "on demand",
     };
     // Only the servers that Libra launches report their executors.

@@ -5,7 +5,7 @@ use axum::extract::FromRequestParts;
 use axum::response::{IntoResponse, Redirect, Response};
 use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
-use libra_service::{Caller, Checkup, Role};
+use libra_service::{Caller, Diagnostics, Role};
 use maud::{DOCTYPE, Markup, html};
 
 use super::assets::{ICON, SCRIPT, STYLE};
@@ -43,7 +43,7 @@ const NAVIGATION: [(&str, &[Link]); 3] = [
     (
         "Access",
         &[
-            ("/rights", "Rights", None),
+            ("/privileges", "Privileges", None),
             ("/users", "Users", Some(Role::Viewer)),
             ("/groups", "Groups", Some(Role::Viewer)),
             ("/tokens", "Tokens", Some(Role::Admin)),
@@ -59,7 +59,7 @@ pub(super) struct Visit {
     pub(super) api: Api,
     pub(super) head: Head,
     pub(super) caller: Caller,
-    pub(super) checkup: Checkup,
+    pub(super) diagnostics: Diagnostics,
 }
 
 impl FromRequestParts<Api> for Visit {
@@ -72,7 +72,7 @@ impl FromRequestParts<Api> for Visit {
         let AnyHead(head) = AnyHead::from_request_parts(parts, api).await?;
         let caller = head.caller(api);
         Ok(Self {
-            checkup: api.services().cluster.checkup(&caller).await,
+            diagnostics: api.services().cluster.diagnostics(&caller).await,
             caller,
             api: api.clone(),
             head,
@@ -143,7 +143,7 @@ impl Visit {
                 &nodes,
                 self.caller.user().as_str(),
                 &frame,
-                &self.checkup,
+                &self.diagnostics,
                 content,
             ),
         )
@@ -154,11 +154,11 @@ impl Visit {
 pub(super) fn error_page(
     error: Response,
     title: &str,
-    checkup: &Checkup,
+    diagnostics: &Diagnostics,
     content: &Markup,
 ) -> Response {
     let frame = html! { a.brand href="/" { "Libra" } nav {} };
-    let mut page = respond("", document(title, "", "", &frame, checkup, content));
+    let mut page = respond("", document(title, "", "", &frame, diagnostics, content));
     let (error, _) = error.into_parts();
     for name in [header::RETRY_AFTER, PAGE_USER] {
         if let Some(value) = error.headers.get(&name) {
@@ -179,7 +179,7 @@ fn document(
     nodes: &str,
     user: &str,
     frame: &Markup,
-    checkup: &Checkup,
+    diagnostics: &Diagnostics,
     content: &Markup,
 ) -> Markup {
     html! {
@@ -200,7 +200,7 @@ fn document(
                     button #theme type="button" aria-label="Theme" hidden { "◐" }
                 }
                 div #notice role="status" hidden {}
-                aside #banner aria-label="Problems" aria-live="polite" { (banner(checkup)) }
+                aside #banner aria-label="Problems" aria-live="polite" { (banner(diagnostics)) }
                 main #main tabindex="-1" { (content) }
             }
         }

@@ -138,12 +138,12 @@ pub(crate) fn waiting(statement: &StatementSnapshot) -> Option<Cow<'static, str>
             return with_message("its server group is not allowed to start more servers");
         }
         WaitReason::Recovery => return with_message("its Spark server was lost during the commit"),
-        WaitReason::NoRoom => return with_message("Spark's cluster has no room for a server"),
+        WaitReason::NoCapacity => return with_message("Spark's cluster has no capacity for a server"),
         WaitReason::Unspecified | WaitReason::Slot => "all slots are taken",
         WaitReason::PoolLimit => "its pool has reached its limit of running statements",
         WaitReason::EarlierStatement => "an earlier statement of its session has not ended",
         WaitReason::EqualQuery => {
-            "it will reuse the result of an identical query that is still running"
+            "it will get the result of an identical query that is still running"
         }
         WaitReason::PoolPaused => "an administrator has paused its pool",
         WaitReason::SessionStarting => "its session is starting",
@@ -203,7 +203,7 @@ fn row(statement: &StatementSnapshot) -> Markup {
                 @if is_queued { span.muted { "waits " (duration(queued_ms)) } } @else { (duration(ran_ms)) }
             }
             td.number data-label="Core time" title=[statement.usage.as_ref().map(|it| format!("{} read", readable_bytes(it.read_bytes)))] {
-                @if record.reused_from().is_some() { span.muted { "reused" } }
+                @if record.cache_source().is_some() { span.muted { "cached" } }
                 @else if let Some(usage) = &statement.usage { (duration(usage.core_ms)) }
             }
             td.text {

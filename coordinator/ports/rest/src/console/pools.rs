@@ -74,7 +74,7 @@ fn table(pools: &[PoolSnapshot], may_change: bool) -> Markup {
         ("Waiting", "number"),
         ("Weight", "number"),
         ("Minimum share", "number"),
-        ("Limits and reserves", ""),
+        ("Limits and reservations", ""),
         ("Open to", ""),
     ];
     columns.extend(may_change.then_some(("Action", "")));
@@ -137,7 +137,7 @@ fn share(pool: &PoolRecord, pools: &[PoolSnapshot]) -> f64 {
     )
 }
 
-/// The limits and reserves that are set, in words.
+/// The limits and reservations that are set, in words.
 fn limits(pool: &PoolRecord) -> Vec<String> {
     let count = |name: &str, value: u32| (value != 0).then(|| format!("{name}: {value}"));
     let run_ms = u64::from(pool.max_run_seconds) * 1_000;

@@ -3,7 +3,7 @@
 use axum::extract::Request;
 use axum::response::Response;
 use http::Method;
-use libra_service::Checkup;
+use libra_service::Diagnostics;
 use maud::html;
 
 use super::page::{accepts, error_page};
@@ -52,5 +52,5 @@ pub(crate) async fn as_pages<F: Future<Output = Response>>(
             p { a href=(back) { "Try again" } " or go to the " a href="/" { "overview" } "." }
         }
     };
-    error_page(response, &body.title, &Checkup::default(), &content)
+    error_page(response, &body.title, &Diagnostics::default(), &content)
 }

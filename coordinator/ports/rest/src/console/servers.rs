@@ -1,4 +1,4 @@
-//! `/servers`: the server groups with their Spark servers, the table locks, the promises, and the coordinators.
+//! `/servers`: the server groups with their Spark servers, the table locks, the guarantees, and the coordinators.
 
 use axum::response::Response;
 use libra_api::Node;
@@ -13,7 +13,7 @@ use super::chart::{Chart, Series, Shape, Unit};
 use super::page::Visit;
 use super::parts::{bar, excerpt, facts, head, percent, state, time, word};
 use super::query::of_form;
-use super::{locks, promises};
+use super::{locks, guarantees};
 use crate::problem::Problem;
 use crate::routes::cluster::cluster;
 
@@ -42,7 +42,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
             h1 { "Servers" }
             nav.views aria-label="Sections" {
                 a href="#locks" { "Table locks (" (locks.len()) ")" }
-                a href="#promises" { "Promises" }
+                a href="#guarantees" { "Guarantees" }
                 a href="#coordinators" { "Coordinators" }
             }
         }
@@ -51,7 +51,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         p.muted { code { "libra admin server-groups" } " creates and changes server groups. Each pool specifies its \
             server group." }
         @if !has_stuck_lock { (locks::section(&visit, &locks)) }
-        (promises::section(&visit).await?)
+        (guarantees::section(&visit).await?)
         section #coordinators { h2 { "Coordinators" } (nodes(&cluster(services.cluster.cluster()).nodes)) }
     };
     Ok(visit.page("Servers", "/servers", &content))
@@ -70,14 +70,14 @@ fn group(visit: &Visit, group: &ServerGroup, statuses: &[SparkServer], in_full: 
         ServerGroupKind::Fixed | ServerGroupKind::Unspecified => "fixed servers",
     };
     let mut known = vec![
-        ("Need", html! { b { (group.need) } ": " (group.why) }),
+        ("Desired servers", html! { b { (group.desired_servers) } ": " (group.why) }),
         (
             "Pools",
             html! { @if group.pools.is_empty() { "none" } @else { (group.pools.join(", ")) } },
         ),
     ];
     if group.kind() == ServerGroupKind::Elastic {
-        known.push(("Parked sessions", html! { (group.parked_sessions) }));
+        known.push(("Suspended sessions", html! { (group.suspended_sessions) }));
     }
     let is_launched = matches!(
         group.kind(),
@@ -194,9 +194,9 @@ fn change(change: &ServerGroupChange, in_full: bool) -> Markup {
     }
 }
 
-/// Need and servers over time. Nothing if the group has never had either.
+/// Desired and actual servers over time. Nothing if the group has never had either.
 fn chart(samples: &[ServerGroupSample], now_ms: u64) -> Markup {
-    if samples.iter().all(|it| it.need == 0 && it.servers == 0) {
+    if samples.iter().all(|it| it.desired_servers == 0 && it.servers == 0) {
         return html! {};
     }
     let starts_ms = samples
@@ -208,14 +208,14 @@ fn chart(samples: &[ServerGroupSample], now_ms: u64) -> Markup {
         values: samples.iter().map(|it| value(it).into()).collect(),
     };
     Chart {
-        title: "Servers and need",
+        title: "Actual and desired servers",
         note: "the highest values of each minute",
         shape: Shape::Lines,
         unit: Unit::Count,
         edges_ms: &starts_ms.chain([now_ms]).collect::<Vec<_>>(),
         series: vec![
             series("servers", 0, |it| it.servers),
-            series("need", 1, |it| it.need),
+            series("desired", 1, |it| it.desired_servers),
         ],
     }
     .draw()
@@ -258,9 +258,9 @@ mod tests {
     fn a_chart_shows_the_last_day_in_steps() {
         let hour = |it: u64| it * 3_600_000;
         let samples = [(1, 1, 1), (30, 3, 2), (42, 0, 0)];
-        let samples = samples.map(|(at, need, servers)| ServerGroupSample {
+        let samples = samples.map(|(at, desired_servers, servers)| ServerGroupSample {
             at_ms: hour(at),
-            need,
+            desired_servers,
             servers,
         });
         let drawn = chart(&samples, hour(48)).into_string();

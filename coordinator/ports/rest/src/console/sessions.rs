@@ -63,7 +63,7 @@ fn row(session: &Session, client: &str) -> Markup {
             td { (session.user) }
             td.short data-label="Client" { (client) }
             td data-label="Last used" { (time(session.last_activity.millis())) }
-            td data-label="Server group" { (session.server_group) @if session.parked { span.muted { " (parked)" } } }
+            td data-label="Server group" { (session.server_group) @if session.suspended { span.muted { " (suspended)" } } }
             td.number data-label="Running" { (session.statements.running) }
             td.number data-label="Waiting" { (session.statements.queued) }
             td.number data-label="Statements" { (session.statements.total) }
@@ -119,10 +119,10 @@ pub(super) async fn show(SessionPath(id): SessionPath, visit: Visit) -> Result<R
                 ul { @for moved in session.moves.iter().rev() { li { (time(moved.at.millis())) ": " (moved.reason) } } }
             }
         }
-        @if !session.stays.is_empty() {
+        @if !session.move_blockers.is_empty() {
             section {
                 h2 { "Lost if Spark ends" }
-                ul { @for thing in &session.stays { li { (thing.what) ": " (thing.why) } } }
+                ul { @for thing in &session.move_blockers { li { (thing.what) ": " (thing.why) } } }
             }
         }
         @if !session.conf.is_empty() {
@@ -153,8 +153,8 @@ fn about(session: &Session, snapshot: &SessionSnapshot, is_admin: bool) -> Marku
         ("Server group", text(&session.server_group)),
         (
             "Spark",
-            if session.parked {
-                text("parked: its next statement gets a server")
+            if session.suspended {
+                text("suspended: its next statement gets a server")
             } else {
                 html! { (session.server) " " (session.spark_version.as_deref().unwrap_or_default()) }
             },

@@ -30,7 +30,7 @@ use super::parts::{
 use super::pools::running_summary;
 use super::profile;
 use super::query::statements_with;
-use super::rights::{missing_of, table_path};
+use super::privileges::{missing_of, table_path};
 use super::sessions::spark_page;
 use super::streams;
 use super::usage::consumed;
@@ -112,18 +112,19 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
             p #recovered { "Its Spark server was lost, but the table's log shows that the write was committed." }
         }
         (streams::section(&visit, &view.job_id, &view.streams).await?)
-        @if view.reused.is_some() {
-            p #reuse {
-                @if record.is_shortcut_hit() { "The coordinators answered this query without Spark." } @else { "Spark did not run this query." }
+        @if view.cache.hit {
+            p #cache {
+                @if record.is_coordinator_hit() { "The coordinators answered this query without Spark." } @else { "Spark did not run this query." }
                 " It got the result of "
-                @if let Some(job) = &view.reused_from { (job_link(job)) } @else { "an identical query" }
-                @if let Some(age) = view.result_age_seconds { (format!(". The result was {age:.0} s old, which its pool allows.")) }
+                @if let Some(job) = &view.cache.source_job_id { (job_link(job)) } @else { "an identical query" }
+                @if let Some(age) = view.cache.age_seconds { (format!(". The result was {age:.0} s old, which its pool allows.")) }
                 @else { ", because its input data has not changed." }
                 @if let Some(usage) = &statement.usage { " That saved " (duration(usage.saved_core_ms)) " of core time." }
             }
         } @else if has_run { (profile::section(statement.job(), profile.as_ref())) }
-        @if let Some(reason) = &view.not_reused { p.muted #reuse { "Not reused: " (reason) "." } }
-        @if let Some(reason) = &view.no_shortcut { p.muted #shortcut { "No shortcut: " (reason) "." } }
+        @if let Some(reason) = &view.cache.miss_reason {
+            p.muted #cache-miss { @if view.cache.hit { "Coordinator cache miss: " } @else { "Cache miss: " } (reason) "." }
+        }
         @if !statement.policies.is_empty() { (policies(&statement)) }
         @else if let Some(usage) = &statement.usage { (consumed(usage)) }
         (tables(&statement.record))

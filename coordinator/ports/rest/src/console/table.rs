@@ -4,7 +4,7 @@ use axum::response::Response;
 use http::Uri;
 use libra_proto::registry::{Grant, ObjectKind};
 use libra_proto::types::RANGER_DECIDES;
-use libra_service::{ObjectRights, StatementFilter};
+use libra_service::{ObjectPrivileges, StatementFilter};
 use libra_storage::history::TableUser;
 use maud::{Markup, html};
 
@@ -12,7 +12,7 @@ use super::listing::{Listing, PAGE_ROWS};
 use super::page::Visit;
 use super::parts::{facts, head, hidden, time};
 use super::query::{of_form, path_with, statements_with};
-use super::rights::{grants, new_grant, table_path, unless_enforced};
+use super::privileges::{grants, new_grant, table_path, unless_enforced};
 use crate::problem::Problem;
 
 const BATCH_ROWS: usize = 10;
@@ -27,9 +27,9 @@ pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
         table => format!("default.{table}"),
     };
     let (services, caller) = (visit.api.services(), &visit.caller);
-    let rights = services.rights.rights_on_object(caller, &name).await?;
-    let name = rights.object.object();
-    let users = match rights.object.kind() {
+    let privileges = services.privileges.privileges_on_object(caller, &name).await?;
+    let name = privileges.object.object();
+    let users = match privileges.object.kind() {
         ObjectKind::Table => Some(services.statements.table_users(caller, &name).await?),
         _ => None,
     };
@@ -46,23 +46,23 @@ pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
         // Each refresh would ask Spark's catalog again.
         h1 data-final { (name) }
         (unless_enforced(&visit))
-        (owners(&rights))
-        @if rights.has_ranger {
+        (owners(&privileges))
+        @if privileges.has_ranger {
             p.waiting #ranger { (RANGER_DECIDES) ". See Ranger for this table's readers, row filters and masks." }
         } @else {
-            (readers(&rights, &uri, user.trim(), &listing))
-            (grants_on(&rights, visit.is_admin()))
+            (readers(&privileges, &uri, user.trim(), &listing))
+            (grants_on(&privileges, visit.is_admin()))
         }
-        @if !rights.policies.is_empty() { (policies(&rights)) }
+        @if !privileges.policies.is_empty() { (policies(&privileges)) }
         @if let Some(users) = users { (history(&name, &users, caller.may_observe().is_ok())) }
         @if !batches.is_empty() { section { h2 { "The latest batches that have used it" } (super::batches::table(&batches)) } }
     };
-    Ok(visit.page(&name, "/rights", &content))
+    Ok(visit.page(&name, "/privileges", &content))
 }
 
-fn owners(rights: &ObjectRights) -> Markup {
-    let is_object = |owner: &Grant| owner.name == rights.object.name;
-    let named = rights.owners.iter().map(|owner| {
+fn owners(privileges: &ObjectPrivileges) -> Markup {
+    let is_object = |owner: &Grant| owner.name == privileges.object.name;
+    let named = privileges.owners.iter().map(|owner| {
         let label = if is_object(owner) {
             "Owner"
         } else {
@@ -71,17 +71,17 @@ fn owners(rights: &ObjectRights) -> Markup {
         (label, html! { (owner.to) })
     });
     let named: Vec<_> = named.collect();
-    let last_part = rights.object.name.last().map_or("", String::as_str);
+    let last_part = privileges.object.name.last().map_or("", String::as_str);
     html! {
         section #owner {
-            @match rights.exists {
+            @match privileges.exists {
                 None => p.waiting { "No Spark server can report the owner right now. The owner also has read access, \
                     but is not listed below." },
                 Some(false) => p.waiting {
                     "Spark has no object with this name. Check the schema name. "
-                    a href=(path_with("/rights", "object", last_part)) { "Search the grants for " (last_part) }
+                    a href=(path_with("/privileges", "object", last_part)) { "Search the grants for " (last_part) }
                 },
-                Some(true) if !rights.owners.iter().any(is_object) => p.muted { "The catalog records no owner." },
+                Some(true) if !privileges.owners.iter().any(is_object) => p.muted { "The catalog records no owner." },
                 Some(true) => {}
             }
             @if !named.is_empty() { (facts(&named)) }
@@ -90,24 +90,24 @@ fn owners(rights: &ObjectRights) -> Markup {
 }
 
 /// `user` is a part of the names to show.
-fn readers(rights: &ObjectRights, uri: &Uri, user: &str, listing: &Listing) -> Markup {
-    let matching: Vec<_> = rights
+fn readers(privileges: &ObjectPrivileges, uri: &Uri, user: &str, listing: &Listing) -> Markup {
+    let matching: Vec<_> = privileges
         .readers
         .iter()
         .filter(|(name, _)| name.contains(user))
         .collect();
     html! {
         section #readers {
-            @if rights.is_complete {
-                h2 { "Who may read it, and why " span.muted { (rights.readers.len()) } }
+            @if privileges.is_complete {
+                h2 { "Who may read it, and why " span.muted { (privileges.readers.len()) } }
                 form.search #find-reader method="get" action="/table" {
-                    (hidden("name", rights.object.object()))
+                    (hidden("name", privileges.object.object()))
                     label { "User" input name="user" value=(user); }
                     button { "Search" }
                 }
             } @else { h2 { "May you read it?" } }
             @if matching.is_empty() {
-                p.empty { @if rights.is_complete { "No such user may read it." } @else { "No grant lets you read it. Ask its owner." } }
+                p.empty { @if privileges.is_complete { "No such user may read it." } @else { "No grant lets you read it. Ask its owner." } }
             } @else {
                 table.stacked {
                     (head(&[("User", ""), ("Why", "")]))
@@ -118,45 +118,45 @@ fn readers(rights: &ObjectRights, uri: &Uri, user: &str, listing: &Listing) -> M
                 }
             }
             (listing.links(uri, "users", matching.len()))
-            @if rights.is_complete {
-                p.muted { "Other users can still read this table through a view, with the CODE right, or with the \
-                    PATH right on its files." }
+            @if privileges.is_complete {
+                p.muted { "Other users can still read this table through a view, with the CODE privilege, or with the \
+                    PATH privilege on its files." }
             }
         }
     }
 }
 
-fn grants_on(rights: &ObjectRights, is_admin: bool) -> Markup {
-    let name = rights.object.object();
+fn grants_on(privileges: &ObjectPrivileges, is_admin: bool) -> Markup {
+    let name = privileges.object.object();
     let back = table_path(&name);
-    let rows = rights.grants.iter().take(PAGE_ROWS).map(|record| {
+    let rows = privileges.grants.iter().take(PAGE_ROWS).map(|record| {
         let is_on_object = record
             .grant
             .as_ref()
-            .is_some_and(|it| it.name == rights.object.name);
-        let may_revoke = is_admin || (rights.may_manage && is_on_object);
+            .is_some_and(|it| it.name == privileges.object.name);
+        let may_revoke = is_admin || (privileges.may_manage && is_on_object);
         (record, None, may_revoke.then_some(back.as_str()))
     });
     html! {
         section #grants {
-            h2 { @if rights.is_complete { "Grants " } @else { "Your grants " } span.muted { (rights.grants.len()) } }
+            h2 { @if privileges.is_complete { "Grants " } @else { "Your grants " } span.muted { (privileges.grants.len()) } }
             (grants(rows))
-            @if rights.grants.len() > PAGE_ROWS {
-                p { "These are the first " (PAGE_ROWS) ". " a href=(path_with("/rights", "object", &name)) { "Search the grants" } }
+            @if privileges.grants.len() > PAGE_ROWS {
+                p { "These are the first " (PAGE_ROWS) ". " a href=(path_with("/privileges", "object", &name)) { "Search the grants" } }
             }
         }
-        @if rights.may_manage { section { (new_grant(Some(&rights.object), &back)) } }
+        @if privileges.may_manage { section { (new_grant(Some(&privileges.object), &back)) } }
     }
 }
 
-fn policies(rights: &ObjectRights) -> Markup {
-    let is_table = rights.object.kind() == ObjectKind::Table;
+fn policies(privileges: &ObjectPrivileges) -> Markup {
+    let is_table = privileges.object.kind() == ObjectKind::Table;
     html! {
         section #policies {
-            h2 { @if rights.is_complete { "Policies " } @else { "Policies that concern you " } span.muted { (rights.policies.len()) } }
+            h2 { @if privileges.is_complete { "Policies " } @else { "Policies that concern you " } span.muted { (privileges.policies.len()) } }
             table.stacked {
                 (head(&[("Name", ""), ("Rule", ""), ("Applies to", ""), ("Except", ""), ("Author", "")]))
-                tbody { @for policy in rights.policies.iter().take(PAGE_ROWS) { tr {
+                tbody { @for policy in privileges.policies.iter().take(PAGE_ROWS) { tr {
                     td data-label="Name" { span {
                         (policy.name) @if !is_table { " on " a href=(table_path(&policy.table)) { (policy.table) } }
                     } }
@@ -170,8 +170,8 @@ fn policies(rights: &ObjectRights) -> Markup {
                 } } }
             }
             p.muted {
-                @if rights.policies.len() > PAGE_ROWS { "These are the first " (PAGE_ROWS) ". SHOW POLICIES lists all. " }
-                "Policies do not apply to owners and administrators. Users with the CODE right, or the PATH right on \
+                @if privileges.policies.len() > PAGE_ROWS { "These are the first " (PAGE_ROWS) ". SHOW POLICIES lists all. " }
+                "Policies do not apply to owners and administrators. Users with the CODE privilege, or the PATH privilege on \
                  the table's files, can bypass policies."
             }
         }

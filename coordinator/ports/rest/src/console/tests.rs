@@ -39,7 +39,7 @@ fn failed(code: &str) -> StatementSnapshot {
         usage: None,
         policies: Vec::new(),
         is_past: false,
-        reused_result: None,
+        cached_result: None,
     }
 }
 

@@ -7,7 +7,7 @@ use axum::response::Response;
 use chrono::{Datelike as _, Days, Months, NaiveDate};
 use libra_api::readable_bytes;
 use libra_proto::registry::Usage;
-use libra_service::{DailyUsage, Grouping, ReuseSummary};
+use libra_service::{DailyUsage, Grouping, CacheSummary};
 use libra_storage::history::{NamedUsage, UsageBy};
 use maud::{Markup, html};
 
@@ -47,7 +47,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         .statements
         .daily_usage(&visit.caller, by, period_ms, NAMED_IN_CHART)
         .await?;
-    let summary = services.statements.reuse_summary(&visit.caller).await?;
+    let summary = services.statements.cache_summary(&visit.caller).await?;
     let content = html! {
         h1 { "Usage" }
         form.search method="get" action="/usage" {
@@ -77,7 +77,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
             "Usage appears a few seconds after a statement ends. Libra's Spark plug-in measures it. "
             a href={ "/usage.csv" (with_parameters(uri, &[("since", &since)])) } download="usage.csv" { "Download as CSV" }
         }
-        (reuse(&summary))
+        (result_cache(&summary))
     };
     Ok(visit.page("Usage", "/usage", &content))
 }
@@ -133,7 +133,7 @@ fn table(by: &str, has_links: bool, sums: &[NamedUsage]) -> Markup {
                 (head(&[
                     (by, "capital"), ("Share of the core time", ""), ("Core time", "number"), ("Read", "number"),
                     ("Written", "number"), ("Shuffled", "number"), ("Spilled", "number"), ("Tasks", "number"),
-                    ("Failed tasks", "number"), ("Statements", "number"), ("Reused", "number"),
+                    ("Failed tasks", "number"), ("Statements", "number"), ("Cache hits", "number"),
                 ]))
                 tbody {
                     @for NamedUsage { name, statements, usage } in sums.iter().take(MAX_ROWS) {
@@ -150,7 +150,7 @@ fn table(by: &str, has_links: bool, sums: &[NamedUsage]) -> Markup {
                             td.number data-label="Tasks" { (usage.tasks) }
                             td.number data-label="Failed tasks" { (usage.failed_tasks) }
                             td.number data-label="Statements" { (statements) }
-                            td.number data-label="Reused" { (usage.reused_results) }
+                            td.number data-label="Cache hits" { (usage.cache_hits) }
                         }
                     }
                 }
@@ -159,24 +159,24 @@ fn table(by: &str, has_links: bool, sums: &[NamedUsage]) -> Markup {
     }
 }
 
-/// What the reuse of results has saved lately, and what prevents it most often.
-fn reuse(summary: &ReuseSummary) -> Markup {
-    let share = percent(summary.reused, summary.queries);
+/// What the result cache has saved lately, and the most frequent miss reasons.
+fn result_cache(summary: &CacheSummary) -> Markup {
+    let share = percent(summary.hits, summary.queries);
     html! {
-        section.about #reuse {
-            h2 { "Reuse of results " span.muted { "in the latest " (summary.queries) " queries" } }
-            @if !summary.is_on { p { "Reuse is off. The setting " code { "results.reuse" } " switches it on." } }
+        section.about #cache {
+            h2 { "Result cache " span.muted { "in the latest " (summary.queries) " queries" } }
+            @if !summary.is_on { p { "The result cache is off. The setting " code { "results.cache" } " switches it on." } }
             (facts(&[
-                ("Got an earlier result", html! { (summary.reused) (format!(" ({share:.0} %)")) }),
-                ("Answered without Spark", html! { (summary.shortcut_hits) }),
+                ("Cache hits", html! { (summary.hits) (format!(" ({share:.0} %)")) }),
+                ("Answered without Spark", html! { (summary.coordinator_hits) }),
                 ("Core time saved", html! { (duration(summary.saved_core_ms)) }),
             ]))
             @if !summary.blockers.is_empty() {
-                p { "These writers suspend shortcuts now: " (summary.blockers.join(", ")) ". A pool with " code { "maxStalenessSeconds" } " tolerates them." }
+                p { "These writers suspend the coordinator cache now: " (summary.blockers.join(", ")) ". A pool with " code { "maxStalenessSeconds" } " tolerates them." }
             }
             @if !summary.refusals.is_empty() {
                 table {
-                    (head(&[("No reuse or no shortcut, because", "wide"), ("Queries", "number")]))
+                    (head(&[("Miss reason", "wide"), ("Queries", "number")]))
                     tbody {
                         @for (reason, count) in summary.refusals.iter().take(10) {
                             tr { td.wide { (reason) } td.number { (count) } }

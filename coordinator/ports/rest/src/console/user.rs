@@ -1,8 +1,8 @@
-//! `/users/{user}`: a user's groups, rights and tokens.
+//! `/users/{user}`: a user's groups, privileges and tokens.
 
 use axum::extract::Form;
 use axum::response::Response;
-use libra_proto::admin::{HandOverResponse, User, UserWork};
+use libra_proto::admin::{ReassignOwnedResponse, User, UserWork};
 use libra_service::Role;
 use maud::{Markup, html};
 use serde::Deserialize;
@@ -12,7 +12,7 @@ use super::page::{Visit, redirect_to};
 use super::parts::{facts, head, hidden, state, time};
 use super::query::{of_form, statements_with};
 use super::users::{authentication_note, group_link, last_seen, last_use, outcome, user_state};
-use super::{rights, tokens};
+use super::{privileges, tokens};
 use crate::extract::UserPath;
 use crate::problem::Problem;
 
@@ -26,7 +26,7 @@ async fn page(visit: &Visit, name: &str, sentences: &[String]) -> Result<Respons
     query.finish()?;
     let details = visit.api.services().users.user(&visit.caller, name).await?;
     let user = details.user.unwrap_or_default();
-    let rights = rights::of_user(visit, name).await?;
+    let privileges = privileges::of_user(visit, name).await?;
     let content = html! {
         h1 { "User " (name) " " (state(user_state(&user))) }
         (authentication_note(visit))
@@ -36,7 +36,7 @@ async fn page(visit: &Visit, name: &str, sentences: &[String]) -> Result<Respons
         }
         (summary(&user, &details.work.unwrap_or_default()))
         (groups(visit, &user))
-        (rights)
+        (privileges)
         @if !details.tokens.is_empty() {
             h2 { "Tokens" }
             (listing.show(visit.head.uri(), "tokens", &details.tokens, |it| tokens::table(visit, it)))
@@ -87,9 +87,9 @@ fn groups(visit: &Visit, user: &User) -> Markup {
 fn leaving(visit: &Visit, user: &User) -> Markup {
     let name = &user.name;
     let disable = html! { button.danger data-confirm={ "Disable " (name) "? Their sessions, statements and batches end now." } { "Disable" } };
-    let hand_over = html! {
+    let reassign_owned = html! {
         label { "New owner of all tables, views and schemas" input name="to" required maxlength="128"; }
-        button data-confirm={ "Hand over all that " (name) " owns?" } { "Hand over" }
+        button data-confirm={ "Reassign all that " (name) " owns?" } { "Reassign" }
     };
     html! {
         section #leaving {
@@ -99,7 +99,7 @@ fn leaving(visit: &Visit, user: &User) -> Markup {
             } @else if visit.caller.user().as_str() != name {
                 (form(user, "disable", "search", &disable))
             }
-            (form(user, "hand-over", "search", &hand_over))
+            (form(user, "reassign-owned", "search", &reassign_owned))
         }
     }
 }
@@ -121,7 +121,7 @@ pub(super) enum UserForm {
     Leave { group: String },
     Disable,
     Enable,
-    HandOver { to: String },
+    ReassignOwned { to: String },
 }
 
 pub(super) async fn change(
@@ -154,12 +154,12 @@ pub(super) async fn change(
                 .changed
         }
         UserForm::Enable => services.users.enable_user(caller, name).await?.changed,
-        UserForm::HandOver { to } => {
-            let handed = services
-                .rights
-                .hand_over(&visit.head.patient_caller(&visit.api), name, to.trim())
+        UserForm::ReassignOwned { to } => {
+            let reassigned = services
+                .privileges
+                .reassign_owned(&visit.head.patient_caller(&visit.api), name, to.trim())
                 .await?;
-            return page(&visit, name, &describe(handed, name, to.trim())).await;
+            return page(&visit, name, &describe(reassigned, name, to.trim())).await;
         }
     };
     if !has_changed {
@@ -172,13 +172,13 @@ pub(super) async fn change(
     })
 }
 
-fn describe(handed: HandOverResponse, from: &str, to: &str) -> Vec<String> {
-    let mut sentences = handed.failures;
-    if !handed.objects.is_empty() {
-        sentences.push(format!("{to} has got: {}.", handed.objects.join(", ")));
+fn describe(reassigned: ReassignOwnedResponse, from: &str, to: &str) -> Vec<String> {
+    let mut sentences = reassigned.failures;
+    if !reassigned.objects.is_empty() {
+        sentences.push(format!("{to} has got: {}.", reassigned.objects.join(", ")));
     } else if sentences.is_empty() {
         sentences.push(format!("Nothing was changed: {from} owns nothing."));
     }
-    sentences.extend(handed.warnings);
+    sentences.extend(reassigned.warnings);
     sentences
 }

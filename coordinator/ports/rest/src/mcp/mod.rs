@@ -30,7 +30,7 @@ use futures::{Stream, StreamExt as _, stream};
 use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
 use libra_config::McpMode;
-use libra_middleware::{Access, POOL, parse_header, statement_tags, wants_reuse};
+use libra_middleware::{Access, POOL, parse_header, statement_tags, wants_cache};
 use libra_service::{Agent, Caller, ErrorCode, Limit, PoolName, ServiceError};
 use tokio::time::{Instant, sleep};
 
@@ -103,7 +103,7 @@ async fn call_tool(
             name: message.client_name(headers),
             pool: parse_header::<PoolName>(headers, POOL)?.map(|it| it.to_string()),
             tags: statement_tags(headers),
-            reuse: wants_reuse(headers)?,
+            cache: wants_cache(headers)?,
         };
         let mut arguments = Arguments::parse(message.tool(), &message.params["arguments"])?;
         ignored = std::mem::take(&mut arguments.ignored);

@@ -68,7 +68,7 @@ fn refusal(path: &str, method: &str, status: &str) -> Option<Value> {
         "409" if path.contains("/pools/") => refused(ErrorCode::PoolInUse),
         "409" if path.ends_with("/statements") => refused(ErrorCode::SessionClosed),
         "409" if method == "DELETE" => ServiceError::mode_shared(),
-        "429" => ServiceError::share_reached(Limit::Requests, 2_000, 1_000),
+        "429" => ServiceError::quota_exceeded(Limit::Requests, 2_000, 1_000),
         "503" => ServiceError::no_leader(false),
         _ => {
             let mut codes = ErrorCode::ALL.iter();

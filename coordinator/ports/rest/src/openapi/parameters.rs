@@ -131,7 +131,7 @@ fn format_of(path: &str, parameter: &str) -> Option<ObjectBuilder> {
         "name" if path.contains("/files/") => FILE_NAME,
         "Idempotency-Key" => KEY,
         "X-Libra-User" => USER,
-        "user" if !path.contains("/rights") => USER,
+        "user" if !path.contains("/privileges") => USER,
         "Last-Event-ID" => EVENT_ID,
         "state" => return Some(text.enum_values(Some(STATES.map(|(word, _)| word)))),
         "bigint" => return Some(text.enum_values(Some(["number", "string"]))),

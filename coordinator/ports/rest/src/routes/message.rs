@@ -56,8 +56,8 @@ mod tests {
             "executors": 0, "serverGroup": "", "slots": 0
         });
         let expected = json!({
-            "name": "", "kind": "unknown", "pools": [], "need": 0, "why": "", "servers": [server],
-            "parkedSessions": 0, "changes": [], "samples": []
+            "name": "", "kind": "unknown", "pools": [], "desiredServers": 0, "why": "", "servers": [server],
+            "suspendedSessions": 0, "changes": [], "samples": []
         });
         assert_eq!(body, expected);
     }

@@ -13,7 +13,7 @@ pub(crate) mod pools;
 pub(crate) mod present;
 pub(crate) mod profile;
 pub(crate) mod result;
-pub(crate) mod rights;
+pub(crate) mod privileges;
 pub(crate) mod server_groups;
 pub(crate) mod sessions;
 pub(crate) mod settings;
@@ -77,13 +77,13 @@ pub(crate) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(users::get))
         .routes(routes!(users::disable))
         .routes(routes!(users::enable))
-        .routes(routes!(users::hand_over))
+        .routes(routes!(users::reassign_owned))
         .routes(routes!(groups::list))
         .routes(routes!(groups::get))
         .routes(routes!(groups::add, groups::remove))
-        .routes(routes!(rights::list, rights::grant, rights::revoke))
-        .routes(routes!(rights::reasons))
-        .routes(routes!(rights::policies))
+        .routes(routes!(privileges::list, privileges::grant, privileges::revoke))
+        .routes(routes!(privileges::reasons))
+        .routes(routes!(privileges::policies))
         .routes(routes!(settings::list, settings::change))
         .routes(routes!(cluster::get))
         .routes(routes!(me::get))

@@ -61,7 +61,7 @@ fn with_summary(
         view.reconnecting = reconnects.then_some(true);
     }
     view.waiting_for = snapshot.waiting_for.clone().map(WaitingFor::from);
-    view.reused_from = caller
+    view.cache.source_job_id = caller
         .visible_source(&snapshot.record)
         .map(|job| job.to_string());
     view.spark_busy = snapshot.is_spark_busy.then_some(true);

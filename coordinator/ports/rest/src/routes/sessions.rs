@@ -184,7 +184,7 @@ pub(crate) fn view(caller: &Caller, snapshot: &SessionSnapshot) -> Session {
         },
         epoch: record.epoch,
         server_group: record.group().to_owned(),
-        parked: record.is_parked(),
+        suspended: record.is_suspended(),
         server: snapshot
             .server
             .as_ref()
@@ -205,7 +205,7 @@ pub(crate) fn view(caller: &Caller, snapshot: &SessionSnapshot) -> Session {
         active_statements: active.collect(),
         resets: resets.collect(),
         moves: moves.collect(),
-        stays: losses(record, snapshot.spark_state.as_deref(), &snapshot.active),
+        move_blockers: losses(record, snapshot.spark_state.as_deref(), &snapshot.active),
         error: record.error.as_ref().map(Error::of),
     }
 }
@@ -253,8 +253,8 @@ mod tests {
         let names: Vec<_> = json.as_object().unwrap().keys().cloned().collect();
         assert_eq!(
             names.join(" "),
-            "activeStatements appId conf createdAt epoch error lastActivity mode moves owner parked resets server \
-             serverGroup sessionId sparkSessionId sparkUiUrl sparkVersion state statements stays user"
+            "activeStatements appId conf createdAt epoch error lastActivity mode moves owner resets server \
+             serverGroup sessionId sparkSessionId sparkUiUrl sparkVersion state statements stays suspended user"
         );
     }
 }

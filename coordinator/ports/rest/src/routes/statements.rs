@@ -44,7 +44,7 @@ const DEFAULT_WAIT: Duration = Duration::from_secs(10);
         ("Idempotency-Key" = Option<String>, Header, description =
             super::IDEMPOTENCY_KEY_HELP),
         ("X-Libra-User" = Option<String>, Header, description = "The user as whom the request runs"),
-        ("X-Libra-Reuse" = Option<bool>, Header, description =
+        ("X-Libra-Cache" = Option<bool>, Header, description =
             "`false`: Spark runs the query, even if its result is cached"),
         ("X-Libra-Client-Session" = Option<String>, Header, pattern = "^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$", description =
             "A UUID chosen by your program. Statements with this UUID run in a separate Spark session, not in the \
@@ -117,10 +117,10 @@ fn submission(
     let submission = Submission {
         session,
         request: SubmitRequest {
-            reuse: body
+            cache: body
                 .value
-                .reuse
-                .or(libra_middleware::wants_reuse(head.headers())?),
+                .cache
+                .or(libra_middleware::wants_cache(head.headers())?),
             ..body.value
         },
         idempotency_key,

@@ -41,7 +41,7 @@ const CSV_HEADER: [&str; 14] = [
     "coreWaitSeconds",
     "preemptedTasks",
     "preemptedCoreSeconds",
-    "reusedResults",
+    "cacheHits",
     "savedCoreSeconds",
 ];
 
@@ -108,7 +108,7 @@ fn view(sum: NamedUsage) -> UsageSum {
         name: sum.name,
         statements: sum.statements,
         usage: sum.usage.into(),
-        reused_results: sum.usage.reused_results,
+        cache_hits: sum.usage.cache_hits,
         saved_core_seconds: sum.usage.saved_core_ms as f64 / 1_000.0,
     }
 }
@@ -124,7 +124,7 @@ fn csv(usage: &[UsageSum]) -> csv::Result<Vec<u8>> {
             &sum.name,
             sum.statements,
             sum.usage,
-            sum.reused_results,
+            sum.cache_hits,
             sum.saved_core_seconds,
         ))?;
     }

@@ -2,8 +2,8 @@
 
 use axum::extract::State;
 use axum::response::Response;
-use libra_api::HandOverRequest;
-use libra_proto::admin::{ChangeUserResponse, HandOverResponse, ListUsersResponse, User};
+use libra_api::ReassignOwnedRequest;
+use libra_proto::admin::{ChangeUserResponse, ReassignOwnedResponse, ListUsersResponse, User};
 
 use super::message::respond;
 use super::{Head, NoQuery};
@@ -88,22 +88,22 @@ pub(crate) async fn enable(
 }
 
 /// Gives all that a user owns to another one. After a timeout or after `failures`, repeat the request.
-#[utoipa::path(post, path = "/api/v1/users/{user}/hand-over", operation_id = "handOver", tag = "users",
-    request_body = HandOverRequest,
+#[utoipa::path(post, path = "/api/v1/users/{user}/reassign-owned", operation_id = "reassignOwned", tag = "users",
+    request_body = ReassignOwnedRequest,
     responses(
-        (status = 200, description = "What was handed over, and what was not", body = HandOverResponse),
+        (status = 200, description = "What was reassigned, and what was not", body = ReassignOwnedResponse),
     ))]
-pub(crate) async fn hand_over(
+pub(crate) async fn reassign_owned(
     State(api): State<Api>,
     UserPath(user): UserPath,
     head: Head,
-    body: JsonBody<HandOverRequest>,
+    body: JsonBody<ReassignOwnedRequest>,
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
     let outcome = api
         .services()
-        .rights
-        .hand_over(&head.patient_caller(&api), user.as_str(), &body.value.to)
+        .privileges
+        .reassign_owned(&head.patient_caller(&api), user.as_str(), &body.value.to)
         .await?;
     Ok(respond(outcome))
 }

@@ -246,7 +246,7 @@ def attack_19_another_writer_comes_before_a_late_commit_of_delta(loss):
     other = Write(loss.user, write.table).start()
     until("it waits for the lock", lambda: other.client.done() or "table" in loss.user.current(other.statement).get("waitingFor", {}))
     yield HEALED
-    # After the proof of death, and well within `lateRequestSeconds`.
+    # After confirmed termination, and well within `lateRequestSeconds`.
     time.sleep(10)
     land_or_lose(write, "lands")
     equal(other.end(), SUCCEEDED)
@@ -255,7 +255,7 @@ def attack_19_another_writer_comes_before_a_late_commit_of_delta(loss):
 
 
 @attack("fence", "delta", "iceberg")
-def the_fence_command_proves_death(loss, format):
+def the_fence_command_confirms_termination(loss, format):
     write = new_write(loss.user, format).run_to(COMMIT[format])
     yield HEALED
     write.check(RAN_AGAIN)

@@ -190,7 +190,7 @@ class Loss:
         self.advance(HEALED)
         if self.fault == "fence":
             target.unlink()
-            # Only now, because the new process would be a proof of death too.
+            # Only now, because the new process would confirm the termination too.
             control("restart_server", self.server)
         for hold in control("held"):
             control("discard", hold)

@@ -56,7 +56,7 @@ const SPARK_SETTINGS: &[(&str, &str)] = &[
         "-Diceberg.worker.num-threads=32",
     ),
 ];
-/// Kills the process whose id the script has put beside it. Without that file it fails, which is no proof of death.
+/// Kills the process whose id the script has put beside it. Without that file it fails, which confirms no termination.
 const FENCE_COMMAND: &str = "#!/bin/sh\n[ \"$1\" = 127.0.0.1 ] && kill -9 \"$(cat \"$0.pid\")\"\n";
 
 /// Spark is killed or paused during writes to Parquet, Delta and Iceberg on s3a: 300 writes (short: 30), and fixed attacks.

@@ -26,7 +26,7 @@ COMMIT = {
 }
 # A case is a generator that yields the stage for which it waits:
 # - PREPARED: all cases have their tables, and most are held. A request that is held from now on may block other writes.
-# - LOST: the server is dead or paused, and Libra has no proof of death.
+# - LOST: the server is dead or paused, and its termination is not confirmed.
 # - HEALED: the server is restarted, or has woken and finished its work.
 PREPARED, LOST, HEALED = range(3)
 # How a write can end.
@@ -146,9 +146,9 @@ class Table:
         return self
 
     def read(self, user):
-        # Only the proof of death frees the lock of a commit of plain files.
+        # Only confirmed termination frees the lock of a commit of plain files.
         select = f"SELECT marker FROM {self.name}"
-        ended = until("the table is free", lambda: "LIBRA_TABLE_HALF_WRITTEN" not in str(it := user.run(select)) and it)
+        ended = until("the table is free", lambda: "LIBRA_TABLE_INCOMPLETE_COMMIT" not in str(it := user.run(select)) and it)
         missing = ("NOT_FOUND", "UNABLE_TO_INFER_SCHEMA", "DOES_NOT_EXIST")
         if not self.rows and any(it in ended.get("error", {}).get("message", "") for it in missing):
             return {}

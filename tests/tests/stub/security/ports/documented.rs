@@ -56,7 +56,7 @@ pub(super) fn check_commands(rows: &[Row]) -> Result<()> {
             .find(|it| it.operation == operation)
             .context("no row")?;
         let allowed = [Nobody, Viewer, Alice, Admin].map(|caller| {
-            match row.right.as_bytes()[caller as usize] {
+            match row.permissions.as_bytes()[caller as usize] {
                 b'?' | b'-' => "no",
                 _ => "yes",
             }

@@ -7,7 +7,7 @@ use arrow_flight::{Action, FlightData, FlightDescriptor, FlightInfo, Ticket};
 use prost::Message;
 
 use super::rows::{CANCEL, KNOWN, READ_RESULT, RUN};
-use super::{Port, Request, Right, Row};
+use super::{Port, Request, Permissions, Row};
 
 /// The methods of the protocol.
 const METHODS: [&str; 10] = [
@@ -134,18 +134,18 @@ pub(super) fn rows(job: &str) -> Vec<Row> {
     rows
 }
 
-fn row(method: &str, what: &str, message: Vec<u8>, right: Right) -> Row {
+fn row(method: &str, what: &str, message: Vec<u8>, permissions: Permissions) -> Row {
     let path = format!("/arrow.flight.protocol.FlightService/{method}");
     Row {
         operation: format!("FlightService/{method}{what}"),
-        right,
+        permissions,
         request: Request::Grpc(Port::Flight, path, message),
     }
 }
 
 /// A method whose message does not matter.
-fn plain(method: &str, right: Right) -> Row {
-    row(method, "", Vec::new(), right)
+fn plain(method: &str, permissions: Permissions) -> Row {
+    row(method, "", Vec::new(), permissions)
 }
 
 /// Name of the command as in [`operations`], after ` + `.
@@ -158,28 +158,28 @@ fn descriptor<T: ProstMessageExt>(command: &T) -> FlightDescriptor {
     FlightDescriptor::new_cmd(command.as_any().encode_to_vec())
 }
 
-fn with_command<T: ProstMessageExt>(method: &str, command: &T, right: Right) -> Row {
+fn with_command<T: ProstMessageExt>(method: &str, command: &T, permissions: Permissions) -> Row {
     let message = descriptor(command).encode_to_vec();
-    row(method, &name::<T>(), message, right)
+    row(method, &name::<T>(), message, permissions)
 }
 
-fn do_get<T: ProstMessageExt>(command: &T, right: Right) -> Row {
+fn do_get<T: ProstMessageExt>(command: &T, permissions: Permissions) -> Row {
     let ticket = Ticket::new(command.as_any().encode_to_vec());
-    row("DoGet", &name::<T>(), ticket.encode_to_vec(), right)
+    row("DoGet", &name::<T>(), ticket.encode_to_vec(), permissions)
 }
 
-fn do_put<T: ProstMessageExt>(command: &T, right: Right) -> Row {
+fn do_put<T: ProstMessageExt>(command: &T, permissions: Permissions) -> Row {
     let message = FlightData::new().with_descriptor(descriptor(command));
-    row("DoPut", &name::<T>(), message.encode_to_vec(), right)
+    row("DoPut", &name::<T>(), message.encode_to_vec(), permissions)
 }
 
-fn action(kind: &str, body: Vec<u8>, right: Right) -> Row {
+fn action(kind: &str, body: Vec<u8>, permissions: Permissions) -> Row {
     let message = Action::new(kind, body);
-    row("DoAction", "", message.encode_to_vec(), right)
+    row("DoAction", "", message.encode_to_vec(), permissions)
 }
 
-fn sql_action<T: ProstMessageExt>(kind: &str, request: &T, right: Right) -> Row {
+fn sql_action<T: ProstMessageExt>(kind: &str, request: &T, permissions: Permissions) -> Row {
     let body = request.as_any().encode_to_vec();
     let message = Action::new(kind, body);
-    row("DoAction", &name::<T>(), message.encode_to_vec(), right)
+    row("DoAction", &name::<T>(), message.encode_to_vec(), permissions)
 }

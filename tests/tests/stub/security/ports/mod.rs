@@ -1,4 +1,4 @@
-//! One table of access rights: all operations of all ports, for each kind of caller.
+//! One table of permissions: all operations of all ports, for each kind of caller.
 //!
 //! - `rows`: the table. `flight`, `thrift`: its rows for these ports.
 //! - `callers`: the callers, and how they send requests.
@@ -26,14 +26,14 @@ use callers::{Caller, World};
 /// Expected results of an operation: one character for each caller, in the order of [`Caller::ALL`].
 ///
 /// `+`: allowed. `?`: a valid credential is missing. `-`: forbidden. `0`: not found.
-pub(crate) type Right = &'static str;
+pub(crate) type Permissions = &'static str;
 
 /// One line of the table.
 #[derive(Debug)]
 pub(crate) struct Row {
     /// Name of the operation at its port. With Flight SQL `METHOD + COMMAND`, if the message has a command.
     pub(crate) operation: String,
-    pub(crate) right: Right,
+    pub(crate) permissions: Permissions,
     pub(crate) request: Request,
 }
 
@@ -56,7 +56,7 @@ pub(crate) enum Port {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn access_rights_hold_for_each_caller_and_operation_on_all_ports() -> Result<()> {
+async fn permissions_hold_for_each_caller_and_operation_on_all_ports() -> Result<()> {
     let (stub, certificates) = (stub().await?, Certificates::new(&[]).await?);
     let mut node = Libra::on(stub.connection_string())
         // Only the caller with a node's certificate uses TLS.
@@ -91,7 +91,7 @@ async fn access_rights_hold_for_each_caller_and_operation_on_all_ports() -> Resu
     let cells = rows.iter().flat_map(|row| {
         Caller::ALL
             .into_iter()
-            .zip(row.right.chars())
+            .zip(row.permissions.chars())
             .map(move |(caller, expected)| (row, caller, expected))
     });
     // Callers without a valid credential change nothing, so they ask at the same time. They come last: the audit has
@@ -152,7 +152,7 @@ fn check_refusals(audit: &[Value], rows: &[Row]) -> Result<()> {
         .collect();
     let mut missing = Vec::new();
     for row in rows {
-        let cells = Caller::ALL.into_iter().zip(row.right.chars());
+        let cells = Caller::ALL.into_iter().zip(row.permissions.chars());
         for (caller, _) in
             cells.filter(|(caller, it)| caller.is_user() && is_audited_refusal(row, *it))
         {
@@ -170,7 +170,7 @@ fn check_refusals(audit: &[Value], rows: &[Row]) -> Result<()> {
 /// only their own sessions, so `0` means there that the object does not exist.
 fn is_audited_refusal(row: &Row, cell: char) -> bool {
     let has_own = matches!(row.request, Request::Grpc(Port::Connect, ..));
-    cell == '-' || (cell == '0' && !has_own && row.right.contains('+'))
+    cell == '-' || (cell == '0' && !has_own && row.permissions.contains('+'))
 }
 
 /// Name of the request in the audit log.

@@ -1,4 +1,4 @@
-//! The table of access rights. [`Right`] explains its characters.
+//! The table of permissions. [`Permissions`] explains its characters.
 
 use libra_proto::admin::restore_request::Part;
 use libra_proto::admin::*;
@@ -9,33 +9,33 @@ use libra_proto::spark::{
 use prost::Message;
 
 use super::callers::{CLIENT_OPERATION, CLIENT_SESSION, World};
-use super::{Port, Request, Right, Row, flight, thrift};
+use super::{Port, Request, Permissions, Row, flight, thrift};
 use crate::support::execute_request;
 
 //                         nobody, guesser, expired, revoked, viewer, bob, alice, admin, node
 /// Allowed without a credential.
-const OPEN: Right = "+++++++++";
+const OPEN: Permissions = "+++++++++";
 /// Allowed with any valid credential.
-pub(super) const KNOWN: Right = "????++++?";
+pub(super) const KNOWN: Permissions = "????++++?";
 /// Allowed for users who may run statements.
-pub(super) const RUN: Right = "????-+++?";
+pub(super) const RUN: Permissions = "????-+++?";
 /// Reads the state of the cluster.
-const OBSERVE: Right = "????+--+?";
-const ADMINISTER: Right = "????---+?";
+const OBSERVE: Permissions = "????+--+?";
+const ADMINISTER: Permissions = "????---+?";
 /// Reads who Alice is.
-const SEE_ALICE: Right = "????+-++?";
+const SEE_ALICE: Permissions = "????+-++?";
 /// Reads an object of Alice. Other users write her session as `alice@alice`, because they may have a session
 /// `alice` too.
-const SEE: Right = "????+0++?";
-const CHANGE: Right = "????-0++?";
+const SEE: Permissions = "????+0++?";
+const CHANGE: Permissions = "????-0++?";
 /// Reads a statement of Alice. The token that started the statement can do that for a while after it has expired.
-const SEE_STATEMENT: Right = "??+?+0++?";
-pub(super) const READ_RESULT: Right = "??+?-0++?";
-pub(super) const CANCEL: Right = "??+?-0++?";
+const SEE_STATEMENT: Permissions = "??+?+0++?";
+pub(super) const READ_RESULT: Permissions = "??+?-0++?";
+pub(super) const CANCEL: Permissions = "??+?-0++?";
 /// Accesses an operation in Alice's session on the Spark Connect port, where users see only their own sessions.
-const OWN_OPERATION: Right = "??+?00+0?";
+const OWN_OPERATION: Permissions = "??+?00+0?";
 /// Needs a secret that is not a credential. No caller has it.
-const OTHER_SECRET: Right = "?????????";
+const OTHER_SECRET: Permissions = "?????????";
 
 pub(super) fn all(world: &World) -> Vec<Row> {
     let mut rows = rest(world);
@@ -50,8 +50,8 @@ pub(super) fn all(world: &World) -> Vec<Row> {
 
 /// Rows for HTTP, from a request, its body and the expected results. A path parameter is written as `{name=value}`.
 /// Without a value, it is the id of Alice's session, statement or batch.
-fn over_http(rows: Vec<(&str, &str, Right)>, world: &World) -> Vec<Row> {
-    let row = |(line, body, right): (&str, &str, Right)| {
+fn over_http(rows: Vec<(&str, &str, Permissions)>, world: &World) -> Vec<Row> {
+    let row = |(line, body, permissions): (&str, &str, Permissions)| {
         let (route, query) = line.split_at(line.find('?').unwrap_or(line.len()));
         let (names, values): (Vec<_>, Vec<_>) = route
             .split('/')
@@ -72,7 +72,7 @@ fn over_http(rows: Vec<(&str, &str, Right)>, world: &World) -> Vec<Row> {
             .replace("{statement}", &world.livy_statement.to_string());
         Row {
             operation: names.join("/"),
-            right,
+            permissions,
             request: Request::Rest(request + query, body.to_owned()),
         }
     };
@@ -83,7 +83,7 @@ fn over_http(rows: Vec<(&str, &str, Right)>, world: &World) -> Vec<Row> {
 fn rest(world: &World) -> Vec<Row> {
     let submit = r#"{"code": "SELECT 1"}"#;
     let pool = r#"{"weight": 1, "minShare": 0, "schedulingMode": "FAIR"}"#;
-    let rights = r#"{"right": "SELECT", "object": "a.b", "to": "user:x"}"#;
+    let grant = r#"{"privilege": "SELECT", "object": "a.b", "to": "user:x"}"#;
     let settings = r#"{"session.max-sessions": 99}"#;
     over_http(vec![
         ("GET /actuator", "", OPEN),
@@ -130,17 +130,17 @@ fn rest(world: &World) -> Vec<Row> {
         ("GET /api/v1/users/{user=alice}", "", SEE_ALICE),
         ("POST /api/v1/users/{user=x}/disable?force=true", "", ADMINISTER),
         ("POST /api/v1/users/{user=x}/enable", "", ADMINISTER),
-        ("POST /api/v1/users/{user=x}/hand-over", r#"{"to": "bob"}"#, ADMINISTER),
+        ("POST /api/v1/users/{user=x}/reassign-owned", r#"{"to": "bob"}"#, ADMINISTER),
         ("PUT /api/v1/groups/{group=g}/members/{user=alice}", "", ADMINISTER),
         ("GET /api/v1/groups", "", OBSERVE),
         ("GET /api/v1/groups/{group=g}", "", OBSERVE),
         ("DELETE /api/v1/groups/{group=g}/members/{user=alice}", "", ADMINISTER),
-        ("GET /api/v1/rights", "", KNOWN),
-        ("GET /api/v1/rights/reasons?user=x", "", OBSERVE),
+        ("GET /api/v1/privileges", "", KNOWN),
+        ("GET /api/v1/privileges/reasons?user=x", "", OBSERVE),
         ("GET /api/v1/policies", "", KNOWN),
         ("GET /api/v1/policies?user=x", "", OBSERVE),
-        ("POST /api/v1/rights", rights, ADMINISTER),
-        ("DELETE /api/v1/rights", rights, ADMINISTER),
+        ("POST /api/v1/privileges", grant, ADMINISTER),
+        ("DELETE /api/v1/privileges", grant, ADMINISTER),
         ("GET /api/v1/settings", "", OBSERVE),
         ("PATCH /api/v1/settings", settings, ADMINISTER),
         ("GET /api/v1/usage", "", KNOWN),
@@ -205,10 +205,10 @@ fn console(world: &World) -> Vec<Row> {
         ("POST /locks/release", "owner=sc://nowhere:1", ADMINISTER),
         ("GET /settings", "", OBSERVE),
         ("POST /settings", "session.max-sessions=98", ADMINISTER),
-        ("GET /rights", "", KNOWN),
-        ("POST /rights", "right=SELECT&object=a.b&to=everyone", ADMINISTER),
-        ("POST /rights/revoke", "right=SELECT&object=a.b&to=everyone", ADMINISTER),
-        ("GET /rights/reasons?user=x", "", OBSERVE),
+        ("GET /privileges", "", KNOWN),
+        ("POST /privileges", "privilege=SELECT&object=a.b&to=everyone", ADMINISTER),
+        ("POST /privileges/revoke", "privilege=SELECT&object=a.b&to=everyone", ADMINISTER),
+        ("GET /privileges/reasons?user=x", "", OBSERVE),
         ("GET /table?name=a.b", "", KNOWN),
         ("GET /users", "", OBSERVE),
         ("GET /users/{user=alice}", "", SEE_ALICE),
@@ -260,9 +260,9 @@ fn livy(world: &World) -> Vec<Row> {
 fn admin(job: &str) -> Vec<Row> {
     let session_id = || "alice@alice".to_owned();
     let none = || "none".to_owned();
-    let row = |(name, right, message): (&str, Right, Vec<u8>)| Row {
+    let row = |(name, permissions, message): (&str, Permissions, Vec<u8>)| Row {
         operation: format!("Admin/{name}"),
-        right,
+        permissions,
         request: Request::Grpc(Port::Admin, format!("/libra.admin.v1.Admin/{name}"), message),
     };
     let restore = RestoreRequest { part: Some(Part::Data(vec![1].into())) };
@@ -302,7 +302,7 @@ fn admin(job: &str) -> Vec<Row> {
         ("AddServer", ADMINISTER, empty()),
         ("ChangeServer", "????---0?", empty()),
         ("RemoveServer", "????---0?", empty()),
-        ("ListPromises", OBSERVE, empty()),
+        ("ListGuarantees", OBSERVE, empty()),
         ("ListLocks", OBSERVE, empty()),
         ("ReleaseLocks", ADMINISTER, empty()),
         ("ListTokens", ADMINISTER, empty()),
@@ -312,7 +312,7 @@ fn admin(job: &str) -> Vec<Row> {
         ("GetUser", SEE_ALICE, GetUserRequest { name: "alice".to_owned() }.encode_to_vec()),
         ("DisableUser", ADMINISTER, empty()),
         ("EnableUser", "????---0?", empty()),
-        ("HandOver", ADMINISTER, empty()),
+        ("ReassignOwned", ADMINISTER, empty()),
         ("ListGroups", OBSERVE, empty()),
         ("ChangeGroup", ADMINISTER, empty()),
         ("ListGrants", OBSERVE, empty()),
@@ -330,9 +330,9 @@ fn admin(job: &str) -> Vec<Row> {
 /// Spark Connect. With the session id `new`, each user creates a session.
 #[rustfmt::skip]
 fn connect() -> Vec<Row> {
-    let row = |(name, right, message): (&str, Right, Vec<u8>)| Row {
+    let row = |(name, permissions, message): (&str, Permissions, Vec<u8>)| Row {
         operation: format!("SparkConnectService/{name}"),
-        right,
+        permissions,
         request: Request::Grpc(Port::Connect, format!("/spark.connect.SparkConnectService/{name}"), message),
     };
     let (session_id, operation_id) = (CLIENT_SESSION.to_owned(), CLIENT_OPERATION.to_owned());

@@ -3,17 +3,17 @@
 use anyhow::{Context as _, Result};
 
 use super::rows::RUN;
-use super::{Request, Right, Row};
+use super::{Request, Permissions, Row};
 
 /// Uses Alice's session, or a statement in it. Only she and administrators find them.
-const SESSION: Right = "????00++?";
-const OPERATION: Right = "??+?00++?";
+const SESSION: Permissions = "????00++?";
+const OPERATION: Permissions = "??+?00++?";
 
 /// `session` and `operation` are the identifiers in two handles of Alice.
 pub(super) fn rows([session, operation]: &[Vec<u8>; 2]) -> Vec<Row> {
-    let row = |method: &str, right, identifier: &[u8]| Row {
+    let row = |method: &str, permissions, identifier: &[u8]| Row {
         operation: format!("Thrift/{method}"),
-        right,
+        permissions,
         request: Request::Thrift(method.to_owned(), identifier.to_vec()),
     };
     let on_operation = "GetOperationStatus GetQueryId GetResultSetMetadata FetchResults CancelOperation CloseOperation";

@@ -18,7 +18,7 @@ const SEARCHES: &str = "
     text=select&user=user-300 text=ORDERS_2024+where&state=failed text=select+select";
 const PAGES: &str = "
     / /?period=day /sessions /sessions/open-0 /batches /sql /pools /pools?change=default /servers /settings /users
-    /users/user-0 /groups /tokens /rights /rights?user=user-0 /table?name=spark_catalog.shop.orders_eu
+    /users/user-0 /groups /tokens /privileges /privileges?user=user-0 /table?name=spark_catalog.shop.orders_eu
     /usage /usage?by=group /usage?by=pool /usage?by=tag /usage?since=2020-01-01 /usage?by=tag&since=2020-01-01
     /statements /statements/job-5000 /statements?show=faults /statements?show=waiting
     /statements?show=longest /statements?show=longest&tag=dbt /statements?show=longest&text=999999

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use libra_proto::registry::snapshot_record::Entity;
 use libra_proto::registry::{
-    Grant, GrantRecord, ObjectKind, Right, StatementRecord, StatementState, TokenRecord, Usage,
+    Grant, GrantRecord, ObjectKind, Privilege, StatementRecord, StatementState, TokenRecord, Usage,
     UserRecord,
 };
 use libra_service::clock::now_ms;
@@ -148,7 +148,7 @@ fn grant(number: usize) -> Entity {
     };
     let name = vec!["spark_catalog".to_owned(), "shop".to_owned(), table];
     let grant = Grant {
-        right: Right::Select.into(),
+        privilege: Privilege::Select.into(),
         kind: ObjectKind::Table.into(),
         name,
         to,

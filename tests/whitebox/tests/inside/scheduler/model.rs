@@ -82,15 +82,15 @@ impl Model {
             }
             (Kind::Finish(finish), _) if changed => {
                 assert_eq!(self.status(finish.job), Some(Status::Running));
-                if finish.needs_cleanup {
+                if finish.leaves_orphan {
                     self.statements.get_mut(&finish.job).unwrap().status = Status::LeftBehind;
                 } else {
                     self.statements.remove(&finish.job);
                 }
             }
-            (Kind::CleanupDone(cleanup), _) if changed => {
-                assert_eq!(self.status(cleanup.job), Some(Status::LeftBehind));
-                self.statements.remove(&cleanup.job);
+            (Kind::OrphanStopped(orphan), _) if changed => {
+                assert_eq!(self.status(orphan.job), Some(Status::LeftBehind));
+                self.statements.remove(&orphan.job);
             }
             (Kind::ResetSession(reset), _) if changed => {
                 // Tasks can outlive their Spark session, so their slots stay taken.

@@ -5,7 +5,7 @@ use libra_proto::registry::{OpenSession, PoolRecord, ResetSession, SchedulingMod
 use libra_proto::types::SessionId;
 use libra_tests::dice::{Dice, seed};
 use libra_whitebox::sandbox::{
-    MemoryRegistry, cancel, cleanup_done, finish, open_session, pool, put_pool, settings, submit,
+    MemoryRegistry, cancel, orphan_stopped, finish, open_session, pool, put_pool, settings, submit,
 };
 use tokio::task::yield_now;
 
@@ -96,7 +96,7 @@ fn event(
         }
         86..90 => {
             if let Some(job) = dice.one_of(&model.all(Status::LeftBehind)) {
-                registry.apply(cleanup_done(*job));
+                registry.apply(orphan_stopped(*job));
             }
         }
         90 => drill.crash_arbiter(dice.one_of(&[SERVER, ELSEWHERE]).unwrap()),

@@ -127,13 +127,13 @@ impl Groups {
             .await
     }
 
-    /// Waits until neither the cluster nor the registry has a server, and all sessions are parked.
+    /// Waits until neither the cluster nor the registry has a server, and all sessions are suspended.
     pub(super) async fn until_no_server(&self) -> Result<()> {
         let deadline = Instant::now() + 180 * SECOND;
         loop {
             let recorded = self.world.look(NODES[0], |registry| {
                 let servers = registry.launched_servers().map(|it| format!("{it:?}"));
-                let open = registry.live_sessions().filter(|it| !it.is_parked());
+                let open = registry.live_sessions().filter(|it| !it.is_suspended());
                 servers
                     .chain(open.map(|it| format!("{} on {}", it.session_id, it.server)))
                     .collect::<Vec<_>>()

@@ -9,5 +9,5 @@ mod watch;
 
 pub(crate) use groups::SETUP;
 pub(crate) use random_days::servers_come_and_go;
-pub(crate) use spares::a_spare_server_makes_room_for_another_group;
+pub(crate) use spares::a_spare_server_frees_capacity_for_another_group;
 pub(crate) use waking::only_statements_wake_a_group_and_they_say_why_they_wait;

@@ -134,14 +134,14 @@ impl Day<'_> {
 
     async fn hinder_starts(&self) -> Result<()> {
         let world = &self.groups.world;
-        let set = |room, starts_fail| {
-            world.tell(format!("room: {room:?}, starts fail: {starts_fail}"));
+        let set = |capacity, starts_fail| {
+            world.tell(format!("capacity: {capacity:?}, starts fail: {starts_fail}"));
             let mut cluster = world.cluster().lock();
-            (cluster.room, cluster.starts_fail) = (room, starts_fail);
+            (cluster.capacity, cluster.starts_fail) = (capacity, starts_fail);
         };
         while self.pause(self.length / 2).await {
-            let room = world.one_of(&[None, None, Some(0), Some(2)]);
-            set(room, room.is_none());
+            let capacity = world.one_of(&[None, None, Some(0), Some(2)]);
+            set(capacity, capacity.is_none());
             self.pause(self.length * 2 / 3).await;
             set(None, false);
         }

@@ -1,4 +1,4 @@
-//! Two groups in a cluster that has room for two servers.
+//! Two groups in a cluster that has capacity for two servers.
 
 use anyhow::{Result, ensure};
 use tokio::time::sleep;
@@ -8,14 +8,14 @@ use super::groups::{GROUPS, Groups, SECOND};
 use super::watch::watched;
 use crate::world::{NODES, World};
 
-pub(crate) async fn a_spare_server_makes_room_for_another_group(world: World) -> Result<()> {
+pub(crate) async fn a_spare_server_frees_capacity_for_another_group(world: World) -> Result<()> {
     let groups = Groups::start(world).await?;
     watched(&groups, Box::pin(script(&groups))).await
 }
 
 async fn script(groups: &Groups) -> Result<()> {
     let (world, [waiting, idle]) = (&groups.world, GROUPS);
-    world.cluster().lock().room = Some(2);
+    world.cluster().lock().capacity = Some(2);
     groups
         .configure(idle, |it| (it.min, it.spare, it.max) = (1, 2, 2))
         .await?;

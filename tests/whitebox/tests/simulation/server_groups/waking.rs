@@ -23,7 +23,7 @@ pub(crate) async fn only_statements_wake_a_group_and_they_say_why_they_wait(
 async fn script(groups: &Groups) -> Result<()> {
     let world = &groups.world;
     let [mut ann, bob, late] = [0, 1, 2].map(|it| Client::new(groups, it, GROUPS[0]));
-    world.cluster().lock().room = Some(1);
+    world.cluster().lock().capacity = Some(1);
     let first = ann.submit("SELECT 1").await?;
     until_waiting_for(world, first, WaitReason::ServerStarting).await?;
     ann.change_state(0).await?;
@@ -33,8 +33,8 @@ async fn script(groups: &Groups) -> Result<()> {
     for client in [&ann, &ann, &bob, &bob, &late] {
         jobs.push(client.submit(ENDLESS).await?);
     }
-    until_waiting_for(world, jobs[2], WaitReason::NoRoom).await?;
-    world.cluster().lock().room = None;
+    until_waiting_for(world, jobs[2], WaitReason::NoCapacity).await?;
+    world.cluster().lock().capacity = None;
     until_waiting_for(world, jobs[4], WaitReason::GroupAtMax).await?;
     let has_moved = || async { Ok(world.read(NODES[0], jobs[3]).await??.started_at_ms > 0) };
     world

@@ -81,7 +81,7 @@ async fn watch_changes(groups: &Groups, group: &'static str) -> Result<()> {
                     grown_at_ms = change.at_ms
                 }
                 ServerAction::Drained
-                    if !reason.contains("replace") && !reason.contains("needs the room") =>
+                    if !reason.contains("replace") && !reason.contains("needs the capacity") =>
                 {
                     let rested_ms = change.at_ms - grown_at_ms;
                     ensure!(

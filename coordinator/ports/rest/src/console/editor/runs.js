@@ -17,7 +17,7 @@ const MAX_SHEET_ROWS = 1_048_575;
 const stateOf = (state, label = state) => element('span', { class: 'state', 'data-state': state }, label);
 const duration = (ms) => (ms < 1_000 ? `${ms} ms` : `${(ms / 1_000).toFixed(1)} s`);
 
-function headOf({ jobId, state, result, executionTimeMs, reused }) {
+function headOf({ jobId, state, result, executionTimeMs, cache }) {
   const page = `/statements/${jobId}`;
   const hasRows = result?.schema.length > 0;
   const formats = ['xlsx', 'csv', 'arrow', 'json'].slice(result?.rowCount > MAX_SHEET_ROWS ? 1 : 0);
@@ -25,9 +25,9 @@ function headOf({ jobId, state, result, executionTimeMs, reused }) {
     stateOf(state),
     hasRows && element('b', {}, counted(result.rowCount, 'row')),
     ENDED.includes(state) && executionTimeMs !== undefined && element('span', {}, duration(executionTimeMs)),
-    reused && element('span', {}, 'from the result cache'),
+    cache.hit && element('span', {}, 'from the result cache'),
     element('a', { href: page }, jobId),
-    state === 'succeeded' && !reused && element('a', { href: `${page}/profile` }, 'Why is it slow?'),
+    state === 'succeeded' && !cache.hit && element('a', { href: `${page}/profile` }, 'Why is it slow?'),
     hasRows && element('span', { class: 'downloads' }, 'Download',
       formats.map((format) => element('a', { href: `${page}/result.${format}`, download: `${jobId}.${format}` }, format))),
   ].filter(Boolean);

@@ -41,7 +41,7 @@ import org.slf4j.LoggerFactory;
  * <p>Libra repeats a launch whose outcome is unknown, so a batch can have several drivers. Each
  * first asks a coordinator for permission. Only one gets it, and the others exit. The permitted
  * driver runs the user's program with {@code spark-submit} as a {@linkplain BatchProgram process of
- * its own}, copies its {@linkplain BatchLog output} to Libra, and reports its end. If no
+ * its own}, replicates its {@linkplain BatchLog output} to Libra, and reports its end. If no
  * coordinator is reachable, the program keeps running, and the driver reports later.
  *
  * <p>Arguments: the batch's id, and the REST addresses of the coordinators, separated by commas. A
@@ -79,7 +79,7 @@ public final class BatchDriver {
    * How long the driver tries to replicate the log to all assigned coordinators before it reports
    * the program's end. After that, one replica is enough.
    */
-  private static final long COPY_WITHIN_MS = TimeUnit.MINUTES.toMillis(1);
+  private static final long REPLICATE_WITHIN_MS = TimeUnit.MINUTES.toMillis(1);
 
   /** The idle timeout of a download from a coordinator. */
   private static final Duration MAX_SILENCE = Duration.ofSeconds(60);
@@ -144,7 +144,7 @@ public final class BatchDriver {
     }
     driver.log.updateReplicasAndSizeLimit(admission);
     Runtime.getRuntime().addShutdownHook(new Thread(driver::stopOnSignal, "libra-stop"));
-    Threads.startDaemon("libra-log", driver::copyLog);
+    Threads.startDaemon("libra-log", driver::replicateLog);
     Threads.startDaemon("libra-reports", driver::reportUntilEnd);
     driver.run(admission.submitCommand());
     driver.isDone.countDown();
@@ -176,8 +176,8 @@ public final class BatchDriver {
     boolean isWanted = true;
     long since = Threads.monotonicMillis();
     while (isWanted && Threads.monotonicMillis() - since < REPORT_WITHIN_MS) {
-      boolean isCopied = log.bytesToReplicate() == 0 || log.tryReplicateAll();
-      if (!isCopied && Threads.monotonicMillis() - since < COPY_WITHIN_MS) {
+      boolean isReplicated = log.bytesToReplicate() == 0 || log.tryReplicateAll();
+      if (!isReplicated && Threads.monotonicMillis() - since < REPLICATE_WITHIN_MS) {
         // Send a heartbeat to get the current list of coordinators that store the log.
         Response answer = send(report("running"));
         if (answer != null && answer.mayContinue()) {
@@ -325,7 +325,7 @@ public final class BatchDriver {
     }
   }
 
-  private void copyLog() {
+  private void replicateLog() {
     while (!hasEnded) {
       log.tryReplicateAll();
       log.truncateIfTooLong();

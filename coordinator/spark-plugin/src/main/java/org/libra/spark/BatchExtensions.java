@@ -14,8 +14,8 @@ import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.launch.BatchListener;
 import org.libra.spark.owners.RecordUserInTableFormats;
-import org.libra.spark.rights.CheckProcedureRights;
-import org.libra.spark.rights.RequiredRights;
+import org.libra.spark.privileges.CheckProcedurePrivileges;
+import org.libra.spark.privileges.RequiredPrivileges;
 import org.libra.spark.streams.StreamWatcher;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -62,11 +62,11 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
   /** Records the tables that a plan reads and writes, for Libra's query history. */
   private static void recordTables(LogicalPlan plan, SparkSession session, boolean isAnalyzed) {
     try {
-      RequiredRights needs = new RequiredRights(session, Grants.current());
+      RequiredPrivileges needs = new RequiredPrivileges(session, Grants.current());
       if (isAnalyzed) {
         needs.add(plan, Caller.current());
       } else {
-        CheckProcedureRights.addRightsForProcedureCalls(plan, needs, session);
+        CheckProcedurePrivileges.addPrivilegesForProcedureCalls(plan, needs, session);
       }
       if (needs.hasTables() && !CallStack.isInDeltaOrIceberg()) {
         BatchListener.recordTables(needs.tablesRead(), needs.tablesWritten());

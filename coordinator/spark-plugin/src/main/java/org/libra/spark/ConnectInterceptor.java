@@ -13,7 +13,7 @@ import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.InterruptRequest;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.calls.CoordinatorCallHandler;
-import org.libra.spark.calls.PushedPoolsAndRights;
+import org.libra.spark.calls.PushedPoolsAndPrivileges;
 import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.cancel.VisibleChanges;
 import org.libra.spark.common.DriverContext;
@@ -28,7 +28,7 @@ import org.libra.spark.pipelines.PipelineRuns;
 import org.libra.spark.policies.RedactingServerCall;
 import org.libra.spark.policies.StableSettings;
 import org.libra.spark.protocol.Protocol;
-import org.libra.spark.reuse.ResultReuse;
+import org.libra.spark.cache.ResultCache;
 import org.libra.spark.session.ClearOwnCache;
 import org.libra.spark.session.SessionStates;
 import org.libra.spark.settings.HideCatalogSettings;
@@ -47,7 +47,7 @@ import org.sparkproject.connect.grpc.Status;
 import scala.Option;
 
 /**
- * Intercepts each call to the Spark Connect server, and applies the pool, the user and the rights
+ * Intercepts each call to the Spark Connect server, and applies the pool, the user and the privileges
  * that Libra has sent with it. {@link LibraExtensions} installs the rules for plans.
  *
  * <p><b>Pool.</b> The header {@code libra-pool} names a pool of Spark's scheduler. Spark Connect
@@ -189,7 +189,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         }
         hidingCall.onRequest(message, caller);
         SessionSettings.onRequest(message, headers);
-        ResultReuse.onRequest(message, headers, pool);
+        ResultCache.onRequest(message, headers, pool);
         super.onMessage(message);
       }
 
@@ -254,7 +254,7 @@ final class ConnectInterceptor implements ServerInterceptor {
 
   private static boolean isOutdated(String revision) {
     Option<SparkContext> context = SparkContext$.MODULE$.getActive();
-    return context.isDefined() && PushedPoolsAndRights.isOutdated(revision, context.get());
+    return context.isDefined() && PushedPoolsAndPrivileges.isOutdated(revision, context.get());
   }
 
   /**

@@ -25,12 +25,12 @@ import org.libra.spark.owners.RecordOwners;
 import org.libra.spark.owners.RecordSchemaOwner;
 import org.libra.spark.owners.RecordUserInTableFormats;
 import org.libra.spark.policies.ApplyPolicies;
-import org.libra.spark.reuse.ResultReuse;
-import org.libra.spark.rights.CheckProcedureRights;
-import org.libra.spark.rights.CheckTableFormatRights;
-import org.libra.spark.rights.FilterTableLists;
-import org.libra.spark.rights.RefuseNestedCommands;
-import org.libra.spark.rights.RightsCheck;
+import org.libra.spark.cache.ResultCache;
+import org.libra.spark.privileges.CheckProcedurePrivileges;
+import org.libra.spark.privileges.CheckTableFormatPrivileges;
+import org.libra.spark.privileges.FilterTableLists;
+import org.libra.spark.privileges.RefuseNestedCommands;
+import org.libra.spark.privileges.PrivilegeCheck;
 import org.libra.spark.scheduler.FindPreemptibleStages;
 import org.libra.spark.scheduler.ReturnCommandRowsFromDriver;
 import org.libra.spark.session.ClearOwnCache;
@@ -48,7 +48,7 @@ import org.libra.spark.tables.PassSaveModeToCommit;
 import org.libra.spark.tables.RefreshCachedSnapshots;
 import org.libra.spark.tables.RefreshFileLists;
 import org.libra.spark.tables.RefreshStaleCacheEntries;
-import org.libra.spark.tables.RefuseHalfWrittenTables;
+import org.libra.spark.tables.RefuseIncompleteCommits;
 import org.libra.spark.tables.TableSettings;
 import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.usage.ProfileCollector;
@@ -80,7 +80,7 @@ final class LibraExtensions {
    * Installs the rules and settings, once for each server. Call this before any request creates a
    * session, because a session copies its rules and settings when it is created.
    *
-   * @return whether the rules are installed. Without them, no rights can be checked
+   * @return whether the rules are installed. Without them, no privileges can be checked
    */
   static synchronized boolean install() {
     Option<SparkSession> first = SparkSession.getDefaultSession();
@@ -114,27 +114,27 @@ final class LibraExtensions {
     hooks.beforeAnalysis(EarlyCheck::new);
     extensions.injectResolutionRule(session -> new EarlyCheck((SparkSession) session).forSpark());
     IcebergViews.install(extensions);
-    hooks.checkAnalysis(RightsCheck::checkAnalyzedPlan);
-    // After the check of rights, so that nobody can lock or probe a checkpoint without a right on
+    hooks.checkAnalysis(PrivilegeCheck::checkAnalyzedPlan);
+    // After the privilege check, so that nobody can lock or probe a checkpoint without a privilege on
     // it.
     StreamWatcher.install(
         hooks,
-        RightsCheck::recordStream,
-        RightsCheck::checkOfStream,
+        PrivilegeCheck::recordStream,
+        PrivilegeCheck::checkOfStream,
         OperationTracker::recordStream);
-    hooks.beforeAnalysis(CheckProcedureRights::new);
-    hooks.beforeAnalysis(CheckTableFormatRights::new);
+    hooks.beforeAnalysis(CheckProcedurePrivileges::new);
+    hooks.beforeAnalysis(CheckTableFormatPrivileges::new);
 
     hooks.afterAnalysis(session -> new RecordSchemaOwner());
     hooks.afterAnalysis(FilterTableLists::new);
-    hooks.beforeExecution(RightsCheck::new);
+    hooks.beforeExecution(PrivilegeCheck::new);
     hooks.beforeExecution(session -> new RefuseNestedCommands());
     hooks.beforeExecution(FilterTableLists::beforeExecution);
-    // After the check of rights, which must not see the policies' own tables. Before the refresh of
+    // After the privilege check, which must not see the policies' own tables. Before the refresh of
     // file lists and the result key, which must see them.
     ApplyPolicies.install(hooks);
     if (SparkVersion.runtimeVersion().startsWith("4.1.")) {
-      hooks.afterOptimization(RightsCheck::checkTimeTravelSubquery);
+      hooks.afterOptimization(PrivilegeCheck::checkTimeTravelSubquery);
     }
     hooks.beforeAnalysis(session -> new RegisterCancellableWrites.BeforeAnalysis()::apply);
     hooks.beforeExecution(session -> new RegisterCancellableWrites.BeforeExecution()::apply);
@@ -144,7 +144,7 @@ final class LibraExtensions {
     extensions.injectColumnar(session -> rulesForCores((SparkSession) session));
     shareTables(hooks);
     // This comes last, because a result key describes the plan that the rules above have made.
-    ResultReuse.install(hooks);
+    ResultCache.install(hooks);
     // These replace commands that the rules above must see as they were written.
     hooks.beforeExecution(HideCatalogSettings::new);
     hooks.beforeExecution(KeepLockedSettings::new);
@@ -217,7 +217,7 @@ final class LibraExtensions {
     hooks.beforeAnalysis(session -> new RecordVisibleChanges.BeforeAnalysis()::apply);
     hooks.beforeExecution(PassSaveModeToCommit::new);
     hooks.beforeExecution(session -> new IgnoreCommitProtocolSetting());
-    hooks.beforeExecution(session -> new RefuseHalfWrittenTables());
+    hooks.beforeExecution(session -> new RefuseIncompleteCommits());
     hooks.beforeAnalysis(InvalidateCatalogFunctions::new);
     hooks.beforeAnalysis(InvalidateStaleTables::new);
     hooks.afterAnalysis(RefreshFileLists::afterAnalysis);

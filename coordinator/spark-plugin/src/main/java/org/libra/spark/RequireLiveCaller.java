@@ -11,7 +11,7 @@ import org.libra.spark.streams.RunningStreams;
 
 /**
  * Makes sure that a plan never gets a user whom its thread has only inherited. A plan without a
- * {@link RequestContext} is refused while rights are on. Otherwise it has no user and no pool.
+ * {@link RequestContext} is refused while authorization is on. Otherwise it has no user and no pool.
  *
  * <p>This rule must precede all rules that use the caller or {@code current_user()}.
  */

@@ -136,7 +136,7 @@ public final class ServerDriver {
         System.setProperty("spark.sql.artifact.isolation.enabled", "true");
         System.setProperty("spark.sql.artifact.isolation.alwaysApplyClassloader", "true");
       } else {
-        CoreScheduler.disableReserves();
+        CoreScheduler.disableReservations();
       }
       String python = System.getProperty("spark.pyspark.python");
       if (python != null) {

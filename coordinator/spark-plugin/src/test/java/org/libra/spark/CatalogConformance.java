@@ -3,7 +3,7 @@ package org.libra.spark;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
-import static org.libra.spark.ServerWithRights.DENIED;
+import static org.libra.spark.ServerWithAuthorization.DENIED;
 
 import java.nio.file.Path;
 import java.util.HashMap;
@@ -22,8 +22,8 @@ import org.junit.jupiter.api.TestInstance;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
-import org.libra.spark.ServerWithRights.Session;
-import org.libra.spark.calls.CatalogPromises;
+import org.libra.spark.ServerWithAuthorization.Session;
+import org.libra.spark.calls.CatalogGuarantees;
 import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.catalogs.NameRules;
 import org.libra.spark.common.Errors;
@@ -62,7 +62,7 @@ abstract class CatalogConformance {
     }
   }
 
-  ServerWithRights server;
+  ServerWithAuthorization server;
   Subject subject;
   List<Subject> subjects;
   private final Map<String, Session> sessions = new HashMap<>();
@@ -90,7 +90,7 @@ abstract class CatalogConformance {
         settings.put(key + "." + setting.split("=")[0], setting.split("=", 2)[1]);
       }
     }
-    server = new ServerWithRights(directory.resolve("warehouse"), settings);
+    server = new ServerWithAuthorization(directory.resolve("warehouse"), settings);
   }
 
   @AfterAll
@@ -459,10 +459,10 @@ abstract class CatalogConformance {
   void failedOverwriteKeepsRowsUnlessDoctorWarns(Subject catalog) {
     use(catalog);
     boolean warns =
-        CatalogPromises.of(session("admin").spark().sparkContext().conf()).stream()
+        CatalogGuarantees.of(session("admin").spark().sparkContext().conf()).stream()
             .anyMatch(
                 it ->
-                    it.promise().contains("OVERWRITE")
+                    it.guarantee().contains("OVERWRITE")
                         && it.reason().contains("catalog " + catalog.name() + " "));
     assertEquals(catalog.adapter().commits == CatalogAdapter.Commits.UNGUARDED, warns);
     run("admin", "CREATE TABLE $c.hr.kept $using AS SELECT 1 AS n");

@@ -37,7 +37,7 @@ import scala.Option;
 
 /** Spark Connect with the plug-in, in this JVM. Its clients send a coordinator's headers. */
 final class ConnectServer implements AutoCloseable {
-  final ServerWithRights spark;
+  final ServerWithAuthorization spark;
   private final ManagedChannel channel;
 
   /** A session of one user. Each call returns the text of the answer, or {@code ERROR} and more. */
@@ -123,7 +123,7 @@ final class ConnectServer implements AutoCloseable {
     all.put("spark.connect.grpc.interceptor.classes", LibraInterceptor.class.getName());
     all.put("spark.sql.codegen.wholeStage", "false");
     all.put("spark.sql.codegen.factoryMode", "NO_CODEGEN");
-    spark = new ServerWithRights(warehouse, all);
+    spark = new ServerWithAuthorization(warehouse, all);
     SparkConnectService.start(SparkSession.getDefaultSession().get().sparkContext());
     channel =
         NettyChannelBuilder.forAddress("127.0.0.1", SparkConnectService$.MODULE$.localPort())

@@ -19,7 +19,7 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
-import org.libra.spark.ServerWithRights.Session;
+import org.libra.spark.ServerWithAuthorization.Session;
 import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.NeedsLake;
@@ -27,7 +27,7 @@ import org.libra.spark.common.NeedsLake;
 /** Like {@link ExecutedWritesTest}, for Delta Lake and Iceberg. */
 @NeedsLake
 class ExecutedLakeWritesTest {
-  private static ServerWithRights server;
+  private static ServerWithAuthorization server;
 
   /** Answers the commits of one table as Iceberg's REST client does after the status 403. */
   public static final class ForbiddingFileSystem extends LocalFileSystem {
@@ -49,7 +49,7 @@ class ExecutedLakeWritesTest {
   @BeforeAll
   static void start(@TempDir Path warehouse) {
     server =
-        new ServerWithRights(
+        new ServerWithAuthorization(
             warehouse,
             Map.of(
                 "spark.sql.extensions",

@@ -16,20 +16,20 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
-import org.libra.spark.ServerWithRights.Session;
+import org.libra.spark.ServerWithAuthorization.Session;
 
 /**
  * A failed write of files has changed nothing only if its executed plan had the plug-in's hooks.
  */
 class ExecutedWritesTest {
-  private static ServerWithRights server;
+  private static ServerWithAuthorization server;
 
   public static final class OwnCatalog extends DelegatingCatalogExtension {}
 
   @BeforeAll
   static void start(@TempDir Path warehouse) {
     server =
-        new ServerWithRights(
+        new ServerWithAuthorization(
             warehouse,
             Map.of(
                 "spark.sql.extensions", TurboExtension.class.getName(),

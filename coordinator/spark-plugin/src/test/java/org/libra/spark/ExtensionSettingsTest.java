@@ -17,7 +17,7 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
-import org.libra.spark.ServerWithRights.Session;
+import org.libra.spark.ServerWithAuthorization.Session;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.settings.SessionSettings;
 import org.sparkproject.connect.grpc.Metadata;
@@ -25,12 +25,12 @@ import org.sparkproject.connect.grpc.Metadata;
 /** What a user can change and read of the settings and of the cache that all users share. */
 class ExtensionSettingsTest {
   private static final String SECRET_KEY = "spark.sql.catalog.pg.sesame";
-  private static ServerWithRights server;
+  private static ServerWithAuthorization server;
 
   @BeforeAll
   static void start(@TempDir Path warehouse) {
     server =
-        new ServerWithRights(
+        new ServerWithAuthorization(
             warehouse,
             Map.of(
                 "spark.sql.extensions",
@@ -57,7 +57,7 @@ class ExtensionSettingsTest {
   }
 
   private static void assertDenied(String outcome, String words) {
-    assertTrue(outcome.contains(ServerWithRights.DENIED) && outcome.contains(words), outcome);
+    assertTrue(outcome.contains(ServerWithAuthorization.DENIED) && outcome.contains(words), outcome);
   }
 
   @Test
@@ -110,7 +110,7 @@ class ExtensionSettingsTest {
             "spark.sql.adaptive.enabled",
             "spark.databricks.delta.schema.autoMerge.enabled",
             "spark.sql.iceberg.merge-schema",
-            "spark.libra.reuseResults")) {
+            "spark.libra.resultCache.enabled")) {
       bob.run("SET `" + key + "` = true");
     }
     assertEquals("", bob.run("SET spark.turbo.checks = on", "SELECT * FROM b"));

@@ -28,7 +28,7 @@ final class FailedWrites {
   private FailedWrites() {}
 
   /** Returns what the plug-in reports as changed. The statement must fail with this text. */
-  static String changesOf(ServerWithRights.Session session, String sql, String error) {
+  static String changesOf(ServerWithAuthorization.Session session, String sql, String error) {
     String id = UUID.randomUUID().toString();
     VisibleChanges.onRequest(
         ExecutePlanRequest.newBuilder().setSessionId(id).setOperationId(id).build());

@@ -16,7 +16,7 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.CallRequest;
 import org.libra.spark.protocol.Json;
-import org.libra.spark.protocol.PoolsAndRightsUpdate;
+import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.usage.OperationTracker;
 import org.sparkproject.connect.grpc.Metadata;
@@ -34,27 +34,27 @@ class LibraInterceptorTest {
 
   @AfterEach
   void forget() {
-    Grants.update(PoolsAndRightsUpdate.Rights.OFF);
+    Grants.update(PoolsAndPrivilegesUpdate.Privileges.OFF);
   }
 
   @Test
-  void withoutItsRulesThePlugInRefusesEverythingWhileRightsAreOn() {
+  void withoutItsRulesThePlugInRefusesEverythingWhileAuthorizationIsOn() {
     // The rules are put into the server's first session.
     SparkSession.clearDefaultSession();
     assertEquals(List.of("Spark runs it"), execute());
     Grants.update(
-        new PoolsAndRightsUpdate.Rights("ON", List.of(), List.of(), List.of(), null, List.of()));
+        new PoolsAndPrivilegesUpdate.Privileges("ON", List.of(), List.of(), List.of(), null, List.of()));
     assertEquals(List.of("Libra's rules are not in Spark yet"), execute());
   }
 
   @Test
   void aCoordinatorWithAnotherProtocolVersionIsRefused() {
-    assertEquals("[]", ask("7", "take-missing-rights").get(0));
+    assertEquals("[]", ask("7", "take-missing-privileges").get(0));
     assertEquals(
         List.of(
             "LIBRA_PLUGIN_MISMATCH: Libra's plug-in speaks protocol 7, but the coordinator speaks"
                 + " protocol 8: start Spark with the plug-in of the coordinator's release."),
-        ask("8", "take-missing-rights"));
+        ask("8", "take-missing-privileges"));
   }
 
   @Test
@@ -63,7 +63,7 @@ class LibraInterceptorTest {
         List.of("java.lang.IllegalArgumentException: unknown call: other"), ask("7", "other"));
     assertEquals(
         List.of("java.io.IOException: expected OperationKey, but got null"),
-        ask("7", "reuse-report"));
+        ask("7", "cache-report"));
   }
 
   /**
@@ -71,7 +71,7 @@ class LibraInterceptorTest {
    * the call was closed.
    */
   private static List<String> ask(String version, String call) {
-    OperationTracker.takeMissingRights();
+    OperationTracker.takeMissingPrivileges();
     List<String> events = new ArrayList<>();
     Metadata headers = new Metadata();
     headers.put(Protocol.PLUGIN_CALL_HEADER, version);

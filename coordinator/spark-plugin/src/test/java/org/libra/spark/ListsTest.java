@@ -18,7 +18,7 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
-import org.libra.spark.ServerWithRights.Session;
+import org.libra.spark.ServerWithAuthorization.Session;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.Plans;
@@ -26,12 +26,12 @@ import org.libra.spark.compat.Reflection;
 
 /** Lists of tables and views, beside a catalog that cannot be loaded. */
 class ListsTest {
-  private static ServerWithRights server;
+  private static ServerWithAuthorization server;
   private static Session bob;
 
   @BeforeAll
   static void start(@TempDir Path warehouse) {
-    server = new ServerWithRights(warehouse, Map.of("spark.sql.catalog.broken", "no.such.Catalog"));
+    server = new ServerWithAuthorization(warehouse, Map.of("spark.sql.catalog.broken", "no.such.Catalog"));
     server
         .session("admin")
         .run(

@@ -190,7 +190,7 @@ class NoEffectsTest {
             "forward_to_fs/../cache")) {
       for (boolean inChunks : List.of(false, true)) {
         String answer = bob.upload(test.expand(kind) + "/pyspark_hello.py", module, inChunks);
-        assertTrue(answer.contains(ServerWithRights.DENIED), kind + ": " + answer);
+        assertTrue(answer.contains(ServerWithAuthorization.DENIED), kind + ": " + answer);
       }
     }
     assertFalse(bob.upload("cache/0a1b", module, false).startsWith("ERROR"));
@@ -234,7 +234,7 @@ class NoEffectsTest {
             "Command write_operation { $ROWS }")) {
       String answer = test.send(eve, request);
       assertTrue(
-          answer.contains(ServerWithRights.DENIED) && !answer.contains(PrivateDirectory.SECRET),
+          answer.contains(ServerWithAuthorization.DENIED) && !answer.contains(PrivateDirectory.SECRET),
           answer);
     }
     eve.sql("RESET " + key);

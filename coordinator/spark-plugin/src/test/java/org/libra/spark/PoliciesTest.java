@@ -28,20 +28,20 @@ import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.nodes.NullOnError;
-import org.libra.spark.rights.RightsCheck;
+import org.libra.spark.privileges.PrivilegeCheck;
 
 /** What depends on the internals of each Spark. The scenario {@code policies} has the rest. */
 class PoliciesTest {
   private static final String CATALOG_KEY = "spark.sql.catalog.spark_catalog";
-  private static ServerWithRights server;
-  private static ServerWithRights.Session admin;
-  private static ServerWithRights.Session bob;
+  private static ServerWithAuthorization server;
+  private static ServerWithAuthorization.Session admin;
+  private static ServerWithAuthorization.Session bob;
 
   @BeforeAll
   static void start(@TempDir Path warehouse) {
     // A setting of the server, because a session may not choose its catalog.
     server =
-        new ServerWithRights(
+        new ServerWithAuthorization(
             warehouse,
             Map.of(
                 CATALOG_KEY,
@@ -205,13 +205,13 @@ class PoliciesTest {
   }
 
   private static Supplier<Optional<String>> checkOfStream(String user, String table) {
-    ServerWithRights.Session session = server.session(user);
+    ServerWithAuthorization.Session session = server.session(user);
     SparkSession spark = session.spark();
     Grants before = Grants.current();
     Function<Grants, Optional<String>> check =
         session.as(
             () ->
-                RightsCheck.checkOfStream(
+                PrivilegeCheck.checkOfStream(
                     spark.readStream().table(table).queryExecution().analyzed(), spark));
     return () -> session.as(() -> check.apply(before));
   }
@@ -230,7 +230,7 @@ class PoliciesTest {
   void aReaderCannotMakeTheTableOfAFilterLookEmpty() {
     String key = "spark.sql.files.ignoreCorruptFiles";
     String refusal = server.session("bob").attempt("SET " + key + " = true", "SELECT id FROM pay");
-    assertTrue(refusal.contains(ServerWithRights.DENIED) && refusal.contains(key), refusal);
+    assertTrue(refusal.contains(ServerWithAuthorization.DENIED) && refusal.contains(key), refusal);
   }
 
   @Test

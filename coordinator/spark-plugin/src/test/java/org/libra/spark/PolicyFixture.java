@@ -8,7 +8,7 @@ import java.util.HashMap;
 import java.util.Map;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeEach;
-import org.libra.spark.ServerWithRights.Session;
+import org.libra.spark.ServerWithAuthorization.Session;
 
 /**
  * Alice's tables {@code pay}, {@code acl} and {@code vault}, which each test gets anew. Bob reads
@@ -18,7 +18,7 @@ abstract class PolicyFixture {
   static final String MAPPED = "region IN (SELECT region FROM acl WHERE usr = current_user())";
   static final String IDS = "SELECT id FROM pay";
 
-  static ServerWithRights server;
+  static ServerWithAuthorization server;
   private static int schemas;
   private static Path files;
 
@@ -32,7 +32,7 @@ abstract class PolicyFixture {
     settings.put("spark.sql.session.timeZone", "UTC");
     settings.put("spark.sql.codegen.wholeStage", "false");
     settings.put("spark.sql.codegen.factoryMode", "NO_CODEGEN");
-    server = new ServerWithRights(warehouse, settings);
+    server = new ServerWithAuthorization(warehouse, settings);
     server.grant("PATH", "file:" + warehouse, "alice");
     files = warehouse.resolve("files");
     Map.of(
@@ -102,7 +102,7 @@ abstract class PolicyFixture {
   }
 
   static void assertDenied(String outcome, String reason) {
-    assertHas(outcome, ServerWithRights.DENIED, reason);
+    assertHas(outcome, ServerWithAuthorization.DENIED, reason);
     assertFalse(outcome.contains("SECRET"), outcome);
   }
 }

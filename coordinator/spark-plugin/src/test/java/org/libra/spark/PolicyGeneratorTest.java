@@ -27,7 +27,7 @@ import org.apache.spark.sql.internal.SQLConf$;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.ReaderSettingsTest.Change;
-import org.libra.spark.ServerWithRights.Session;
+import org.libra.spark.ServerWithAuthorization.Session;
 import org.libra.spark.settings.SessionSettings;
 import org.libra.spark.settings.SettingRules;
 
@@ -162,7 +162,7 @@ class PolicyGeneratorTest {
             "false",
             "spark.sql.codegen.factoryMode",
             "NO_CODEGEN");
-    try (ServerWithRights server = new ServerWithRights(warehouse, cheap)) {
+    try (ServerWithAuthorization server = new ServerWithAuthorization(warehouse, cheap)) {
       prepare(server);
       for (int first = 1; first <= cases; first += CASES_IN_ROUND) {
         new Round().play(first);
@@ -172,7 +172,7 @@ class PolicyGeneratorTest {
     assertTrue(counts.get("with rows") > cases / 4, counts.toString());
   }
 
-  private void prepare(ServerWithRights server) {
+  private void prepare(ServerWithAuthorization server) {
     Stream.of("admin", "alice", "bob", "carol", "eve")
         .forEach(it -> sessions.put(it, server.session(it)));
     server.grant("CREATE", "default", "everyone");
@@ -345,7 +345,7 @@ class PolicyGeneratorTest {
         rows.values().removeIf(Objects::isNull);
       }
       String outcome = ask(reader, sql);
-      boolean isRefusal = outcome.contains(ServerWithRights.DENIED);
+      boolean isRefusal = outcome.contains(ServerWithAuthorization.DENIED);
       if (outcome.startsWith("ERROR")
           && !outcome.contains("SECRET")
           && (isRefusal ? mayRefuse : hasOddSettings)) {

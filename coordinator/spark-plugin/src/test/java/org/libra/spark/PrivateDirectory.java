@@ -105,7 +105,7 @@ final class PrivateDirectory implements AutoCloseable {
       boolean isExpected =
           mustPass
               ? !answer.startsWith("ERROR")
-              : request.startsWith("? ") || answer.contains(ServerWithRights.DENIED);
+              : request.startsWith("? ") || answer.contains(ServerWithAuthorization.DENIED);
       if (!seen.isEmpty()) {
         faults.add("EFFECT of " + request + ": " + seen.get(0));
       } else if (!isExpected || answer.contains(SECRET)) {

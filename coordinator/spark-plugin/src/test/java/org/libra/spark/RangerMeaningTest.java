@@ -12,7 +12,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.common.NeedsLake;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.protocol.PoolsAndRightsUpdate;
+import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
 
 /** Ranger's filters and masks keep their meaning too, although they have no bindings. */
 @NeedsLake
@@ -61,9 +61,9 @@ class RangerMeaningTest extends PolicyFixture {
       String policies =
           POLICIES.formatted(
               new String(hive.readAllBytes(), StandardCharsets.UTF_8), select, MAPPED);
-      var copy = new PoolsAndRightsUpdate.RangerCopy("hive", policies, null, null);
+      var copy = new PoolsAndPrivilegesUpdate.RangerCopy("hive", policies, null, null);
       Grants.update(
-          new PoolsAndRightsUpdate.Rights("ON", List.of(), List.of(), List.of(), copy, List.of()));
+          new PoolsAndPrivilegesUpdate.Privileges("ON", List.of(), List.of(), List.of(), copy, List.of()));
     }
   }
 }

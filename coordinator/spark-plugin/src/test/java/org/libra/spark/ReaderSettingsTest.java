@@ -3,7 +3,7 @@ package org.libra.spark;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
-import static org.libra.spark.ServerWithRights.DENIED;
+import static org.libra.spark.ServerWithAuthorization.DENIED;
 
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -21,7 +21,7 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
-import org.libra.spark.ServerWithRights.Session;
+import org.libra.spark.ServerWithAuthorization.Session;
 
 /**
  * The reader of views over Parquet, JSON and CSV changes each setting of Spark. The views hide a
@@ -62,7 +62,7 @@ class ReaderSettingsTest {
 
   private static final Pattern CHOICES = Pattern.compile("one of '?([\\w, -]+)");
 
-  private static ServerWithRights server;
+  private static ServerWithAuthorization server;
   private static String rows;
 
   record Change(String key, String value) {
@@ -73,7 +73,7 @@ class ReaderSettingsTest {
 
   @BeforeAll
   static void start(@TempDir Path warehouse) {
-    server = new ServerWithRights(warehouse);
+    server = new ServerWithAuthorization(warehouse);
     Session admin = server.session("admin");
     // Some settings make Spark log each step of each plan as an error.
     admin.spark().sparkContext().setLogLevel("OFF");
@@ -149,7 +149,7 @@ class ReaderSettingsTest {
   @Test
   void optionsOfARefusedReadDoNotReachAView() {
     Session bob = server.session("bob");
-    // Without its own right, the table would be in the session's cache before the column is missed.
+    // Without its own privilege, the table would be in the session's cache before the column is missed.
     String outcome = bob.attempt("SELECT missing FROM a.t_csv WITH ('pathGlobFilter' = 'none')");
     assertTrue(outcome.contains(DENIED), outcome);
     assertEquals(rows, bob.run(READ));

@@ -26,7 +26,7 @@ import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequestContext;
 import org.libra.spark.protocol.CallerInfo;
-import org.libra.spark.protocol.PoolsAndRightsUpdate;
+import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
 
 /** Ann's request creates the only thread of a pool. Bob's request then uses that thread. */
 class RequireLiveCallerTest {
@@ -46,7 +46,7 @@ class RequireLiveCallerTest {
   @AfterEach
   void reset() {
     pool.shutdown();
-    Grants.update(PoolsAndRightsUpdate.Rights.OFF);
+    Grants.update(PoolsAndPrivilegesUpdate.Privileges.OFF);
   }
 
   private static String as(String user, Supplier<String> work) {
@@ -90,7 +90,7 @@ class RequireLiveCallerTest {
   }
 
   @Test
-  void anUnknownPoolHasNoUserWhileRightsAreOff() {
+  void anUnknownPoolHasNoUserWhileAuthorizationIsOff() {
     assertEquals("ann/ann/of-ann", as("ann", this::inPoolOfSpark));
     assertEquals("//null", as("bob", this::inUnknownPool));
   }
@@ -98,7 +98,7 @@ class RequireLiveCallerTest {
   @Test
   void anUnknownPoolIsRefusedThoughItsFirstRequestStillRuns() {
     Grants.update(
-        new PoolsAndRightsUpdate.Rights("ON", List.of(), List.of(), List.of(), null, List.of()));
+        new PoolsAndPrivilegesUpdate.Privileges("ON", List.of(), List.of(), List.of(), null, List.of()));
     String outcome =
         as(
             "ann",

@@ -1,7 +1,7 @@
 package org.libra.spark;
 
 import static org.junit.jupiter.api.Assertions.assertTrue;
-import static org.libra.spark.ServerWithRights.DENIED;
+import static org.libra.spark.ServerWithAuthorization.DENIED;
 
 import java.nio.file.Path;
 import java.util.List;
@@ -12,7 +12,7 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
-import org.libra.spark.ServerWithRights.Session;
+import org.libra.spark.ServerWithAuthorization.Session;
 
 /**
  * Runs each kind of statement with and without its grants. Alice owns the schema, and Bob one
@@ -21,7 +21,7 @@ import org.libra.spark.ServerWithRights.Session;
 class StatementKindsTest {
   private static final String DATABASE = "url 'jdbc:derby:memory:kinds;create=true'";
 
-  private static ServerWithRights server;
+  private static ServerWithAuthorization server;
   private static Session admin;
   private static Session alice;
   private static Session bob;
@@ -31,7 +31,7 @@ class StatementKindsTest {
   static void start(@TempDir Path warehouse, @TempDir Path directory) {
     files = directory;
     System.setProperty("derby.stream.error.file", directory.resolve("derby.log").toString());
-    server = new ServerWithRights(warehouse, Map.of("spark.sql.scripting.enabled", "true"));
+    server = new ServerWithAuthorization(warehouse, Map.of("spark.sql.scripting.enabled", "true"));
     admin = server.session("admin");
     alice = server.session("alice");
     bob = server.session("bob");

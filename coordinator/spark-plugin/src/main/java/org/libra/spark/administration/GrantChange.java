@@ -12,7 +12,7 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.GrantRequest;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.Right;
+import org.libra.spark.grants.Privilege;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.owners.CatalogLookupResult;
 import org.libra.spark.policies.PolicyChecks;
@@ -22,12 +22,12 @@ import org.libra.spark.protocol.GrantMessages;
  * Executes a GRANT or REVOKE statement. The result has one row for each warning from the
  * coordinator.
  *
- * @param rights empty for {@code ALL}
+ * @param privileges empty for {@code ALL}
  */
 record GrantChange(
     SparkSession session,
     boolean isRevoke,
-    List<Right> rights,
+    List<Privilege> privileges,
     Securable object,
     List<Principal> principals)
     implements ExternalCommandRunner {
@@ -41,11 +41,11 @@ record GrantChange(
   record Principal(String name, boolean isUser) {}
 
   /** Returns what {@code ALL} means. {@code OWN} and {@code CODE} must be granted by name. */
-  private List<Right> allRights() {
+  private List<Privilege> allPrivileges() {
     return switch (object.kind()) {
-      case PATH -> List.of(Right.PATH);
-      case TABLE -> List.of(Right.SELECT, Right.MODIFY);
-      default -> List.of(Right.SELECT, Right.MODIFY, Right.CREATE);
+      case PATH -> List.of(Privilege.PATH);
+      case TABLE -> List.of(Privilege.SELECT, Privilege.MODIFY);
+      default -> List.of(Privilege.SELECT, Privilege.MODIFY, Privilege.CREATE);
     };
   }
 
@@ -66,9 +66,9 @@ record GrantChange(
     CatalogLookupResult found = CatalogLookupResult.lookUp(object, session);
     Securable canonical = new Securable(object.kind(), found.name(), "");
     List<GrantMessages.Grant> grants = new ArrayList<>();
-    for (Right right : rights.isEmpty() ? allRights() : rights) {
+    for (Privilege privilege : privileges.isEmpty() ? allPrivileges() : privileges) {
       for (Principal principal : principals) {
-        grants.add(new Grants.Grant(right, canonical, principal.name()).toMessage());
+        grants.add(new Grants.Grant(privilege, canonical, principal.name()).toMessage());
       }
     }
     GrantMessages.Request request =
@@ -78,7 +78,7 @@ record GrantChange(
             isRevoke,
             grants,
             users,
-            rights.isEmpty(),
+            privileges.isEmpty(),
             found.toMessage(),
             null,
             null);

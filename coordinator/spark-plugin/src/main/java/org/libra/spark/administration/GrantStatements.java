@@ -13,17 +13,17 @@ import org.apache.spark.sql.connector.ExternalCommandRunner;
 import org.libra.spark.common.OwnStatements;
 import org.libra.spark.common.Plans;
 import org.libra.spark.common.SqlTokens;
-import org.libra.spark.grants.Right;
+import org.libra.spark.grants.Privilege;
 import org.libra.spark.grants.Securable;
-import org.libra.spark.rights.RightsCheck;
+import org.libra.spark.privileges.PrivilegeCheck;
 
 /**
  * Adds the following statements to Spark SQL.
  *
  * <pre>
- * GRANT {ALL [PRIVILEGES] | right [, …]} [ON [CATALOG | SCHEMA | TABLE | VIEW | PATH] object]
+ * GRANT {ALL [PRIVILEGES] | privilege [, …]} [ON [CATALOG | SCHEMA | TABLE | VIEW | PATH] object]
  *     TO [GROUP | USER] name [, …]
- * REVOKE {ALL [PRIVILEGES] | right [, …]} [ON …] FROM [GROUP | USER] name [, …]
+ * REVOKE {ALL [PRIVILEGES] | privilege [, …]} [ON …] FROM [GROUP | USER] name [, …]
  * SHOW GRANTS [FOR USER name] [ON …]
  * ALTER {TABLE | VIEW | SCHEMA} object [SET] OWNER TO [USER] name
  * REASSIGN OWNED BY name TO name
@@ -31,7 +31,7 @@ import org.libra.spark.rights.RightsCheck;
  */
 public final class GrantStatements extends StatementParser {
   private static final String SYNTAX =
-      "GRANT right ON object TO name, REVOKE right ON object FROM name, SHOW GRANTS [FOR USER name]"
+      "GRANT privilege ON object TO name, REVOKE privilege ON object FROM name, SHOW GRANTS [FOR USER name]"
           + " [ON object], ALTER TABLE object OWNER TO name, or REASSIGN OWNED BY name TO name";
 
   private GrantStatements(SqlTokens sql, SparkSession session) {
@@ -110,57 +110,57 @@ public final class GrantStatements extends StatementParser {
   }
 
   private GrantChange grantChange(boolean isRevoke) {
-    List<Right> rights = rights();
+    List<Privilege> privileges = privileges();
     Securable object = skip("ON") ? object() : Securable.ALL_CODE;
-    if (rights.isEmpty() && object == Securable.ALL_CODE) {
+    if (privileges.isEmpty() && object == Securable.ALL_CODE) {
       throw wrong("ALL on nothing");
     }
-    rights.forEach(right -> check(right, object));
+    privileges.forEach(privilege -> check(privilege, object));
     expect(isRevoke ? "FROM" : "TO");
     List<GrantChange.Principal> principals = new ArrayList<>();
     do {
       principals.add(principal());
     } while (skip(","));
     expectEnd();
-    RightsCheck.requireOwnership(object, session);
-    return new GrantChange(session, isRevoke, rights, object, principals);
+    PrivilegeCheck.requireOwnership(object, session);
+    return new GrantChange(session, isRevoke, privileges, object, principals);
   }
 
   /** Returns an empty list for {@code ALL}, whose meaning depends on the object. */
-  private List<Right> rights() {
+  private List<Privilege> privileges() {
     if (skip("ALL")) {
       skip("PRIVILEGES");
       return List.of();
     }
-    Set<Right> rights = new LinkedHashSet<>();
+    Set<Privilege> privileges = new LinkedHashSet<>();
     do {
-      rights.add(right());
+      privileges.add(privilege());
     } while (skip(","));
-    return List.copyOf(rights);
+    return List.copyOf(privileges);
   }
 
-  private Right right() {
+  private Privilege privilege() {
     String word = next();
     if (word.matches("(?i)INSERT|UPDATE|DELETE")) {
-      return Right.MODIFY;
+      return Privilege.MODIFY;
     }
     String allowed =
         "SELECT, MODIFY (or INSERT, UPDATE, DELETE), CREATE, OWN, PATH, CODE, or ALL alone";
-    return Arrays.stream(Right.values())
-        .filter(right -> right.name().equalsIgnoreCase(word))
+    return Arrays.stream(Privilege.values())
+        .filter(privilege -> privilege.name().equalsIgnoreCase(word))
         .findFirst()
         .orElseThrow(() -> wrong(word + "; allowed are " + allowed));
   }
 
-  private void check(Right right, Securable object) {
+  private void check(Privilege privilege, Securable object) {
     boolean fits =
-        switch (right) {
+        switch (privilege) {
           case PATH -> object.kind() == Securable.Kind.PATH;
           case CODE -> object.kind() == Securable.Kind.CODE;
           default -> object.kind() != Securable.Kind.PATH && object.kind() != Securable.Kind.CODE;
         };
     if (!fits) {
-      throw wrong(right + " on " + (object.name().isEmpty() ? "nothing" : object));
+      throw wrong(privilege + " on " + (object.name().isEmpty() ? "nothing" : object));
     }
   }
 }

@@ -12,14 +12,14 @@ import org.libra.spark.grants.Bindings;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Policy;
-import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.RequiredPrivilege;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.owners.CatalogEntry;
 import org.libra.spark.owners.OwnedObjects;
 import org.libra.spark.owners.PresentOwners;
 import org.libra.spark.policies.PolicyChecks;
-import org.libra.spark.rights.RequiredRights;
-import org.libra.spark.rights.RightsCheck;
+import org.libra.spark.privileges.RequiredPrivileges;
+import org.libra.spark.privileges.PrivilegeCheck;
 import org.libra.spark.tables.AddTableLocks;
 import org.libra.spark.usage.OperationTracker;
 
@@ -27,13 +27,13 @@ import org.libra.spark.usage.OperationTracker;
  * Executes {@code ALTER … OWNER TO} and {@code REASSIGN OWNED}. Each returns the rows of its
  * result.
  *
- * <p>A view reads with the rights of its owner. So users can take a view, but only administrators
+ * <p>A view reads with the privileges of its owner. So users can take a view, but only administrators
  * can give one to somebody else.
  */
 final class OwnerChange {
-  // The coordinator's hand-over reads these prefixes of rows.
+  // The coordinator's `reassign-owned` reads these prefixes of rows.
   private static final String WARNING = "Warning: ";
-  private static final String FAILURE = "Not handed over: ";
+  private static final String FAILURE = "Not reassigned: ";
 
   private final SparkSession session;
   private final String newOwner;
@@ -48,7 +48,7 @@ final class OwnerChange {
   /** Gives one schema, table or view to the new owner. The rows are warnings. */
   String[] alter(Securable object) {
     // Check before the lock too, so that a stranger cannot make others wait.
-    RightsCheck.requireOwnership(object, session);
+    PrivilegeCheck.requireOwnership(object, session);
     checkNewOwner();
     AddTableLocks.runLocked(object.name(), session, () -> alterLocked(object));
     rows.addAll(PolicyChecks.warningsAbout(List.of(object)));
@@ -57,7 +57,7 @@ final class OwnerChange {
 
   private void alterLocked(Securable object) {
     PresentOwners.forget();
-    RightsCheck.requireOwnership(object, session);
+    PrivilegeCheck.requireOwnership(object, session);
     CatalogEntry entry = CatalogEntry.load(object, session);
     if (entry.hasStoredOwner(newOwner)) {
       rows.add(WARNING + newOwner + " already owns " + object + ". Nothing was changed.");
@@ -65,7 +65,7 @@ final class OwnerChange {
     }
     if (entry.isView() && !caller.isAdmin() && !newOwner.equals(caller.name())) {
       throw Errors.permissionDenied(
-          ("A view reads with the rights of its owner, so only an administrator can give it to"
+          ("A view reads with the privileges of its owner, so only an administrator can give it to"
                   + " another user. Instead, run GRANT OWN ON %1$s TO %2$s, and ask %2$s to run"
                   + " ALTER VIEW %1$s OWNER TO %2$s")
               .formatted(object, Securable.quoted(newOwner)));
@@ -80,7 +80,7 @@ final class OwnerChange {
     warnIfUnreadable(entry);
   }
 
-  /** Gives all that a user owns to the new owner. Each object that was handed over is a row. */
+  /** Gives all that a user owns to the new owner. Each object that was reassigned is a row. */
   String[] reassign(String oldOwner) {
     if (!caller.isAdmin() || caller.hasReadOnlyToken()) {
       throw Errors.permissionDenied("Only an administrator may run REASSIGN OWNED.");
@@ -115,7 +115,7 @@ final class OwnerChange {
     if (problem.isPresent()) {
       throw new IllegalStateException(
           ("The view was not transferred: it does not work for its current owner, and with the"
-                  + " rights of %s it could expose more data."
+                  + " privileges of %s it could expose more data."
                   + " Review its query, then drop the view or run ALTER VIEW … OWNER TO."
                   + " Cause: %s")
               .formatted(newOwner, problem.get()));
@@ -129,7 +129,7 @@ final class OwnerChange {
         ? !Objects.equals(entry.recordId(), judged.recordId())
         : !PresentOwners.query(entry.inMetastore())
             .equals(PresentOwners.query(judged.inMetastore()))) {
-      throw new IllegalStateException("Its query has just been changed. Repeat the hand-over.");
+      throw new IllegalStateException("Its query has just been changed. Repeat the reassignment.");
     }
     if (entry.owner().equals(oldOwner)) {
       store(entry);
@@ -176,21 +176,21 @@ final class OwnerChange {
         .ifPresent(
             why ->
                 rows.add(
-                    WARNING + "With rights on, nobody can read " + entry.object() + ": " + why));
+                    WARNING + "With authorization on, nobody can read " + entry.object() + ": " + why));
   }
 
-  /** Says why a view cannot run with the rights of its present owner. Empty for other objects. */
+  /** Says why a view cannot run with the privileges of its present owner. Empty for other objects. */
   private Optional<String> whyUnreadable(CatalogEntry entry) {
     if (Grants.current().mode == Grants.Mode.OFF || !entry.isView()) {
       return Optional.empty();
     }
     try {
-      RequiredRights needs = new RequiredRights(session, Grants.current());
+      RequiredPrivileges needs = new RequiredPrivileges(session, Grants.current());
       needs.add(session.table(entry.object().fullName()).queryExecution().analyzed(), caller);
-      List<RequiredRight> missing = needs.missing();
+      List<RequiredPrivilege> missing = needs.missing();
       return missing.isEmpty()
           ? Optional.empty()
-          : Optional.of(RightsCheck.message(missing, caller));
+          : Optional.of(PrivilegeCheck.message(missing, caller));
     } catch (Exception broken) {
       return Optional.of(Errors.firstLine(broken));
     }

@@ -21,14 +21,14 @@ import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.GrantRequest;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Policy;
-import org.libra.spark.grants.RequiredRight;
-import org.libra.spark.grants.Right;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.grants.Privilege;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.owners.CatalogLookupResult;
 import org.libra.spark.owners.ObjectNames;
 import org.libra.spark.policies.PolicyChecks;
 import org.libra.spark.protocol.GrantMessages;
-import org.libra.spark.rights.RightsCheck;
+import org.libra.spark.privileges.PrivilegeCheck;
 
 /**
  * Adds the following statements to Spark SQL.
@@ -157,7 +157,7 @@ public final class PolicyStatements extends StatementParser {
 
   /** A policy applies to each spelling of its table's name, so the caller must own all of them. */
   private void checkTable(Securable table, boolean isDrop) {
-    RightsCheck.requireOwnership(table, session);
+    PrivilegeCheck.requireOwnership(table, session);
     String catalog = table.name().get(0);
     CatalogAdapter adapter = CatalogAdapter.of(catalog, session);
     Optional<String> refusal;
@@ -177,7 +177,7 @@ public final class PolicyStatements extends StatementParser {
     if (adapter != CatalogAdapter.NONE && !Caller.current().isAdmin()) {
       new ObjectNames(session)
           .spellings(table)
-          .forEach(it -> RightsCheck.requireOwnership(it, session));
+          .forEach(it -> PrivilegeCheck.requireOwnership(it, session));
     }
   }
 
@@ -230,7 +230,7 @@ public final class PolicyStatements extends StatementParser {
             .allMatch(
                 table ->
                     Grants.current()
-                            .allows(new RequiredRight(user.withFullToken(), Right.OWN, table))
+                            .allows(new RequiredPrivilege(user.withFullToken(), Privilege.OWN, table))
                         || CatalogLookupResult.lookUp(table, session).owners().stream()
                             .anyMatch(owner -> owner.principal().equals(user.name())));
   }

@@ -18,10 +18,10 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.owners.CatalogLookupResult;
 import org.libra.spark.owners.OwnedObjects;
-import org.libra.spark.rights.RequiredRights;
+import org.libra.spark.privileges.RequiredPrivileges;
 
 /**
- * Answers {@code SHOW GRANTS}. The coordinator's {@code rights/reasons.rs} gives the same reasons
+ * Answers {@code SHOW GRANTS}. The coordinator's {@code privileges/reasons.rs} gives the same reasons
  * in the same words.
  */
 final class ShowGrants {
@@ -62,7 +62,7 @@ final class ShowGrants {
     if (!isCaller && !seesAll()) {
       throw Errors.permissionDenied(
           caller.name()
-              + " may not see the rights of "
+              + " may not see the privileges of "
               + name
               + ". Ask an administrator. For an object that you own, use"
               + " SHOW GRANTS FOR USER … ON object.");
@@ -70,7 +70,7 @@ final class ShowGrants {
     if (grants.ranger != null) {
       String text =
           "Ranger controls access to tables and schemas; SHOW GRANTS lists only the"
-              + " rights PATH and CODE";
+              + " privileges PATH and CODE";
       return result(List.of(warning(name, text)), COLUMNS.add("Reason", DataTypes.StringType));
     }
     Caller user = isCaller ? caller : grants.lookUpUser(name);
@@ -99,7 +99,7 @@ final class ShowGrants {
     String name = user.name();
     List<Row> rows = new ArrayList<>();
     if (grants.isDisabled(name)) {
-      rows.add(warning(name, name + " is disabled, and can use no right"));
+      rows.add(warning(name, name + " is disabled, and can use no privilege"));
     } else if (user != caller && grants.isUnknownUser(name)) {
       rows.add(warning(name, "Libra knows no user `" + name + "`"));
     }
@@ -110,7 +110,7 @@ final class ShowGrants {
               "ALL",
               "",
               "",
-              "the setting `rights` is not `on`, so everybody may use all tables"));
+              "the setting `authorization` is not `on`, so everybody may use all tables"));
     }
     if (user.isAdmin()) {
       rows.add(RowFactory.create(name, "ALL", "", "", name + " is an administrator"));
@@ -124,7 +124,7 @@ final class ShowGrants {
         switch (on.kind()) {
           case CODE -> "CODE";
           case PATH -> "PATH ON PATH " + on;
-          default -> grant.right() + " ON " + on;
+          default -> grant.privilege() + " ON " + on;
         };
     return grant.principal().startsWith("group ")
         ? user + " is in the " + grant.principal() + ", which was granted " + what
@@ -133,7 +133,7 @@ final class ShowGrants {
 
   private boolean seesAll() {
     return caller.isAdmin()
-        || (object != null && RequiredRights.missingToManage(object, session).isEmpty());
+        || (object != null && RequiredPrivileges.missingToManage(object, session).isEmpty());
   }
 
   private List<Grants.Grant> owners() {
@@ -154,7 +154,7 @@ final class ShowGrants {
   private static Row row(Grants.Grant grant, String... more) {
     Securable on = grant.object();
     Stream<String> values =
-        Stream.of(grant.principal(), grant.right().name(), on.kind().name(), on.fullName());
+        Stream.of(grant.principal(), grant.privilege().name(), on.kind().name(), on.fullName());
     return RowFactory.create(Stream.concat(values, Stream.of(more)).toArray());
   }
 

@@ -22,10 +22,10 @@ import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
 import org.libra.spark.protocol.OperationsReport;
-import org.libra.spark.protocol.PoolsAndRightsUpdate;
+import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
 import org.libra.spark.protocol.SessionMessages.ChangesRequest;
 import org.libra.spark.protocol.SessionMessages.RestoreRequest;
-import org.libra.spark.reuse.ResultReuse;
+import org.libra.spark.cache.ResultCache;
 import org.libra.spark.scheduler.CoreScheduler;
 import org.libra.spark.session.CatalogId;
 import org.libra.spark.session.SessionStates;
@@ -41,11 +41,11 @@ public final class CoordinatorCalls {
           call("metastore-problem", () -> MetastoreProbe.problem(context())),
           call("catalog-problems", () -> CatalogProbe.problems(context())),
           call("cores", () -> CoreScheduler.of(context()).coresReport()),
-          call("promises", () -> Promises.check(context())),
+          call("guarantees", () -> Guarantees.check(context())),
           call(
               "push-state",
-              PoolsAndRightsUpdate.class,
-              state -> PushedPoolsAndRights.update(state, context())),
+              PoolsAndPrivilegesUpdate.class,
+              state -> PushedPoolsAndPrivileges.update(state, context())),
           call("exchange-locks", RegistryResponse.class, CoordinatorCalls::exchangeLocks),
           call("has-ended", String.class, ProcessId::hasEnded),
           call("find-commit", CommitMessages.Query.class, LostCommits::find),
@@ -57,18 +57,18 @@ public final class CoordinatorCalls {
               "stopped-write",
               OperationKey.class,
               key -> CancellableWrite.markCancelledAndGetStatus(key.joined())),
-          call("reuse-report", OperationKey.class, key -> ResultReuse.reportFor(key.joined())),
+          call("cache-report", OperationKey.class, key -> ResultCache.reportFor(key.joined())),
           call("next-grant-request", () -> GrantRequest.pollNext().orElse(null)),
           call("answer-grant", GrantMessages.Answer.class, CoordinatorCalls::answerGrant),
           call("catalog-object", GrantMessages.Grant.class, CatalogLookupResult::lookUpObjectOf),
           call("owned-objects", String.class, OwnedObjects::reportFor),
           call("views-by-owner", OwnedObjects::viewsByOwner),
-          call("take-missing-rights", OperationTracker::takeMissingRights),
+          call("take-missing-privileges", OperationTracker::takeMissingPrivileges),
           call(
               "open-session",
               RestoreRequest.class,
               request ->
-                  SessionStates.restoreAndTrack(request, () -> ResultReuse.environment(context()))),
+                  SessionStates.restoreAndTrack(request, () -> ResultCache.environment(context()))),
           call("session-changes", ChangesRequest.class, SessionStates::changes));
 
   private interface Handler<T> {

@@ -13,11 +13,11 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Policy;
 import org.libra.spark.grants.RequestContext;
 import org.libra.spark.policies.PolicyChecks;
-import org.libra.spark.protocol.PromiseReport;
+import org.libra.spark.protocol.GuaranteeReport;
 
 /** Reports the policies that no longer work. */
 final class PolicyReports {
-  private static final String PROMISE = "Policies keep their meaning";
+  private static final String GUARANTEE = "Policies keep their meaning";
   private static final int MAX_REPORTS = 20;
 
   /** Must be below the coordinator's request timeout of 3 s. */
@@ -27,14 +27,14 @@ final class PolicyReports {
   private static final long MAX_AGE_NANOS = TimeUnit.MINUTES.toNanos(2);
 
   /** The check whose result nobody has got yet. It loads each protected table, which takes time. */
-  private static FutureTask<List<PromiseReport>> pending;
+  private static FutureTask<List<GuaranteeReport>> pending;
 
   private static long askedAt;
 
   private PolicyReports() {}
 
   /** Returns the reports, or a note that they are not ready. The next call then gets them. */
-  static synchronized List<PromiseReport> get() {
+  static synchronized List<GuaranteeReport> get() {
     if (Grants.current().allPolicies.isEmpty()) {
       pending = null;
       return List.of();
@@ -49,7 +49,7 @@ final class PolicyReports {
     }
     askedAt = System.nanoTime();
     try {
-      List<PromiseReport> reports = pending.get(WAIT_MS, TimeUnit.MILLISECONDS);
+      List<GuaranteeReport> reports = pending.get(WAIT_MS, TimeUnit.MILLISECONDS);
       pending = null;
       return reports;
     } catch (ExecutionException error) {
@@ -63,27 +63,27 @@ final class PolicyReports {
     }
   }
 
-  private static List<PromiseReport> unknown(String reason) {
+  private static List<GuaranteeReport> unknown(String reason) {
     return List.of(
-        new PromiseReport(
-            PROMISE, "limited", reason, "try again in a few seconds, or run SHOW POLICIES"));
+        new GuaranteeReport(
+            GUARANTEE, "limited", reason, "try again in a few seconds, or run SHOW POLICIES"));
   }
 
-  private static List<PromiseReport> checkAll() {
-    List<PromiseReport> broken =
+  private static List<GuaranteeReport> checkAll() {
+    List<GuaranteeReport> broken =
         Grants.current().allPolicies.stream()
             .flatMap(it -> check(it).stream())
             .limit(MAX_REPORTS)
             .toList();
-    return broken.isEmpty() ? List.of(new PromiseReport(PROMISE, "holds", "", "")) : broken;
+    return broken.isEmpty() ? List.of(new GuaranteeReport(GUARANTEE, "holds", "", "")) : broken;
   }
 
-  private static Optional<PromiseReport> check(Policy policy) {
+  private static Optional<GuaranteeReport> check(Policy policy) {
     return PolicyChecks.problemOf(policy, true)
         .map(
             it ->
-                new PromiseReport(
-                    PROMISE,
+                new GuaranteeReport(
+                    GUARANTEE,
                     "off",
                     "the policy " + policy.label() + " refuses the users whom it restricts: " + it,
                     "undo the change, or run CREATE OR REPLACE POLICY. SHOW POLICIES lists all"

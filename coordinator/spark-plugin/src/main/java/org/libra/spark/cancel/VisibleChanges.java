@@ -73,7 +73,7 @@ public final class VisibleChanges {
                   case FIT, EVALUATE, FETCH, READ, CREATE_SUMMARY, GET_MODEL_SIZE -> false;
                   default -> true;
                 };
-        // A run records its changes itself, once its rights are checked.
+        // A run records its changes itself, once its privileges are checked.
         case PIPELINE_COMMAND ->
             changes.mayHaveChanged =
                 switch (request.getPlan().getCommand().getPipelineCommand().getCommandTypeCase()) {

@@ -96,7 +96,7 @@ public final class SparkClasses {
           "UnresolvedPolymorphicPythonUDTF");
 
   /**
-   * The leaves of plans that need no right. They have their rows in the plan, take them from a plan
+   * The leaves of plans that need no privilege. They have their rows in the plan, take them from a plan
    * that was checked, or only name the target of a command.
    */
   public static final Set<String> LEAVES_WITHOUT_STORED_DATA =
@@ -123,7 +123,7 @@ public final class SparkClasses {
           "Transpose",
           "UnionLoopRef");
 
-  /** Built-in sources and sinks that touch no stored data, and so need no rights. */
+  /** Built-in sources and sinks that touch no stored data, and so need no privileges. */
   public static final Set<String> SOURCES_WITHOUT_STORED_DATA =
       Set.of(
           "ConsoleTable$", "MemorySink", "NoopTable$", "RatePerMicroBatchTable", "RateStreamTable");

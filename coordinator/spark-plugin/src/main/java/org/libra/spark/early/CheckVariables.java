@@ -12,8 +12,8 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.RequiredRight;
-import org.libra.spark.rights.RightsCheck;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.privileges.PrivilegeCheck;
 import org.libra.spark.settings.Environment;
 import org.libra.spark.settings.HideCatalogSettings;
 import scala.Option;
@@ -56,22 +56,22 @@ public final class CheckVariables {
   private static void check(String text) {
     Grants grants = Grants.current();
     Caller caller = Caller.current();
-    if (grants.requiresRightsCheck(caller)) {
-      List<RequiredRight> missing = missing(text, caller);
+    if (grants.requiresPrivilegeCheck(caller)) {
+      List<RequiredPrivilege> missing = missing(text, caller);
       if (!missing.isEmpty()) {
-        RightsCheck.refuse(missing, grants, caller);
+        PrivilegeCheck.refuse(missing, grants, caller);
       }
     }
   }
 
   /** Runs Spark's own substitution, with providers that note what it asks for. */
-  private static List<RequiredRight> missing(String text, Caller caller) {
-    List<RequiredRight> missing = new ArrayList<>();
+  private static List<RequiredPrivilege> missing(String text, Caller caller) {
+    List<RequiredPrivilege> missing = new ArrayList<>();
     ConfigProvider settings =
         key -> {
           if (HideCatalogSettings.isHidden(key) && !caller.isAdmin()) {
             missing.add(
-                RequiredRight.ofAdministrator(
+                RequiredPrivilege.ofAdministrator(
                     caller, "use an option of a catalog (spark.sql.catalog.*.*) as a variable"));
             return Option.apply("");
           }

@@ -19,8 +19,8 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.compat.ConnectMessages;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Locations;
-import org.libra.spark.grants.RequiredRight;
-import org.libra.spark.grants.Right;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.grants.Privilege;
 import org.libra.spark.settings.Environment;
 import org.libra.spark.views.GlobalTempViews;
 import org.sparkproject.connect.protobuf.ByteString;
@@ -85,12 +85,12 @@ public final class ConnectPlanInspector {
   }
 
   /**
-   * Returns the rights needed for the parts of a request that bypass Spark's analyzer, such as
+   * Returns the privileges needed for the parts of a request that bypass Spark's analyzer, such as
    * saving an ML model. {@link EarlyCheck} checks the other parts.
    */
-  static List<RequiredRight> needs(Message request, Caller caller, Supplier<SparkSession> session) {
-    Set<RequiredRight> needs = new LinkedHashSet<>();
-    RequiredRight code = RequiredRight.toRunCode(caller);
+  static List<RequiredPrivilege> needs(Message request, Caller caller, Supplier<SparkSession> session) {
+    Set<RequiredPrivilege> needs = new LinkedHashSet<>();
+    RequiredPrivilege code = RequiredPrivilege.toRunCode(caller);
     Deque<Message> open = new ArrayDeque<>(List.of(request));
     while (!open.isEmpty()) {
       Message message = open.pop();
@@ -104,7 +104,7 @@ public final class ConnectPlanInspector {
                       // checked.
                       kind.equals("extension") && !type.equals(ConnectMessages.PIPELINE_COMMAND)
                           ? code
-                          : RequiredRight.ofAdministrator(
+                          : RequiredPrivilege.ofAdministrator(
                               caller,
                               "send a %s of the kind %s, which Libra does not know"
                                   .formatted(message.getDescriptorForType().getName(), kind))));
@@ -120,10 +120,10 @@ public final class ConnectPlanInspector {
 
         Locations.ofServer()
             .resolve(path)
-            .forEach(directory -> needs.add(new RequiredRight(caller, Right.PATH, directory)));
+            .forEach(directory -> needs.add(new RequiredPrivilege(caller, Privilege.PATH, directory)));
       } else if (message instanceof ClearCache) {
         // As a whole request it has become SQL, which leaves the entries of other users.
-        needs.add(RequiredRight.ofAdministrator(caller, "use clearCache inside another plan"));
+        needs.add(RequiredPrivilege.ofAdministrator(caller, "use clearCache inside another plan"));
       } else if (message instanceof DropGlobalTempView drop) {
         SparkSession server = SparkSession.getDefaultSession().get();
         needs.addAll(GlobalTempViews.toChange(drop.getViewName(), caller, server));
@@ -132,7 +132,7 @@ public final class ConnectPlanInspector {
         addParts(message instanceof Plan plan ? decompress(plan) : message, open);
       } catch (IOException unreadable) {
         // Fail closed: a plan that cannot be decompressed here may contain user code, so require
-        // the CODE right.
+        // the CODE privilege.
         needs.add(code);
       }
     }

@@ -19,9 +19,9 @@ import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.types.DataType;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.RequiredRight;
-import org.libra.spark.grants.Right;
-import org.libra.spark.rights.RequiredRights;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.grants.Privilege;
+import org.libra.spark.privileges.RequiredPrivileges;
 import org.libra.spark.settings.Environment;
 import org.sparkproject.connect.protobuf.Message;
 
@@ -32,18 +32,18 @@ import org.sparkproject.connect.protobuf.Message;
 final class ConnectSources {
   private final Caller caller;
   private final SparkSession session;
-  private final RequiredRights needs;
+  private final RequiredPrivileges needs;
   private final UnresolvedNames names;
 
   private ConnectSources(Caller caller, SparkSession session) {
     this.caller = caller;
     this.session = session;
-    needs = new RequiredRights(session, Grants.current());
+    needs = new RequiredPrivileges(session, Grants.current());
     names = new UnresolvedNames(caller, session);
   }
 
   /** Returns the privileges that the caller lacks for one message, without its parts. */
-  static List<RequiredRight> missing(
+  static List<RequiredPrivilege> missing(
       Message message, Caller caller, Supplier<SparkSession> sessions) {
     Consumer<ConnectSources> check;
     if (message instanceof Read.DataSource read && read.getPredicatesCount() > 0) {
@@ -85,11 +85,11 @@ final class ConnectSources {
             == WriteOperation.SaveTable.TableSaveMethod.TABLE_SAVE_METHOD_INSERT_INTO;
     Optional<List<String>> table = parse(write.getTable().getTableName());
     if (isInsert) {
-      table.ifPresent(it -> names.addTableOrFiles(it, Map.of(), Right.MODIFY));
+      table.ifPresent(it -> names.addTableOrFiles(it, Map.of(), Privilege.MODIFY));
     } else if (write.getMode() == WriteOperation.SaveMode.SAVE_MODE_APPEND) {
-      table.ifPresent(it -> names.addTable(it, Right.MODIFY));
+      table.ifPresent(it -> names.addTable(it, Privilege.MODIFY));
     } else if (write.getMode() == WriteOperation.SaveMode.SAVE_MODE_OVERWRITE) {
-      table.ifPresent(it -> names.addMetadata(it, Right.OWN));
+      table.ifPresent(it -> names.addMetadata(it, Privilege.OWN));
     }
     table.ifPresent(names::addIfDirectory);
   }
@@ -125,7 +125,7 @@ final class ConnectSources {
 
   private void addWrite(String format, List<String> paths, Map<String, String> options) {
     needs.paths().addWrite(format, paths, options, caller);
-    names.addTableOfSource(format, paths, options, Right.MODIFY);
+    names.addTableOfSource(format, paths, options, Privilege.MODIFY);
   }
 
   private Optional<List<String>> parse(String table) {

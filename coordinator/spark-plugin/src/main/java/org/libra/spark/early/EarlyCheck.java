@@ -16,18 +16,18 @@ import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.ViewScope;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.RequiredPrivilege;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.owners.CatalogEntry;
 import org.libra.spark.owners.ObjectNames;
 import org.libra.spark.owners.PresentOwners;
-import org.libra.spark.rights.RightsCheck;
+import org.libra.spark.privileges.PrivilegeCheck;
 import org.libra.spark.settings.Environment;
 
 /**
  * Checks the sources, paths and tables of a plan before Spark resolves them. The analysis lists
  * directories, reads files and connects to databases, and its errors quote what it has found. {@link
- * RightsCheck} still checks the whole plan afterwards.
+ * PrivilegeCheck} still checks the whole plan afterwards.
  *
  * <p>Spark runs this rule again for each subquery, view, SQL function and {@code IDENTIFIER}
  * clause. It also runs after each round of the analysis, for the nodes that other rules have added.
@@ -38,10 +38,10 @@ public record EarlyCheck(SparkSession session) implements PlanRule {
     Grants grants = Grants.current();
     Caller caller = Caller.current();
     List<ViewScope.Level> views = ViewScope.around(plan);
-    if (!grants.requiresRightsCheck(caller) || (caller.isAdmin() && !caller.hasReadOnlyToken())) {
+    if (!grants.requiresPrivilegeCheck(caller) || (caller.isAdmin() && !caller.hasReadOnlyToken())) {
       return plan;
     }
-    if (!grants.allows(RequiredRight.toRunCode(caller))) {
+    if (!grants.allows(RequiredPrivilege.toRunCode(caller))) {
       checkSettings(plan, grants, caller);
       if (grants.isEnforcedFor(caller)) {
         keepUploadsFromPython();
@@ -51,14 +51,14 @@ public record EarlyCheck(SparkSession session) implements PlanRule {
     if (!views.isEmpty() && !needs.missing().isEmpty()) {
       needs = new UnresolvedPlan(plan, userOf(views, grants), session);
     }
-    List<RequiredRight> missing = needs.missing();
+    List<RequiredPrivilege> missing = needs.missing();
     if (missing.isEmpty()) {
       return plan;
     }
     // The check of a command such as REFRESH TABLE does not cover the text of its view.
     boolean isInView = !views.isEmpty() || plan.exists(it -> it instanceof View && !it.resolved());
-    if (isInView || needs.lacksFileOfFunction() || !RightsCheck.isInternalPlan()) {
-      RightsCheck.refuse(missing, grants, caller);
+    if (isInView || needs.lacksFileOfFunction() || !PrivilegeCheck.isInternalPlan()) {
+      PrivilegeCheck.refuse(missing, grants, caller);
     }
     return plan;
   }
@@ -79,12 +79,12 @@ public record EarlyCheck(SparkSession session) implements PlanRule {
     return Caller.current();
   }
 
-  /** A session can have a setting from its creation, or from before privileges were turned on. */
+  /** A session can have a setting from its creation, or from before authorization was turned on. */
   private void checkSettings(LogicalPlan plan, Grants grants, Caller caller) {
     if (plan instanceof ResetCommand) {
       return;
     }
-    List<RequiredRight> missing = new ArrayList<>();
+    List<RequiredPrivilege> missing = new ArrayList<>();
     Map<String, String> settings = SQLConf.get().settings();
     synchronized (settings) {
       settings.forEach(
@@ -100,7 +100,7 @@ public record EarlyCheck(SparkSession session) implements PlanRule {
       missing.addAll(Environment.missingToRead("the setting " + set.kv().get()._1(), caller));
     }
     if (!missing.isEmpty()) {
-      RightsCheck.refuse(missing, grants, caller);
+      PrivilegeCheck.refuse(missing, grants, caller);
     }
   }
 

@@ -17,9 +17,9 @@ import org.apache.spark.unsafe.types.UTF8String;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Locations;
-import org.libra.spark.grants.RequiredRight;
-import org.libra.spark.grants.Right;
-import org.libra.spark.rights.RequiredRights;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.grants.Privilege;
+import org.libra.spark.privileges.RequiredPrivileges;
 import org.libra.spark.sources.ColumnDefaults;
 import org.libra.spark.sources.SourceAdapter;
 import scala.collection.immutable.Seq;
@@ -35,14 +35,14 @@ final class FunctionArguments {
   private static final int DESCRIPTOR = 2;
 
   private final Caller user;
-  private final RequiredRights needs;
+  private final RequiredPrivileges needs;
 
   FunctionArguments(Caller user, SparkSession session) {
     this.user = user;
-    needs = new RequiredRights(session, Grants.current());
+    needs = new RequiredPrivileges(session, Grants.current());
   }
 
-  List<RequiredRight> missing() {
+  List<RequiredPrivilege> missing() {
     return needs.missingPrivileges();
   }
 
@@ -59,7 +59,7 @@ final class FunctionArguments {
       if (!(descriptor instanceof Literal || isMap(descriptor))) {
         addComputed(name);
       } else if (StringUtils.isNotEmpty(text(descriptor))) {
-        Locations.LOCAL.resolve(text(descriptor)).forEach(it -> needs.need(Right.PATH, it, user));
+        Locations.LOCAL.resolve(text(descriptor)).forEach(it -> needs.need(Privilege.PATH, it, user));
       }
     }
   }

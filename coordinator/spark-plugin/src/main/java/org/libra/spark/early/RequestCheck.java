@@ -18,10 +18,10 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.RequiredRight;
-import org.libra.spark.grants.Right;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.grants.Privilege;
 import org.libra.spark.grants.Securable;
-import org.libra.spark.rights.RightsCheck;
+import org.libra.spark.privileges.PrivilegeCheck;
 import org.libra.spark.settings.Environment;
 import org.sparkproject.connect.grpc.ServerCall;
 import scala.Option;
@@ -41,7 +41,7 @@ public final class RequestCheck {
    */
   public static boolean failCallIfDenied(ServerCall<?, ?> call, Object request, Caller caller) {
     Grants grants = Grants.current();
-    if (!grants.requiresRightsCheck(caller)
+    if (!grants.requiresPrivilegeCheck(caller)
         || (caller.isAdmin() && !caller.hasReadOnlyToken())
         || (request instanceof ExecutePlanRequest it
             && ConnectPlanInspector.isPlainSql(it.getPlan()))) {
@@ -54,23 +54,23 @@ public final class RequestCheck {
             ? it.getOperationId()
             : null);
     try {
-      List<RequiredRight> missing = new ArrayList<>(caller.call(() -> needs(request, caller)));
+      List<RequiredPrivilege> missing = new ArrayList<>(caller.call(() -> needs(request, caller)));
       missing.removeIf(grants::allows);
-      return !missing.isEmpty() && RightsCheck.refuseCall(call, missing, grants, caller);
+      return !missing.isEmpty() && PrivilegeCheck.refuseCall(call, missing, grants, caller);
     } catch (Exception error) {
       // For example, a path is not valid. gRPC would end the call without a message.
       String action = "send a request that Libra cannot check";
       Securable refusal = Securable.forbiddenAction(action, Errors.firstLine(error));
-      return RightsCheck.refuseCall(
-          call, List.of(new RequiredRight(caller, Right.OWN, refusal)), grants, caller);
+      return PrivilegeCheck.refuseCall(
+          call, List.of(new RequiredPrivilege(caller, Privilege.OWN, refusal)), grants, caller);
     } finally {
       DriverContext.setLocalProperty(DriverContext.OPERATION_ID_PROPERTY, null);
     }
   }
 
   /** Returns the privileges that a request needs. It may leave out those that the caller has. */
-  public static List<RequiredRight> needs(Object request, Caller caller) {
-    List<RequiredRight> needs = new ArrayList<>(RightsCheck.needs(request, caller));
+  public static List<RequiredPrivilege> needs(Object request, Caller caller) {
+    List<RequiredPrivilege> needs = new ArrayList<>(PrivilegeCheck.needs(request, caller));
     if (request instanceof AddArtifactsRequest upload) {
       upload.getBatch().getArtifactsList().forEach(it -> needs.add(toUpload(it.getName(), caller)));
       if (upload.hasBeginChunk()) {
@@ -101,7 +101,7 @@ public final class RequestCheck {
    * Returns the privilege for an upload; null if it needs none. Even a plain file needs CODE,
    * because Spark puts it on the path of the Python processes that it starts.
    */
-  private static RequiredRight toUpload(String name, Caller caller) {
+  private static RequiredPrivilege toUpload(String name, Caller caller) {
     if (ROWS.matcher(name).matches()) {
       return null;
     }
@@ -109,9 +109,9 @@ public final class RequestCheck {
         && !Environment.hasReference(name)
         && !List.of(name.split("[/\\\\]")).contains("..")) {
       String target = "/" + StringUtils.stripStart(name.substring(COPY.length()), "/");
-      return new RequiredRight(caller, Right.PATH, Securable.path(target));
+      return new RequiredPrivilege(caller, Privilege.PATH, Securable.path(target));
     }
-    return RequiredRight.toRunCode(caller);
+    return RequiredPrivilege.toRunCode(caller);
   }
 
   /**

@@ -21,10 +21,10 @@ import org.libra.spark.common.Plans;
 import org.libra.spark.compat.SqlSearchPath;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.RequiredRight;
-import org.libra.spark.grants.Right;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.grants.Privilege;
 import org.libra.spark.owners.ObjectNames;
-import org.libra.spark.rights.RequiredRights;
+import org.libra.spark.privileges.RequiredPrivileges;
 import org.libra.spark.sources.Source;
 import org.libra.spark.sources.SourceAdapter;
 import scala.jdk.javaapi.CollectionConverters;
@@ -43,17 +43,17 @@ final class UnresolvedNames {
   private final Caller user;
   private final SparkSession session;
   private final Grants grants = Grants.current();
-  private final RequiredRights needs;
-  private final Map<List<String>, List<RequiredRight>> missingByTable = new LinkedHashMap<>();
+  private final RequiredPrivileges needs;
+  private final Map<List<String>, List<RequiredPrivilege>> missingByTable = new LinkedHashMap<>();
 
   UnresolvedNames(Caller user, SparkSession session) {
     this.user = user;
     this.session = session;
-    needs = new RequiredRights(session, grants);
+    needs = new RequiredPrivileges(session, grants);
   }
 
-  List<RequiredRight> missing() {
-    List<RequiredRight> missing = new ArrayList<>(needs.missingPrivileges());
+  List<RequiredPrivilege> missing() {
+    List<RequiredPrivilege> missing = new ArrayList<>(needs.missingPrivileges());
     missingByTable.values().forEach(missing::addAll);
     return missing;
   }
@@ -70,7 +70,7 @@ final class UnresolvedNames {
   }
 
   /** Adds a name whose rows a plan reads or writes. */
-  void addTableOrFiles(List<String> name, Map<String, String> options, Right right) {
+  void addTableOrFiles(List<String> name, Map<String, String> options, Privilege privilege) {
     String last = name.get(name.size() - 1);
     if (isFullName(last, session)) {
       // ViewScope would take a temporary view of this name for the persistent one.
@@ -82,51 +82,51 @@ final class UnresolvedNames {
     } else if (!isTemporaryView(name)) {
       options.forEach((key, value) -> needs.paths().addReferences(key, value, user));
       needs.paths().addBasePath(options, List.of(), user);
-      needs.catalogRules().addOptions(fullName(name), options.keySet(), right, user);
-      addTable(name, right);
+      needs.catalogRules().addOptions(fullName(name), options.keySet(), privilege, user);
+      addTable(name, privilege);
     }
   }
 
   /** Iceberg's reader and writer take a path without a slash for the name of a table. */
   void addTableOfSource(
-      String format, List<String> paths, Map<String, String> options, Right right) {
+      String format, List<String> paths, Map<String, String> options, Privilege privilege) {
     if (Source.named(format, session).adapter() == SourceAdapter.ICEBERG) {
       Stream.concat(
               paths.stream(),
               options.keySet().stream().filter("path"::equalsIgnoreCase).map(options::get))
           .filter(path -> path != null && !path.contains("/"))
-          .forEach(path -> parse(path).ifPresent(name -> addTable(name, right)));
+          .forEach(path -> parse(path).ifPresent(name -> addTable(name, privilege)));
     }
   }
 
   /** Adds a name that a command describes or alters. For Delta, that reads the table's log. */
-  void addMetadata(List<String> name, Right right) {
+  void addMetadata(List<String> name, Privilege privilege) {
     // Ranger has access types for commands that only the later check can tell apart.
     if (!isTemporaryView(name) && !addIfDirectory(name) && grants.ranger == null) {
-      addTable(name, right);
+      addTable(name, privilege);
     }
   }
 
   /** Adds a name that cannot mean a temporary view. A table that does not exist needs nothing. */
-  void addTable(List<String> name, Right right) {
-    addTable(name, List.of(right, Right.SELECT, Right.MODIFY));
+  void addTable(List<String> name, Privilege privilege) {
+    addTable(name, List.of(privilege, Privilege.SELECT, Privilege.MODIFY));
   }
 
   /** Adds a table that Spark writes to before any other check. */
   void addSink(List<String> name, Set<String> options) {
     List<String> ofSink =
         options.stream().filter(key -> !key.matches("(?i)checkpointLocation|queryName")).toList();
-    needs.catalogRules().addOptions(fullName(name), ofSink, Right.MODIFY, user);
-    addTable(name, List.of(Right.MODIFY));
+    needs.catalogRules().addOptions(fullName(name), ofSink, Privilege.MODIFY, user);
+    addTable(name, List.of(Privilege.MODIFY));
   }
 
-  private void addTable(List<String> name, List<Right> anyOf) {
+  private void addTable(List<String> name, List<Privilege> anyOf) {
     // With a search path, only the analysis knows the schema.
     boolean isCertain = name.size() > 2 || !SqlSearchPath.isInUse(session);
     if (!addIfDirectory(name)
         && isCertain
         && grants.isEnforcedFor(Caller.current())
-        && (grants.mode == Grants.Mode.ON || !anyOf.contains(Right.SELECT))) {
+        && (grants.mode == Grants.Mode.ON || !anyOf.contains(Privilege.SELECT))) {
       missingByTable.computeIfAbsent(fullName(name), it -> needs.missingToResolve(it, anyOf, user));
     }
   }

@@ -34,12 +34,12 @@ import org.libra.spark.common.Plans;
 import org.libra.spark.compat.Reflection;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.RequiredRight;
-import org.libra.spark.grants.Right;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.grants.Privilege;
 import org.libra.spark.grants.Securable;
-import org.libra.spark.rights.CommandRights;
-import org.libra.spark.rights.PathRights;
-import org.libra.spark.rights.RequiredRights;
+import org.libra.spark.privileges.CommandPrivileges;
+import org.libra.spark.privileges.PathPrivileges;
+import org.libra.spark.privileges.RequiredPrivileges;
 import org.libra.spark.sources.Source;
 import org.libra.spark.sources.SourceAdapter;
 import scala.Some;
@@ -51,17 +51,17 @@ import scala.jdk.javaapi.OptionConverters;
 final class UnresolvedPlan {
   private final SparkSession session;
   private final Caller user;
-  private final RequiredRights needs;
+  private final RequiredPrivileges needs;
   private final UnresolvedNames names;
   private final FunctionArguments functions;
 
   UnresolvedPlan(LogicalPlan plan, Caller user, SparkSession session) {
     this.session = session;
     this.user = user;
-    needs = new RequiredRights(session, Grants.current());
+    needs = new RequiredPrivileges(session, Grants.current());
     names = new UnresolvedNames(user, session);
     functions = new FunctionArguments(user, session);
-    add(plan, Right.SELECT);
+    add(plan, Privilege.SELECT);
     // The refusal also names what the later check would ask for next.
     if (plan instanceof V2CreateTablePlan create
         && create.name() instanceof UnresolvedIdentifier table
@@ -72,8 +72,8 @@ final class UnresolvedPlan {
     }
   }
 
-  List<RequiredRight> missing() {
-    List<RequiredRight> missing = new ArrayList<>(needs.missingPrivileges());
+  List<RequiredPrivilege> missing() {
+    List<RequiredPrivilege> missing = new ArrayList<>(needs.missingPrivileges());
     missing.addAll(names.missing());
     missing.addAll(functions.missing());
     return missing;
@@ -84,13 +84,13 @@ final class UnresolvedPlan {
     return !functions.missing().isEmpty();
   }
 
-  /** Adds a node and all below it. {@code right} is what the statement needs on a table there. */
-  private void add(LogicalPlan node, Right right) {
+  /** Adds a node and all below it. {@code privilege} is what the statement needs on a table there. */
+  private void add(LogicalPlan node, Privilege privilege) {
     // The statements in EXPLAIN and in a script get their own analysis.
     if (node.analyzed() || node instanceof SupervisingCommand || node instanceof CompoundBody) {
       return;
     }
-    addNode(node, right);
+    addNode(node, privilege);
     for (Expression expression : CollectionConverters.asJava(node.expressions())) {
       addFunctions(expression);
     }
@@ -98,24 +98,24 @@ final class UnresolvedPlan {
     for (int i = 0; i < node.productArity(); i++) {
       // The target of a write, and a table with a version, are not children.
       if (node.productElement(i) instanceof LogicalPlan table
-          && RequiredRights.isTarget(node.productElementName(i))
+          && RequiredPrivileges.isTarget(node.productElementName(i))
           && (inputs.removeIf(it -> it == table) || table instanceof LeafNode)) {
-        add(table, rightOnTarget(node, right));
+        add(table, privilegeOnTarget(node, privilege));
       }
     }
-    inputs.forEach(input -> add(input, Right.SELECT));
+    inputs.forEach(input -> add(input, Privilege.SELECT));
   }
 
-  private static Right rightOnTarget(LogicalPlan node, Right ofParent) {
+  private static Privilege privilegeOnTarget(LogicalPlan node, Privilege ofParent) {
     if (node.nodeName().equals("RestoreTableStatement")) {
-      return Right.OWN;
+      return Privilege.OWN;
     }
-    Right right = CommandRights.of(node.nodeName());
-    return right == Right.MODIFY || right == Right.OWN ? right : ofParent;
+    Privilege privilege = CommandPrivileges.of(node.nodeName());
+    return privilege == Privilege.MODIFY || privilege == Privilege.OWN ? privilege : ofParent;
   }
 
-  private void addNode(LogicalPlan node, Right right) {
-    PathRights paths = needs.paths();
+  private void addNode(LogicalPlan node, Privilege privilege) {
+    PathPrivileges paths = needs.paths();
     if (node instanceof UnresolvedDataSource read) {
       paths.addRead(
           read.format(),
@@ -126,7 +126,7 @@ final class UnresolvedPlan {
           read.format(),
           CollectionConverters.asJava(read.paths()),
           CollectionConverters.asJava(read.options().originalMap()),
-          Right.SELECT);
+          Privilege.SELECT);
       read.userSpecifiedSchema()
           .foreach(
               schema -> {
@@ -138,7 +138,7 @@ final class UnresolvedPlan {
       names.addTableOrFiles(
           CollectionConverters.asJava(table.multipartIdentifier()),
           table.options().asCaseSensitiveMap(),
-          isWrite ? Right.MODIFY : right);
+          isWrite ? Privilege.MODIFY : privilege);
     } else if (node instanceof PlanWithUnresolvedIdentifier clause) {
       functions.addIdentifier(clause.identifierExpr());
     } else if (node instanceof UnresolvedIdentifier object) {
@@ -148,16 +148,16 @@ final class UnresolvedPlan {
     } else if (node instanceof SetNamespaceCommand use) {
       names.addSchema(CollectionConverters.asJava(use.namespace()));
     } else if (node instanceof UnresolvedTable table) {
-      names.addMetadata(CollectionConverters.asJava(table.multipartIdentifier()), right);
+      names.addMetadata(CollectionConverters.asJava(table.multipartIdentifier()), privilege);
     } else if (node instanceof UnresolvedTableOrView table) {
-      names.addMetadata(CollectionConverters.asJava(table.multipartIdentifier()), right);
+      names.addMetadata(CollectionConverters.asJava(table.multipartIdentifier()), privilege);
     } else if (node instanceof UnresolvedView view) {
-      names.addMetadata(CollectionConverters.asJava(view.multipartIdentifier()), right);
+      names.addMetadata(CollectionConverters.asJava(view.multipartIdentifier()), privilege);
     } else if (node.nodeName().equals("UnresolvedInsertTarget")) {
       Seq<String> name = Reflection.callGetterChain(node, "multipartIdentifier");
       CaseInsensitiveStringMap options = Reflection.callGetterChain(node, "options");
       names.addTableOrFiles(
-          CollectionConverters.asJava(name), options.asCaseSensitiveMap(), Right.MODIFY);
+          CollectionConverters.asJava(name), options.asCaseSensitiveMap(), Privilege.MODIFY);
     } else if (node instanceof WriteToStreamStatement stream) {
       checkpointOf(stream).ifPresent(directory -> paths.addFile(directory, user));
     } else if (node instanceof UnresolvedTableValuedFunction function) {
@@ -208,7 +208,7 @@ final class UnresolvedPlan {
     } else if (name.endsWith("path")) {
       needs.paths().addRead("delta", List.of(table), Map.of(), user);
     } else {
-      names.parse(table).ifPresent(it -> names.addTableOrFiles(it, Map.of(), Right.SELECT));
+      names.parse(table).ifPresent(it -> names.addTableOrFiles(it, Map.of(), Privilege.SELECT));
     }
   }
 
@@ -222,7 +222,7 @@ final class UnresolvedPlan {
       functions.add(function);
       if (FunctionArguments.builtInName(function).matches("(try_)?reflect|java_method")) {
         // The analysis initializes the class.
-        needs.need(Right.CODE, Securable.ALL_CODE, user);
+        needs.need(Privilege.CODE, Securable.ALL_CODE, user);
       }
     }
     CollectionConverters.asJava(expression.children()).forEach(this::addFunctions);

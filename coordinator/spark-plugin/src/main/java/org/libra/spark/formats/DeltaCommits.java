@@ -46,7 +46,7 @@ public final class DeltaCommits {
     try {
       // Delta writes the file unconditionally, so a late request would overwrite the next commit.
       if (!name.startsWith("file:")) {
-        ClusterLock.inRegistry(locks).forEach(it -> it.outlastDeathBy(Receipt.lateRequestMs(file)));
+        ClusterLock.inRegistry(locks).forEach(it -> it.outlastTerminationBy(Receipt.lateRequestMs(file)));
       }
       WriteGate.awaitGrant(
           ClusterLock.inRegistry(locks),

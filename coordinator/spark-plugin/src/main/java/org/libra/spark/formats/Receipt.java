@@ -27,7 +27,7 @@ interface Receipt {
   /**
    * Makes sure that the commit cannot land from now on. Returns false if that is not possible yet.
    *
-   * @param deadForMs the minimum time since the writer's death; null without proof of death
+   * @param deadForMs the minimum time since the writer terminated; null if that is unconfirmed
    */
   boolean block(SparkSession session, Long deadForMs) throws IOException;
 

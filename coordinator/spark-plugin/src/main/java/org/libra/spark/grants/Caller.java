@@ -48,7 +48,7 @@ public record Caller(
 
   /**
    * The internal administrator that restores sessions after a failover. Users gain no access
-   * through it, because their own rights are checked when they query a restored object.
+   * through it, because their own privileges are checked when they query a restored object.
    */
   public static final Caller SESSION_RESTORER =
       new Caller("", List.of(""), true, true, false, false);
@@ -97,7 +97,7 @@ public record Caller(
       return of(userAndHeader.get(0), Json.read(userAndHeader.get(1), CallerInfo.class));
     } catch (IOException error) {
       LOG.warn(
-          "a request gets no rights, because its header {} is not valid",
+          "a request gets no privileges, because its header {} is not valid",
           Protocol.CALLER_HEADER.name(),
           error);
       return ANONYMOUS;

@@ -78,11 +78,11 @@ public final class GrantRequest {
     try {
       GrantMessages.Answer answer = request.answer.get(ANSWER_WITHIN_S, TimeUnit.SECONDS);
       String error = answer.error();
-      if (answer.rightWouldRemain()) {
+      if (answer.privilegeWouldRemain()) {
         throw Errors.raise("LIBRA_NOT_REVOKED", INVALID_GRANT_OPERATION, error);
       }
       if (answer.isRefused()) {
-        // With this SQLSTATE, the statement ends with `written: no`, and suspends no shortcuts.
+        // With this SQLSTATE, the statement ends with `written: no`, and does not suspend the cache.
         throw Errors.raise("LIBRA_CHANGE_REFUSED", "42000", error);
       }
       if (!error.isEmpty()) {

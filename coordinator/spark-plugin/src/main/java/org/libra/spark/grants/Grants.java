@@ -11,42 +11,42 @@ import java.util.Set;
 import java.util.stream.Collectors;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.GrantMessages;
-import org.libra.spark.protocol.PoolsAndRightsUpdate;
+import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
 
 /**
  * The grants and policies that say who may do what. Libra stores them, and pushes a copy to this
  * server.
  */
 public final class Grants {
-  /** Says whether rights are checked, and whether a missing right stops a statement. */
+  /** Says whether privileges are checked, and whether a missing privilege stops a statement. */
   public enum Mode {
     OFF,
-    /** Statements run even if the user lacks a right. The missing rights are reported to Libra. */
+    /** Statements run even if the user lacks a privilege. The missing privileges are reported to Libra. */
     REPORT,
     ON
   }
 
-  /** A right on an object, given to a user, a group or everyone. */
-  public record Grant(Right right, Securable object, String principal) {
+  /** A privilege on an object, given to a user, a group or everyone. */
+  public record Grant(Privilege privilege, Securable object, String principal) {
     public GrantMessages.Grant toMessage() {
-      return new GrantMessages.Grant(right.name(), object.kind().name(), object.name(), principal);
+      return new GrantMessages.Grant(privilege.name(), object.kind().name(), object.name(), principal);
     }
   }
 
-  private static volatile Grants current = new Grants(PoolsAndRightsUpdate.Rights.OFF);
+  private static volatile Grants current = new Grants(PoolsAndPrivilegesUpdate.Privileges.OFF);
 
   public final Mode mode;
   public final List<Grant> allGrants = new ArrayList<>();
 
   public final List<Policy> allPolicies;
 
-  /** Decides on the rights on tables and schemas in place of the grants; null without Ranger. */
+  /** Decides on the privileges on tables and schemas in place of the grants; null without Ranger. */
   public final Ranger ranger;
 
   private final Map<List<String>, List<Policy>> policiesByTable;
 
-  /** The rights on each object, by principal. */
-  private final Map<Securable, Map<String, Set<Right>>> byObject = new HashMap<>();
+  /** The privileges on each object, by principal. */
+  private final Map<Securable, Map<String, Set<Privilege>>> byObject = new HashMap<>();
 
   private final Map<Securable, GrantMessages.Ownership> ownerships = new HashMap<>();
 
@@ -55,26 +55,26 @@ public final class Grants {
 
   private final Set<String> disabledUsers = new HashSet<>();
 
-  private Grants(PoolsAndRightsUpdate.Rights state) {
+  private Grants(PoolsAndPrivilegesUpdate.Privileges state) {
     mode = Mode.valueOf(state.mode());
     allPolicies = state.policies().stream().map(Policy::of).toList();
     policiesByTable =
         allPolicies.stream().collect(Collectors.groupingBy(it -> it.table().policyKey()));
     ranger = state.ranger() == null ? null : Ranger.of(state.ranger());
     for (GrantMessages.Grant message : state.grants()) {
-      Right right = Right.valueOf(message.right());
-      Grant grant = new Grant(right, Securable.of(message), message.grantee());
+      Privilege privilege = Privilege.valueOf(message.privilege());
+      Grant grant = new Grant(privilege, Securable.of(message), message.grantee());
       allGrants.add(grant);
       byObject
           .computeIfAbsent(grant.object().grantKey(), key -> new HashMap<>())
-          .computeIfAbsent(grant.principal(), principal -> EnumSet.noneOf(Right.class))
-          .add(right);
+          .computeIfAbsent(grant.principal(), principal -> EnumSet.noneOf(Privilege.class))
+          .add(privilege);
     }
     for (GrantMessages.Ownership record : state.owners()) {
       ownerships.put(
           new Securable(Securable.Kind.valueOf(record.kind()), record.name(), ""), record);
     }
-    for (PoolsAndRightsUpdate.User user : state.users()) {
+    for (PoolsAndPrivilegesUpdate.User user : state.users()) {
       CallerInfo info = new CallerInfo(user.groups(), true, user.isAdmin(), false, false);
       users.put(user.name(), Caller.of(user.name(), info));
       if (user.isDisabled()) {
@@ -83,7 +83,7 @@ public final class Grants {
     }
   }
 
-  public static void update(PoolsAndRightsUpdate.Rights state) {
+  public static void update(PoolsAndPrivilegesUpdate.Privileges state) {
     current = new Grants(state);
   }
 
@@ -93,10 +93,10 @@ public final class Grants {
   }
 
   /**
-   * Returns whether this caller's statements need a rights check. They do if checks are turned on,
+   * Returns whether this caller's statements need a privilege check. They do if checks are turned on,
    * or if the caller's token is read-only.
    */
-  public boolean requiresRightsCheck(Caller caller) {
+  public boolean requiresPrivilegeCheck(Caller caller) {
     return mode != Mode.OFF || caller.hasReadOnlyToken();
   }
 
@@ -105,16 +105,16 @@ public final class Grants {
     return isEnforcedFor(caller) && !caller.isAdmin();
   }
 
-  /** Returns whether a missing right stops a statement of this caller. */
+  /** Returns whether a missing privilege stops a statement of this caller. */
   public boolean isEnforcedFor(Caller caller) {
     return mode == Mode.ON || caller.hasReadOnlyToken();
   }
 
-  /** Returns whether the user has this right: as an administrator, as the owner, or by a grant. */
-  public boolean allows(RequiredRight need) {
+  /** Returns whether the user has this privilege: as an administrator, as the owner, or by a grant. */
+  public boolean allows(RequiredPrivilege need) {
     Caller caller = need.caller();
-    if (caller.hasReadOnlyToken() && (need.right() != Right.SELECT || mode != Mode.ON)) {
-      return need.right() == Right.SELECT;
+    if (caller.hasReadOnlyToken() && (need.privilege() != Privilege.SELECT || mode != Mode.ON)) {
+      return need.privilege() == Privilege.SELECT;
     }
     String owner = need.object().owner();
     boolean isOwner = !owner.isEmpty() && owner.equals(caller.name());
@@ -122,11 +122,11 @@ public final class Grants {
       return true;
     }
     for (Securable key : need.object().grantKeysOfSelfAndParents()) {
-      Map<String, Set<Right>> granted = byObject.get(key);
+      Map<String, Set<Privilege>> granted = byObject.get(key);
       if (granted != null) {
         for (String principal : caller.principals()) {
-          Set<Right> rights = granted.getOrDefault(principal, Set.of());
-          if (rights.contains(need.right()) || rights.contains(Right.OWN)) {
+          Set<Privilege> privileges = granted.getOrDefault(principal, Set.of());
+          if (privileges.contains(need.privilege()) || privileges.contains(Privilege.OWN)) {
             return true;
           }
         }

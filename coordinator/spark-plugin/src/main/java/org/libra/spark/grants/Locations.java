@@ -10,7 +10,7 @@ import org.apache.spark.SparkContext;
 import org.apache.spark.SparkContext$;
 
 /**
- * Completes the paths that users write, so that a right is checked in the file system that Spark
+ * Completes the paths that users write, so that a privilege is checked in the file system that Spark
  * will use.
  *
  * @param bases the URLs against which Spark may resolve a path without a scheme
@@ -38,7 +38,7 @@ public record Locations(List<Path> bases, boolean takesRelative) {
 
   /**
    * Adds a session's default file system. Spark takes that one for most paths, but not for all, so
-   * a user needs the right in both.
+   * a user needs the privilege in both.
    */
   public Locations and(String fileSystem) {
     return new Locations(

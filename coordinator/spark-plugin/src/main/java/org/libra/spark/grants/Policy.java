@@ -11,7 +11,7 @@ import org.libra.spark.protocol.Json;
  * @param columns the masked or hidden columns, in lower case
  * @param expression the SQL text of a filter or mask
  * @param to the principals that it binds, as in {@link Caller#principals}
- * @param author the user whose rights apply to the tables in the expression; empty for a policy of
+ * @param author the user whose privileges apply to the tables in the expression; empty for a policy of
  *     Ranger, which may read all tables
  * @param bindings see {@link GrantMessages.Policy#bindings}
  */

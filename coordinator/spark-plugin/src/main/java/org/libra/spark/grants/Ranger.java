@@ -16,7 +16,7 @@ import org.libra.spark.compat.RangerEngine;
 import org.libra.spark.compat.RangerEngine.Answer;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.Json;
-import org.libra.spark.protocol.PoolsAndRightsUpdate.RangerCopy;
+import org.libra.spark.protocol.PoolsAndPrivilegesUpdate.RangerCopy;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -128,7 +128,7 @@ public final class Ranger {
               : engineProblem + ".");
     }
     if (object.kind() == Securable.Kind.CATALOG) {
-      return Optional.of("Ranger has no rights on catalogs.");
+      return Optional.of("Ranger has no privileges on catalogs.");
     }
     boolean matchesParts = access.equals("select") && object.kind() == Securable.Kind.TABLE;
     Answer answer = engine.access(request(user, access, object, null, matchesParts));

@@ -14,7 +14,7 @@ import org.libra.spark.common.Catalogs;
 import org.libra.spark.protocol.GrantMessages;
 
 /**
- * An object on which rights can be granted, such as a table or a path.
+ * An object on which privileges can be granted, such as a table or a path.
  *
  * @param name the parts of the {@linkplain NameRules#canonical canonical} name, starting with the
  *     catalog. A path has only its URL, and {@code CODE} has no parts
@@ -33,7 +33,7 @@ public record Securable(Kind kind, List<String> name, String owner) {
 
   private static final Pattern REFERENCE = Pattern.compile("(?s)(?<=.)[@#].*");
 
-  /** Stands for all user code. {@link Right#CODE} is always granted on this one object. */
+  /** Stands for all user code. {@link Privilege#CODE} is always granted on this one object. */
   public static final Securable ALL_CODE = new Securable(Kind.CODE, List.of(), "");
 
   /** Returns the catalog, schema or table with this canonical name. {@code owner} may be null. */

@@ -302,8 +302,8 @@ public final class LockRegistryClient {
       checkStillHeld();
     }
 
-    /** Lets the lock outlast the death of this process. Call this before the grant. */
-    public void outlastDeathBy(long milliseconds) {
+    /** Lets the lock outlast the termination of this process. Call this before the grant. */
+    public void outlastTerminationBy(long milliseconds) {
       synchronized (LockRegistryClient.this) {
         lateRequestMs = milliseconds;
       }

@@ -40,7 +40,7 @@ import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Finds the catalogs, schemas and tables that a {@link Listing} selects, for all ports. The names
- * of tables come from SHOW statements, so users get only those that their rights let them see.
+ * of tables come from SHOW statements, so users get only those that their privileges let them see.
  */
 final class CatalogSearch {
 

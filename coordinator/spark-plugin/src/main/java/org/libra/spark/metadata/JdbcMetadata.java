@@ -229,7 +229,7 @@ public final class JdbcMetadata {
           continue;
         }
         if (!function._2().equals("SYSTEM")) {
-          // Its definition would need a right.
+          // Its definition would need a privilege.
           add(schema.catalog(), schema.name(), name, "", 0, name);
         } else if (isFirst) {
           ExpressionInfo info =

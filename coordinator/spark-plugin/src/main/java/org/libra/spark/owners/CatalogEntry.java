@@ -25,7 +25,7 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Securable;
 
 /**
- * A schema, table or view, and the place where its catalog stores the owner. Checks no rights.
+ * A schema, table or view, and the place where its catalog stores the owner. Checks no privileges.
  *
  * @param object has the canonical name
  * @param table the name as the catalog spells it; null for a schema

@@ -19,7 +19,7 @@ import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.Right;
+import org.libra.spark.grants.Privilege;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.settings.OperatorSession;
@@ -125,7 +125,7 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners, Lis
 
   private static void addOwner(String owner, Securable object, List<Grants.Grant> owners) {
     if (owner != null && !owner.isEmpty()) {
-      owners.add(new Grants.Grant(Right.OWN, object, owner));
+      owners.add(new Grants.Grant(Privilege.OWN, object, owner));
     }
   }
 

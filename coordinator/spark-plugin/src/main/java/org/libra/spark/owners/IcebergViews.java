@@ -71,7 +71,7 @@ public record IcebergViews(SparkSession session) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    if (plan.resolved() || !Grants.current().requiresRightsCheck(Caller.current())) {
+    if (plan.resolved() || !Grants.current().requiresPrivilegeCheck(Caller.current())) {
       return plan;
     }
     return plan.resolveOperatorsUp(

@@ -32,7 +32,7 @@ import org.libra.spark.nodes.InlineCurrentUser;
  * <p>Plain Spark makes whoever replaces it the new owner, so an administrator's nightly job would
  * lock the original owner out.
  *
- * <p>A view runs with its owner's rights. So if a non-administrator replaces or redefines a view,
+ * <p>A view runs with its owner's privileges. So if a non-administrator replaces or redefines a view,
  * that user does become the new owner.
  */
 public record KeepOwnerOnReplace(SparkSession session) implements PlanRule {
@@ -48,7 +48,7 @@ public record KeepOwnerOnReplace(SparkSession session) implements PlanRule {
           : save.copy(CaseClass.copy(table, "owner", owner), save.mode(), save.query());
     }
     TableIdentifier view = redefinedView(plan);
-    if (view != null && wouldGainRights() && !CallStack.isInExplain()) {
+    if (view != null && wouldGainPrivileges() && !CallStack.isInExplain()) {
       return withCallerAsOwner(view, plan);
     }
     String owner = ownerOfReplaced(plan);
@@ -65,8 +65,8 @@ public record KeepOwnerOnReplace(SparkSession session) implements PlanRule {
     return Plans.command(plan.nodeName(), (name, options) -> runAs(owner, command));
   }
 
-  static boolean wouldGainRights() {
-    return Grants.current().requiresRightsCheck(Caller.current()) && !Caller.current().isAdmin();
+  static boolean wouldGainPrivileges() {
+    return Grants.current().requiresPrivilegeCheck(Caller.current()) && !Caller.current().isAdmin();
   }
 
   /** Returns the persistent view redefined by this ALTER VIEW; null for any other plan. */
@@ -102,7 +102,7 @@ public record KeepOwnerOnReplace(SparkSession session) implements PlanRule {
     return Plans.command(
         alter.nodeName(),
         (name, options) -> {
-          // Change the owner first, so that the new query never runs with the old owner's rights.
+          // Change the owner first, so that the new query never runs with the old owner's privileges.
           CatalogEntry.setOwnerInMetastore(view, caller, session);
           boolean isAltered = false;
           try {
@@ -122,7 +122,7 @@ public record KeepOwnerOnReplace(SparkSession session) implements PlanRule {
     if (plan instanceof CreateViewCommand view
         && view.replace()
         && view.viewType() == PersistedView$.MODULE$) {
-      return wouldGainRights()
+      return wouldGainPrivileges()
           ? null
           : find(() -> CatalogLookupResult.ownerOfTable(view.name(), session));
     }
@@ -147,7 +147,7 @@ public record KeepOwnerOnReplace(SparkSession session) implements PlanRule {
   }
 
   /**
-   * Runs a command with the owner as Spark's current user, so that Spark records that owner. Rights
+   * Runs a command with the owner as Spark's current user, so that Spark records that owner. Privileges
    * are not affected, because they depend on {@link Caller}.
    */
   private String[] runAs(String owner, LogicalPlan command) {

@@ -21,7 +21,7 @@ import org.libra.spark.catalogs.TableEntries;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.Right;
+import org.libra.spark.grants.Privilege;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.settings.OperatorSession;
@@ -68,7 +68,7 @@ public final class OwnedObjects {
   }
 
   public List<Grants.Grant> asGrants() {
-    return objects.stream().map(it -> new Grants.Grant(Right.OWN, it, user)).toList();
+    return objects.stream().map(it -> new Grants.Grant(Privilege.OWN, it, user)).toList();
   }
 
   private void searchCatalog(String name) throws Exception {

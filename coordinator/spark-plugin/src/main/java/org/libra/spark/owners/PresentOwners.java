@@ -67,7 +67,7 @@ public final class PresentOwners {
     return askOnce(planned, planned.owner(), () -> CatalogEntry.load(planned, session).owner());
   }
 
-  /** Returns the user whose rights apply to a view's query; null or empty for the reader. */
+  /** Returns the user whose privileges apply to a view's query; null or empty for the reader. */
   public static String userOfView(CatalogTable planned, SparkSession session) {
     if (IcebergViews.isDescription(planned)) {
       return IcebergViews.userOf(planned);

@@ -136,7 +136,7 @@ public record RecordOwners(SparkSession session) implements PlanRule {
         old.filter(
                 it ->
                     viewId == null
-                        || !(KeepOwnerOnReplace.wouldGainRights() || it.owner().isEmpty()))
+                        || !(KeepOwnerOnReplace.wouldGainPrivileges() || it.owner().isEmpty()))
             .map(CatalogEntry::owner)
             .orElse(Caller.current().name());
     if (runAndCreate(command)) {

@@ -14,8 +14,8 @@ import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.RequiredRight;
-import org.libra.spark.grants.Right;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.grants.Privilege;
 import org.libra.spark.grants.Securable;
 
 /**
@@ -83,12 +83,12 @@ public final class RecordSchemaOwner implements PlanRule {
    * Returns whether the user owns the schema that contains the object. A schema's owner owns
    * everything in it.
    */
-  public static boolean isOwnerOfSchema(RequiredRight need, SparkSession session) {
+  public static boolean isOwnerOfSchema(RequiredPrivilege need, SparkSession session) {
     Securable object = need.object();
     boolean isInSchema =
         (object.kind() == Securable.Kind.TABLE && object.name().size() > 2)
             || (object.kind() == Securable.Kind.SCHEMA && object.name().size() > 1);
-    if (!isInSchema || (need.caller().hasReadOnlyToken() && need.right() != Right.SELECT)) {
+    if (!isInSchema || (need.caller().hasReadOnlyToken() && need.privilege() != Privilege.SELECT)) {
       return false;
     }
     Securable schema = object.kind() == Securable.Kind.TABLE ? object.parent() : object;

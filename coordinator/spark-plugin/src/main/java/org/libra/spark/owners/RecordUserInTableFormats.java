@@ -68,7 +68,7 @@ public record RecordUserInTableFormats(SparkSession session) implements PlanRule
   private LogicalPlan withOwner(LogicalPlan create) {
     ResolvedIdentifier view = Reflection.callGetterChain(create, "child");
     String kept =
-        KeepOwnerOnReplace.wouldGainRights()
+        KeepOwnerOnReplace.wouldGainPrivileges()
             ? null
             : TableFormats.icebergView(view.catalog(), view.identifier())
                 .map(it -> it.properties().get(TableCatalog.PROP_OWNER))

@@ -24,7 +24,7 @@ import org.libra.spark.grants.Securable;
 import scala.Option;
 
 /**
- * Maps a table name to the object on which rights are checked, and finds its owner. With Delta and
+ * Maps a table name to the object on which privileges are checked, and finds its owner. With Delta and
  * Iceberg, a name can also mean a directory, or a branch or metadata table of another table.
  */
 public final class TableObjects {
@@ -34,7 +34,7 @@ public final class TableObjects {
   private TableObjects() {}
 
   /**
-   * Returns the table or path on which the rights for this name are checked.
+   * Returns the table or path on which the privileges for this name are checked.
    *
    * @param loaded the table from the catalog; null if it was not loaded
    */
@@ -61,7 +61,7 @@ public final class TableObjects {
               object, catalog, table.properties().get(TableCatalog.PROP_OWNER), idOf(table));
     }
     List<String> parent = object.parent().name();
-    // A metadata table or branch, such as orders.snapshots, uses the rights of its base table.
+    // A metadata table or branch, such as orders.snapshots, uses the privileges of its base table.
     boolean isPart = String.join(".", parent).equalsIgnoreCase(iceberg.name());
     return withOwner(
         isPart ? new Securable(Securable.Kind.TABLE, parent, "") : object,
@@ -184,8 +184,8 @@ public final class TableObjects {
   }
 
   /**
-   * Returns the user whose rights apply to a view's query. If the result is null or empty, the
-   * reader's rights apply.
+   * Returns the user whose privileges apply to a view's query. If the result is null or empty, the
+   * reader's privileges apply.
    */
   public static String userOfView(CatalogTable view) {
     // Trust the owner of an Iceberg view only if the owner property and the metastore agree. Users

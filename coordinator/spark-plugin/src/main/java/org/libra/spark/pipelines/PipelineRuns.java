@@ -43,7 +43,7 @@ public final class PipelineRuns {
     try {
       command = ConnectPlanInspector.commandOf(request.getPlan()).getPipelineCommand();
     } catch (IOException unreadable) {
-      // Such a plan needs the right CODE, and Spark cannot read it either.
+      // Such a plan needs the privilege CODE, and Spark cannot read it either.
       return;
     }
     if (!command.hasStartRun()) {
@@ -86,7 +86,7 @@ public final class PipelineRuns {
         throw Errors.permissionDenied("Libra cannot find the request that started this pipeline.");
       }
       DataflowGraph graph = super.toDataflowGraph();
-      new PipelineRights(holder.session()).check(graph, command);
+      new PipelinePrivileges(holder.session()).check(graph, command);
       if (!command.getDry()) {
         graph = NewTableOwners.addTo(graph, holder.session());
         VisibleChanges.noteScript();

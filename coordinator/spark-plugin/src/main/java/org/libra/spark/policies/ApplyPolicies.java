@@ -26,8 +26,8 @@ import org.libra.spark.grants.Securable;
 import org.libra.spark.grants.VisibleDetails;
 import org.libra.spark.nodes.IsMember;
 import org.libra.spark.nodes.PolicyBarrier;
-import org.libra.spark.rights.RequiredRights;
-import org.libra.spark.rights.TableUses;
+import org.libra.spark.privileges.RequiredPrivileges;
+import org.libra.spark.privileges.TableUses;
 import org.libra.spark.tables.RefreshStaleCacheEntries;
 import org.libra.spark.usage.OperationTracker;
 import org.slf4j.Logger;
@@ -81,7 +81,7 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
   }
 
   private LogicalPlan protectAll(LogicalPlan plan, Grants grants) {
-    RequiredRights needs = new RequiredRights(session, grants);
+    RequiredPrivileges needs = new RequiredPrivileges(session, grants);
     needs.add(plan, Caller.current());
     if (VisibleDetails.isDescription(plan) && needs.uses().isBound()) {
       List<Row> rows = VisibleDetails.ofDescription(Plans.runUnchecked(plan, session));
@@ -120,7 +120,7 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
   }
 
   private TableUses usesOf(LogicalPlan plan) {
-    RequiredRights needs = new RequiredRights(session, Grants.current());
+    RequiredPrivileges needs = new RequiredPrivileges(session, Grants.current());
     needs.add(plan, Caller.current());
     return needs.uses();
   }

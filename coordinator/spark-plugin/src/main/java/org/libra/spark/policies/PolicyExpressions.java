@@ -39,11 +39,11 @@ import org.libra.spark.compat.CaseClass;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Policy;
-import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.RequiredPrivilege;
 import org.libra.spark.grants.Securable;
-import org.libra.spark.rights.RequiredRights;
-import org.libra.spark.rights.RightsCheck;
-import org.libra.spark.rights.TableUses;
+import org.libra.spark.privileges.RequiredPrivileges;
+import org.libra.spark.privileges.PrivilegeCheck;
+import org.libra.spark.privileges.TableUses;
 import org.libra.spark.settings.OperatorSession;
 import scala.Option;
 import scala.collection.immutable.Seq;
@@ -85,7 +85,7 @@ final class PolicyExpressions {
    * @param type the type of the masked column; null for a filter
    * @param names gets the names that the expression uses
    * @throws IllegalArgumentException if a policy may not do what the text does. Spark's errors and
-   *     those of the author's rights pass unchanged
+   *     those of the author's privileges pass unchanged
    */
   static Expression resolve(
       Policy policy, Seq<Attribute> columns, DataType type, PolicyNames names) {
@@ -176,7 +176,7 @@ final class PolicyExpressions {
 
   private static TableUses check(LogicalPlan query, List<String> ownTable, SparkSession session) {
     Grants grants = Grants.current();
-    RequiredRights needs = new RequiredRights(session, grants);
+    RequiredPrivileges needs = new RequiredPrivileges(session, grants);
     needs.uses().recordAlways();
     needs.add(query, Caller.current());
     require(!needs.runsCode(), "code");
@@ -200,10 +200,10 @@ final class PolicyExpressions {
             && query.expressions().size() == 1
             && query.children().head() instanceof SubqueryAlias,
         "an aggregate, a window or a generator outside of a subquery");
-    // The analysis does not check the rights inside a command or a view of the reader.
-    List<RequiredRight> missing = needs.missing();
+    // The analysis does not check the privileges inside a command or a view of the reader.
+    List<RequiredPrivilege> missing = needs.missing();
     if (!missing.isEmpty()) {
-      throw Errors.permissionDenied(RightsCheck.message(missing, Caller.current()));
+      throw Errors.permissionDenied(PrivilegeCheck.message(missing, Caller.current()));
     }
     return needs.uses();
   }

@@ -43,8 +43,8 @@ import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Policy;
 import org.libra.spark.grants.Securable;
-import org.libra.spark.rights.RequiredRights;
-import org.libra.spark.rights.TableUses;
+import org.libra.spark.privileges.RequiredPrivileges;
+import org.libra.spark.privileges.TableUses;
 import scala.Option;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
@@ -248,7 +248,7 @@ final class PolicyNames {
 
   private boolean isRestricted(String name) {
     Caller user = Grants.current().lookUpUser(name);
-    RequiredRights needs = new RequiredRights(PolicyExpressions.cleanSession(), Grants.current());
+    RequiredPrivileges needs = new RequiredPrivileges(PolicyExpressions.cleanSession(), Grants.current());
     needs.add(relation, user);
     return policy.names(user)
         && !name.equals(policy.author())

@@ -26,7 +26,7 @@ public final class BatchMessages {
       @MayBeAbsent Integer exitCode,
       @MayBeAbsent @JsonProperty("error") List<String> errorLines,
       long logLength,
-      @JsonProperty("logCopies") List<Integer> replicasWithFullLog,
+      List<Integer> replicasWithFullLog,
       @MayBeAbsent ResourceUsage usage,
       List<OperationsReport.StreamProgress> streams,
       @JsonProperty("reads") List<String> tablesRead,
@@ -64,7 +64,7 @@ public final class BatchMessages {
       @MayBeAbsent @JsonProperty("submit") SubmitCommand submitCommand)
       implements ResponseToDriver {}
 
-  /** A coordinator that stores a copy of the batch's log, with its REST address. */
+  /** A coordinator that stores a replica of the batch's log, with its REST address. */
   public record LogReplica(int id, String url) {}
 
   /**

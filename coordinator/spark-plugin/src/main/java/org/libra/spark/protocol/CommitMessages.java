@@ -11,7 +11,7 @@ public final class CommitMessages {
    * Names a commit.
    *
    * @param session the Spark session whose catalogs and credentials reach the table
-   * @param deadForMs the minimum time since the server's death; null without proof of death
+   * @param deadForMs the minimum time since the server terminated; null if that is unconfirmed
    */
   public record Query(
       String user,

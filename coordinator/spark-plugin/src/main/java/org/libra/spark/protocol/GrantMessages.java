@@ -8,14 +8,14 @@ public final class GrantMessages {
   private GrantMessages() {}
 
   /**
-   * A right on an object.
+   * A privilege on an object.
    *
    * @param kind the kind of the object, such as {@code TABLE}
    * @param name the parts of the object's name
    * @param grantee a user's name, {@code group NAME} or {@code everyone}
    */
   public record Grant(
-      String right, String kind, List<String> name, @JsonProperty("to") String grantee) {}
+      String privilege, String kind, List<String> name, @JsonProperty("to") String grantee) {}
 
   /**
    * A row filter, a column mask, or a list of hidden columns.
@@ -61,7 +61,7 @@ public final class GrantMessages {
    *
    * @param user the user who runs the statement
    * @param granteesMarkedAsUser the grantees preceded by the keyword {@code USER}
-   * @param all whether the statement says {@code ALL} in place of the rights
+   * @param all whether the statement says {@code ALL} in place of the privileges
    * @param policy null unless a policy changes
    * @param ownership null unless an ownership record changes
    */
@@ -81,14 +81,14 @@ public final class GrantMessages {
    *
    * @param error why the statement failed; empty on success
    * @param isRefused true if the error blames the request. Then nothing was changed
-   * @param rightWouldRemain true if the REVOKE failed because the grantee would still have the
-   *     right
+   * @param privilegeWouldRemain true if the REVOKE failed because the grantee would still have the
+   *     privilege
    */
   public record Answer(
       String id,
       String error,
       @JsonProperty("isRefused") boolean isRefused,
-      @JsonProperty("isNotRevoked") boolean rightWouldRemain,
+      @JsonProperty("isNotRevoked") boolean privilegeWouldRemain,
       List<String> warnings) {}
 
   /**

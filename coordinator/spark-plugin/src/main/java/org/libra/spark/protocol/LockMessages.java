@@ -47,7 +47,7 @@ public final class LockMessages {
    * @param hasGrant whether the lock holder is about to change files, so the lock must not time out
    * @param changes the directories that get a new version when the lock is released
    * @param ticket the lock's queue number, once the lock is granted; 0 until then
-   * @param lateRequestMs how long the lock must outlast the death of this process
+   * @param lateRequestMs how long the lock must outlast the termination of this process
    */
   public record RequestedLock(
       long id,
@@ -85,7 +85,7 @@ public final class LockMessages {
       implements ResponseToDriver {}
 
   /**
-   * A commit that its process has begun and not finished. Its table may be half written.
+   * A commit that its process has begun and not finished. Its table may be incomplete.
    *
    * @param owner the server or batch that holds the locks
    * @param jobId the id of the statement; empty for a batch or a streaming query

@@ -43,7 +43,7 @@ public record OperationsReport(
       @JsonProperty("writes") List<String> tablesWritten,
       List<String> policies,
       List<StreamProgress> streams,
-      List<GrantMessages.Grant> missingRights) {}
+      List<GrantMessages.Grant> missingPrivileges) {}
 
   /**
    * Explains why an operation is waiting for cores.

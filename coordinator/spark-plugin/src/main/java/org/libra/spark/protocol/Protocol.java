@@ -32,7 +32,7 @@ public final class Protocol {
   public static final Metadata.Key<String> PLUGIN_CALL_HEADER = textKey("libra-call");
 
   /**
-   * The gRPC header that says which revision of the pools and rights a statement needs. A server
+   * The gRPC header that says which revision of the pools and privileges a statement needs. A server
    * that has only an older revision refuses the statement.
    */
   public static final Metadata.Key<String> MIN_REVISION_HEADER = textKey("libra-revision");
@@ -64,13 +64,13 @@ public final class Protocol {
 
   /**
    * The gRPC header of a Config request that sets the operator's defaults, {@code spark.config}.
-   * Users may have these values although rights are on.
+   * Users may have these values although authorization is on.
    */
   public static final Metadata.Key<String> DEFAULT_SETTINGS_HEADER = textKey("libra-defaults");
 
-  /** The gRPC header with the {@link ReuseMessages.Request} of a query. */
-  public static final Metadata.Key<byte[]> REUSE_HEADER =
-      Metadata.Key.of("libra-reuse-bin", Metadata.BINARY_BYTE_MARSHALLER);
+  /** The gRPC header with the {@link CacheMessages.Request} of a query. */
+  public static final Metadata.Key<byte[]> CACHE_HEADER =
+      Metadata.Key.of("libra-cache-bin", Metadata.BINARY_BYTE_MARSHALLER);
 
   /** A skipped query returns one column with this prefix. The operation id follows the prefix. */
   public static final String SKIPPED_COLUMN_PREFIX = "libra-skipped-";

@@ -30,7 +30,7 @@ public final class SessionMessages {
    * The answer to a {@link RestoreRequest}.
    *
    * @param isTracked false if the state of the session cannot be recorded
-   * @param environment a hash of the server's settings and release; empty if it allows no shortcuts
+   * @param environment a hash of the server's settings and release; empty if it rules out the coordinator cache
    */
   public record RestoreResult(
       boolean isTracked, List<RestoreFailure> notRestored, String environment) {}
@@ -50,7 +50,7 @@ public final class SessionMessages {
       String user,
       String session,
       @JsonProperty("since") long lastKnownChange,
-      @MayBeAbsent @JsonProperty("handOver") Boolean movingToOtherServer) {}
+      @MayBeAbsent @JsonProperty("handoff") Boolean movingToOtherServer) {}
 
   /**
    * The answer to a {@link ChangesRequest}.

@@ -5,7 +5,7 @@ import java.util.List;
 
 /**
  * Counts how many cores one pool uses, and how many are kept free for it. Here, a "core" is one
- * task slot. A pool's "reserve" is the cores set aside for its recently started ("young")
+ * task slot. A pool's "reservation" is the cores set aside for its recently started ("young")
  * statements. This class only does the arithmetic, and does not depend on Spark.
  */
 final class CoreAccount {
@@ -23,10 +23,10 @@ final class CoreAccount {
   private final int minShare;
 
   /** The value of the pool's {@code reservedCores} setting. */
-  int configuredReserve;
+  int configuredReservation;
 
   /** The number of cores actually reserved. On a small server, it can be lower than configured. */
-  int reserve;
+  int reservation;
 
   int runningTasks;
   int waitingTasks;
@@ -46,7 +46,7 @@ final class CoreAccount {
   int held;
 
   /** Once the pool runs this many tasks, its reserved cores are no longer kept free. */
-  private int reserveLimit = Integer.MAX_VALUE;
+  private int reservationLimit = Integer.MAX_VALUE;
 
   CoreAccount(int weight, int minShare) {
     this.weight = weight;
@@ -55,11 +55,11 @@ final class CoreAccount {
 
   /** Computes each pool's reserved cores and fair share. Ties go to the pool listed first. */
   static void divide(int cores, List<CoreAccount> pools) {
-    shrinkReserves(cores / 2, pools);
+    shrinkReservations(cores / 2, pools);
     int left = cores;
     for (CoreAccount pool : pools) {
-      pool.share = pool.reserve;
-      left -= pool.reserve;
+      pool.share = pool.reservation;
+      left -= pool.reservation;
     }
     List<CoreAccount> busy = pools.stream().filter(it -> it.share < it.demand()).toList();
     for (; left > 0 && !busy.isEmpty(); left--) {
@@ -71,7 +71,7 @@ final class CoreAccount {
       boolean othersWait = waitingPools > (pool.waitingTasks > 0 ? 1 : 0);
       // Set a limit while other pools are waiting. Without it, a pool with long-running statements
       // could keep gaining cores through its reservation, and starve the others.
-      pool.reserveLimit = othersWait ? Math.max(pool.share, 2 * pool.reserve) : Integer.MAX_VALUE;
+      pool.reservationLimit = othersWait ? Math.max(pool.share, 2 * pool.reservation) : Integer.MAX_VALUE;
     }
   }
 
@@ -79,19 +79,19 @@ final class CoreAccount {
    * Scales the pools' reserved cores down to a total of at most {@code max}. Rounds by the largest
    * remainder method.
    */
-  private static void shrinkReserves(int max, List<CoreAccount> pools) {
-    long total = Math.max(1, pools.stream().mapToLong(it -> it.configuredReserve).sum());
+  private static void shrinkReservations(int max, List<CoreAccount> pools) {
+    long total = Math.max(1, pools.stream().mapToLong(it -> it.configuredReservation).sum());
     long granted = Math.min(max, total);
-    pools.forEach(it -> it.reserve = (int) (it.configuredReserve * granted / total));
+    pools.forEach(it -> it.reservation = (int) (it.configuredReservation * granted / total));
     pools.stream()
-        .filter(it -> it.reserve < it.configuredReserve)
-        .sorted(Comparator.comparingLong(it -> -(it.configuredReserve * granted % total)))
-        .limit(granted - pools.stream().mapToLong(it -> it.reserve).sum())
-        .forEach(it -> it.reserve++);
+        .filter(it -> it.reservation < it.configuredReservation)
+        .sorted(Comparator.comparingLong(it -> -(it.configuredReservation * granted % total)))
+        .limit(granted - pools.stream().mapToLong(it -> it.reservation).sum())
+        .forEach(it -> it.reservation++);
   }
 
   private int demand() {
-    return Math.max(held, runningTasks + waitingTasks + Math.max(0, reserve - youngTasks));
+    return Math.max(held, runningTasks + waitingTasks + Math.max(0, reservation - youngTasks));
   }
 
   /**
@@ -101,19 +101,19 @@ final class CoreAccount {
    */
   int owed() {
     int usable = Math.min(share, runningTasks + waitingTasks);
-    return Math.min(usable, Math.max(Math.max(minShare, reserve), (share + 1) / 2));
+    return Math.min(usable, Math.max(Math.max(minShare, reservation), (share + 1) / 2));
   }
 
   /** Returns how many cores are kept free for this pool. */
   int kept() {
     int claimed = Math.max(0, held - runningTasks);
-    return claimed + unusedReserve(claimed, waitingTasks == youngWaitingTasks);
+    return claimed + unusedReservation(claimed, waitingTasks == youngWaitingTasks);
   }
 
   /** Returns how many reserved cores would remain unused if {@code tasks} more tasks started. */
-  private int unusedReserve(int tasks, boolean areYoung) {
-    int unused = reserve - youngTasks - (areYoung ? tasks : 0);
-    return Math.max(0, Math.min(unused, reserveLimit - runningTasks - tasks));
+  private int unusedReservation(int tasks, boolean areYoung) {
+    int unused = reservation - youngTasks - (areYoung ? tasks : 0);
+    return Math.max(0, Math.min(unused, reservationLimit - runningTasks - tasks));
   }
 
   /**
@@ -123,29 +123,29 @@ final class CoreAccount {
    * @param pools all pools, including this one
    */
   boolean mayStart(int tasks, boolean areYoung, int freeCores, List<CoreAccount> pools) {
-    // An older statement goes on with the reserve if its pool gets no other core. Otherwise a query
-    // of 11 s would wait for the long tasks of other pools.
-    boolean takesReserve =
+    // An older statement goes on with the reservation if its pool gets no other core. Otherwise a
+    // query of 11 s would wait for the long tasks of other pools.
+    boolean takesReservation =
         areYoung
-            ? tasks <= unusedReserve(0, false)
-            : youngWaitingTasks == 0 && runningTasks + tasks <= reserve;
+            ? tasks <= unusedReservation(0, false)
+            : youngWaitingTasks == 0 && runningTasks + tasks <= reservation;
     boolean isHeld = runningTasks + tasks <= held;
-    // Old statements of pools with reserves must not keep all other pools out.
+    // Old statements of pools with reservations must not keep all other pools out.
     boolean isLockedOut =
-        reserve == 0 && pools.stream().allMatch(it -> it.reserve > 0 || it.runningTasks == 0);
-    if (takesReserve && runningTasks + tasks <= reserve) {
+        reservation == 0 && pools.stream().allMatch(it -> it.reservation > 0 || it.runningTasks == 0);
+    if (takesReservation && runningTasks + tasks <= reservation) {
       return tasks <= freeCores;
     }
-    int needed = tasks + (takesReserve ? 0 : unusedReserve(tasks, areYoung));
+    int needed = tasks + (takesReservation ? 0 : unusedReservation(tasks, areYoung));
     for (CoreAccount other : pools) {
       if (other == this) {
         continue;
       }
-      if (takesReserve || isLockedOut) {
-        int claim = takesReserve || isHeld ? other.reserve : Math.max(other.reserve, other.held);
+      if (takesReservation || isLockedOut) {
+        int claim = takesReservation || isHeld ? other.reservation : Math.max(other.reservation, other.held);
         needed += Math.max(0, claim - other.runningTasks);
       } else {
-        needed += isHeld ? other.unusedReserve(0, false) : other.kept();
+        needed += isHeld ? other.unusedReservation(0, false) : other.kept();
       }
     }
     return needed <= freeCores;

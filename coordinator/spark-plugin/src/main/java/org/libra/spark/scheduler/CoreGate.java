@@ -15,7 +15,7 @@ import org.apache.spark.scheduler.Schedulable;
 import org.apache.spark.scheduler.SchedulingMode;
 import org.apache.spark.scheduler.TaskSetManager;
 import org.libra.spark.compat.HiddenTasks;
-import org.libra.spark.protocol.PoolsAndRightsUpdate;
+import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
 import scala.collection.mutable.ArrayBuffer;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -50,26 +50,26 @@ final class CoreGate {
    * Creates missing pools, and updates the others. A pool that is absent from {@code wanted} keeps
    * its weight, but loses its reserved cores and preemption.
    */
-  void update(List<PoolsAndRightsUpdate.Pool> wanted, boolean hasReserves) {
+  void update(List<PoolsAndPrivilegesUpdate.Pool> wanted, boolean hasReservations) {
     for (GatedPool pool : pools.values()) {
-      pool.account.configuredReserve = 0;
+      pool.account.configuredReservation = 0;
       pool.preemptAfterMs = null;
     }
-    for (PoolsAndRightsUpdate.Pool settings : wanted) {
+    for (PoolsAndPrivilegesUpdate.Pool settings : wanted) {
       GatedPool pool = pools.get(settings.name());
       if (pool == null || !pool.hasShareOf(settings)) {
         pool = new GatedPool(settings);
         replace(pool);
       }
       if (HiddenTasks.isSupported()) {
-        pool.account.configuredReserve = hasReserves ? settings.reservedCores() : 0;
+        pool.account.configuredReservation = hasReservations ? settings.reservedCores() : 0;
         pool.preemptAfterMs = settings.preemptAfterMs();
       }
     }
     accounts = pools.values().stream().map(it -> it.account).toList();
     keepsCores =
         pools().stream()
-            .anyMatch(it -> it.account.configuredReserve > 0 || it.preemptAfterMs != null);
+            .anyMatch(it -> it.account.configuredReservation > 0 || it.preemptAfterMs != null);
   }
 
   /**
@@ -100,7 +100,7 @@ final class CoreGate {
   }
 
   int reservedCores() {
-    return accounts.stream().mapToInt(it -> it.reserve).sum();
+    return accounts.stream().mapToInt(it -> it.reservation).sum();
   }
 
   int keptCores() {
@@ -162,7 +162,7 @@ final class CoreGate {
     /** The {@link System#nanoTime} at which a task of this pool last ended. */
     long lastTaskEnd = System.nanoTime();
 
-    private GatedPool(PoolsAndRightsUpdate.Pool settings) {
+    private GatedPool(PoolsAndPrivilegesUpdate.Pool settings) {
       super(
           settings.name(),
           SchedulingMode.withName(settings.schedulingMode()),
@@ -171,7 +171,7 @@ final class CoreGate {
       account = new CoreAccount(settings.weight(), settings.minShare());
     }
 
-    private boolean hasShareOf(PoolsAndRightsUpdate.Pool settings) {
+    private boolean hasShareOf(PoolsAndPrivilegesUpdate.Pool settings) {
       return weight() == settings.weight()
           && minShare() == settings.minShare()
           && schedulingMode().toString().equals(settings.schedulingMode());

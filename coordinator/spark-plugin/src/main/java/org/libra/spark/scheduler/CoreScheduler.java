@@ -13,8 +13,8 @@ import org.apache.spark.scheduler.cluster.CoarseGrainedSchedulerBackend;
 import org.apache.spark.util.ThreadUtils;
 import org.libra.spark.protocol.CoresReport;
 import org.libra.spark.protocol.OperationsReport.CoreWait;
-import org.libra.spark.protocol.PoolsAndRightsUpdate;
-import org.libra.spark.protocol.PromiseReport;
+import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
+import org.libra.spark.protocol.GuaranteeReport;
 import org.libra.spark.scheduler.CoreGate.GatedPool;
 import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.usage.ProfileCollector;
@@ -34,14 +34,14 @@ public final class CoreScheduler {
   private static final int MAX_HOLDERS = 20;
 
   private static CoreScheduler current;
-  private static volatile boolean hasReserves = true;
+  private static volatile boolean hasReservations = true;
 
   private final ScheduledExecutorService timer =
       ThreadUtils.newDaemonSingleThreadScheduledExecutor("libra-scheduler");
   private final SparkContext context;
   private final CoreGate gate;
   private final Preemption preemption;
-  private List<PoolsAndRightsUpdate.Pool> pools = List.of();
+  private List<PoolsAndPrivilegesUpdate.Pool> pools = List.of();
   private long lastCheck = System.nanoTime();
 
   private CoreScheduler(SparkContext context) {
@@ -63,16 +63,16 @@ public final class CoreScheduler {
    * Turns off core reservation. Call this on a single-session server, where no other session could
    * use the reserved cores.
    */
-  public static void disableReserves() {
-    hasReserves = false;
+  public static void disableReservations() {
+    hasReservations = false;
   }
 
   /** Applies Libra's pool settings to Spark's scheduler. */
-  public void updatePools(List<PoolsAndRightsUpdate.Pool> newPools) {
+  public void updatePools(List<PoolsAndPrivilegesUpdate.Pool> newPools) {
     synchronized (context.taskScheduler()) {
       pools = newPools;
       if (context.getSchedulingMode().equals(SchedulingMode.FAIR())) {
-        gate.update(pools, hasReserves);
+        gate.update(pools, hasReservations);
       }
       gate.divide(cores());
     }
@@ -82,11 +82,11 @@ public final class CoreScheduler {
    * Reports whether core reservation and preemption work on this server. Returns an empty list for
    * a single-session server.
    */
-  public List<PromiseReport> promiseReports() {
+  public List<GuaranteeReport> guaranteeReports() {
     synchronized (context.taskScheduler()) {
       int reserved = pools.stream().mapToInt(it -> it.reservedCores()).sum();
       boolean preempts = pools.stream().anyMatch(it -> it.preemptAfterMs() != null);
-      return hasReserves ? CorePromise.check(context, gate, reserved, preempts) : List.of();
+      return hasReservations ? CoreGuarantee.check(context, gate, reserved, preempts) : List.of();
     }
   }
 
@@ -125,7 +125,7 @@ public final class CoreScheduler {
         gate.divide(cores());
         preemption.chooseVictims(now).forEach(preemption::kill);
         List<TaskSetManager> stages = Stages.below(context.taskScheduler().rootPool());
-        stages.forEach(this::abortIfItNeedsReserves);
+        stages.forEach(this::abortIfItNeedsReservations);
         recordWaits(stages, Duration.ofNanos(now - lastCheck));
         lastCheck = now;
         canStart =
@@ -144,11 +144,11 @@ public final class CoreScheduler {
   /**
    * Aborts a barrier stage that needs cores reserved for other pools, since it would wait forever.
    */
-  private void abortIfItNeedsReserves(TaskSetManager stage) {
+  private void abortIfItNeedsReservations(TaskSetManager stage) {
     if (stage.isBarrier()
         && Stages.waitingTasks(stage) == stage.numTasks()
         && stage.parent() instanceof GatedPool pool) {
-      int usable = gate.cores() - gate.reservedCores() + pool.account.reserve;
+      int usable = gate.cores() - gate.reservedCores() + pool.account.reservation;
       if (usable < stage.numTasks() && stage.numTasks() <= gate.cores()) {
         String message =
             "The barrier stage needs %d cores at once, but pool %s can use only %d. The others are"

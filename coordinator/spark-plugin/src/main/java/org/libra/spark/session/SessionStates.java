@@ -38,7 +38,7 @@ public final class SessionStates {
    * The sessions that are moving to another server, each with the {@link System#nanoTime} at which
    * its move began.
    */
-  private static final Map<SessionState, Long> HANDED_OVER = new ConcurrentHashMap<>();
+  private static final Map<SessionState, Long> HANDED_OFF = new ConcurrentHashMap<>();
 
   /**
    * How long this server refuses the calls of a session that is moving to another server. The time
@@ -75,7 +75,7 @@ public final class SessionStates {
     STATES
         .keySet()
         .removeIf(known -> known.eventManager().status() instanceof SessionStatus.Closed$);
-    HANDED_OVER.keySet().retainAll(STATES.values());
+    HANDED_OFF.keySet().retainAll(STATES.values());
     try {
       return new RestoreResult(
           true,
@@ -100,9 +100,9 @@ public final class SessionStates {
       return null;
     }
     if (Boolean.TRUE.equals(request.movingToOtherServer())) {
-      HANDED_OVER.put(state, System.nanoTime());
+      HANDED_OFF.put(state, System.nanoTime());
     } else if (request.movingToOtherServer() != null) {
-      HANDED_OVER.remove(state);
+      HANDED_OFF.remove(state);
     }
     return state.changes(request.lastKnownChange());
   }
@@ -117,7 +117,7 @@ public final class SessionStates {
     SessionState state = null;
     if (message instanceof ExecutePlanRequest request) {
       // Fast path for queries, which create no objects: skip the slow lookup of the session.
-      if (HANDED_OVER.isEmpty() && !SessionCalls.mayCreate(request.getPlan())) {
+      if (HANDED_OFF.isEmpty() && !SessionCalls.mayCreate(request.getPlan())) {
         return false;
       }
       state = state(request.getUserContext().getUserId(), request.getSessionId());
@@ -134,11 +134,11 @@ public final class SessionStates {
     } else if (message instanceof ReleaseSessionRequest request) {
       SessionState ended = state(request.getUserContext().getUserId(), request.getSessionId());
       // Delete the uploads of a released session, unless the session is moving to another server.
-      if (ended != null && !HANDED_OVER.containsKey(ended)) {
+      if (ended != null && !HANDED_OFF.containsKey(ended)) {
         ended.end();
       }
     }
-    Long since = state == null ? null : HANDED_OVER.get(state);
+    Long since = state == null ? null : HANDED_OFF.get(state);
     return since != null && System.nanoTime() - since < REFUSAL_NANOS;
   }
 }

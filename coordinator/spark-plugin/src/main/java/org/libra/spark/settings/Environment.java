@@ -9,7 +9,7 @@ import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.types.Metadata;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.grants.Caller;
-import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.RequiredPrivilege;
 
 /**
  * Finds the texts with which a user would read the server's environment variables or system
@@ -78,8 +78,8 @@ public final class Environment {
    *
    * @param where completes the phrase "the variable reference in …"
    */
-  public static List<RequiredRight> missingToRead(String where, Caller caller) {
-    return RequiredRight.missingWithoutCode(
+  public static List<RequiredPrivilege> missingToRead(String where, Caller caller) {
+    return RequiredPrivilege.missingWithoutCode(
         caller,
         "use the variable reference in " + where,
         "It can read the server's environment or system properties");

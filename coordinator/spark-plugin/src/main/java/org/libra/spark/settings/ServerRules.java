@@ -48,7 +48,7 @@ final class ServerRules {
   private ServerRules(SparkContext server) {
     this.server = server;
     ClassLoader loader = Utils.getContextOrSparkClassLoader();
-    // With privileges off, no jar is read.
+    // With authorization off, no jar is read.
     extensions =
         Suppliers.memoize(() -> Errors.orThrow(() -> new ExtensionKeys(server.conf(), loader)));
     choices =

@@ -22,7 +22,7 @@ import org.sparkproject.connect.grpc.Metadata;
 /**
  * Finds the restricted settings in which a session differs from what the operator has configured.
  *
- * <p>It is not enough to refuse SET. A session can have a setting from before rights were turned
+ * <p>It is not enough to refuse SET. A session can have a setting from before authorization was turned
  * on, from a restore on another server, or from an administrator who shares the session.
  */
 public final class SessionSettings {

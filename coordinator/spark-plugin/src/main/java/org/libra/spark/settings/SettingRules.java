@@ -14,7 +14,7 @@ import org.apache.hadoop.conf.Configuration;
 import org.apache.spark.sql.internal.SQLConf$;
 
 /**
- * Decides whether users may change a setting while rights are on. The rules are in the resource
+ * Decides whether users may change a setting while authorization is on. The rules are in the resource
  * {@code rules.txt}.
  */
 public final class SettingRules {

@@ -31,7 +31,7 @@ import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Accompanies one streaming query on a thread of its own: holds the lock of its checkpoint, and
- * reports its progress. It ends the query if a change of rights or policies forbids it.
+ * reports its progress. It ends the query if a change of privileges or policies forbids it.
  *
  * <p>The lock is taken when Spark has analyzed the query, before the first file of the checkpoint
  * is written. It is released when the query's thread has ended, or its start has failed. A listener
@@ -57,7 +57,7 @@ public final class StreamWatcher {
   private volatile StreamExecution query;
 
   /** Gives a new query of the current caller its check. */
-  public interface RightsRecheck {
+  public interface PrivilegeRecheck {
     /**
      * Returns a function that says why a change since its argument forbids the plan, if it does.
      */
@@ -86,7 +86,7 @@ public final class StreamWatcher {
   public static void install(
       Hooks hooks,
       BiConsumer<LogicalPlan, SparkSession> starts,
-      RightsRecheck check,
+      PrivilegeRecheck check,
       BiConsumer<String, StreamProgress> reports) {
     hooks.checkAnalysis(
         (plan, session) -> {

@@ -111,7 +111,7 @@ public record RefreshStaleCacheEntries(SparkSession session) implements PlanRule
   }
 
   /**
-   * Returns whether this thread is rebuilding a cache entry. A rebuild skips the rights check,
+   * Returns whether this thread is rebuilding a cache entry. A rebuild skips the privilege check,
    * because the statement that caused it was already checked.
    */
   public static boolean isRebuilding() {

@@ -26,7 +26,7 @@ import org.slf4j.LoggerFactory;
 
 /**
  * Finds the directory of the one table whose rows a write changes. Coordinators then keep the
- * shortcuts of other tables. In doubt there is no directory, and the write ends all shortcuts.
+ * cache entries of other tables. In doubt there is no directory, and the write invalidates all.
  */
 public final class WriteScope {
   private static final Logger LOG = LoggerFactory.getLogger(WriteScope.class);

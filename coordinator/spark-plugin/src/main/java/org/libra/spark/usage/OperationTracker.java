@@ -26,7 +26,7 @@ import org.apache.spark.scheduler.TaskSetManager;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.RequiredPrivilege;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.OperationsReport;
 import org.libra.spark.protocol.OperationsReport.StreamProgress;
@@ -42,7 +42,7 @@ import scala.jdk.javaapi.CollectionConverters;
 public final class OperationTracker extends SparkListener {
   private static final int MAX_OPERATIONS = 100_000;
 
-  /** The maximum number of missing rights that are recorded for one operation. */
+  /** The maximum number of missing privileges that are recorded for one operation. */
   private static final int MAX_MISSING = 100;
 
   private static final Duration KEPT_FOR = Duration.ofMinutes(10);
@@ -53,10 +53,10 @@ public final class OperationTracker extends SparkListener {
   private static final Map<String, Operation> ALL = new HashMap<>();
 
   /**
-   * The access rights found missing since the last {@link #takeMissingRights}. They are stored
+   * The privileges found missing since the last {@link #takeMissingPrivileges}. They are stored
    * separately, so that Libra gets them even if an operation ends between two polls.
    */
-  private static final Map<RequiredRight, Boolean> MISSING = BoundedMaps.withMaxSize(1_000);
+  private static final Map<RequiredPrivilege, Boolean> MISSING = BoundedMaps.withMaxSize(1_000);
 
   /**
    * All operations by the number of their last change, so that a poll need not scan all of them.
@@ -193,33 +193,33 @@ public final class OperationTracker extends SparkListener {
     change(id, it -> it.streams.update(progress));
   }
 
-  /** Records the rights that a request lacks. Rights that cannot be granted are left out. */
-  public static synchronized void recordMissingRights(List<RequiredRight> needs) {
-    List<RequiredRight> grantable = needs.stream().filter(RequiredRight::isGrantable).toList();
+  /** Records the privileges that a request lacks. Privileges that cannot be granted are left out. */
+  public static synchronized void recordMissingPrivileges(List<RequiredPrivilege> needs) {
+    List<RequiredPrivilege> grantable = needs.stream().filter(RequiredPrivilege::isGrantable).toList();
     if (grantable.isEmpty() || Grants.current().mode == Grants.Mode.OFF) {
       return;
     }
     grantable.forEach(need -> MISSING.put(need, true));
-    // Some requests, such as AnalyzePlan, have no operation id. Report their missing rights under a
+    // Some requests, such as AnalyzePlan, have no operation id. Report their missing privileges under a
     // random id.
     String operation =
         DriverContext.operationId().isEmpty()
             ? UUID.randomUUID().toString()
             : DriverContext.operationId();
-    recordMissingRights(operation, grantable);
+    recordMissingPrivileges(operation, grantable);
   }
 
-  /** Adds missing rights to the report about an operation. */
-  static void recordMissingRights(String operation, List<RequiredRight> needs) {
-    change(operation, it -> it.recordMissingRights(needs));
+  /** Adds missing privileges to the report about an operation. */
+  static void recordMissingPrivileges(String operation, List<RequiredPrivilege> needs) {
+    change(operation, it -> it.recordMissingPrivileges(needs));
   }
 
-  /** Returns and clears the missing rights recorded since the last call. */
-  public static synchronized List<GrantMessages.Grant> takeMissingRights() {
-    List<GrantMessages.Grant> rights =
-        MISSING.keySet().stream().map(RequiredRight::toMessage).toList();
+  /** Returns and clears the missing privileges recorded since the last call. */
+  public static synchronized List<GrantMessages.Grant> takeMissingPrivileges() {
+    List<GrantMessages.Grant> privileges =
+        MISSING.keySet().stream().map(RequiredPrivilege::toMessage).toList();
     MISSING.clear();
-    return rights;
+    return privileges;
   }
 
   /**
@@ -292,7 +292,7 @@ public final class OperationTracker extends SparkListener {
     private final Set<String> reads = new TreeSet<>();
     private final Set<String> writes = new TreeSet<>();
     private final Set<String> policies = new TreeSet<>();
-    private final Set<RequiredRight> missing = new LinkedHashSet<>();
+    private final Set<RequiredPrivilege> missing = new LinkedHashSet<>();
     private final LatestProgress streams = new LatestProgress();
     private LockWaitScope wait;
 
@@ -327,7 +327,7 @@ public final class OperationTracker extends SparkListener {
       writes.addAll(written);
     }
 
-    void recordMissingRights(List<RequiredRight> needs) {
+    void recordMissingPrivileges(List<RequiredPrivilege> needs) {
       if (missing.size() < MAX_MISSING) {
         missing.addAll(needs);
       }
@@ -365,7 +365,7 @@ public final class OperationTracker extends SparkListener {
           List.copyOf(writes),
           List.copyOf(policies),
           streams.toList(),
-          missing.stream().map(RequiredRight::toMessage).toList());
+          missing.stream().map(RequiredPrivilege::toMessage).toList());
     }
   }
 

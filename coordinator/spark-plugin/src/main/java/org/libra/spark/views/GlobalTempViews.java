@@ -10,7 +10,7 @@ import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.command.DropTempViewCommand;
 import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
 import org.libra.spark.grants.Caller;
-import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.RequiredPrivilege;
 
 /**
  * Protects global temporary views, which all sessions of a server share. Only the user who has
@@ -20,7 +20,7 @@ public final class GlobalTempViews {
   private GlobalTempViews() {}
 
   /** Returns what a caller lacks to run a command that may change such a view. */
-  public static List<RequiredRight> toRun(
+  public static List<RequiredPrivilege> toRun(
       LogicalPlan command, Caller caller, SparkSession session) {
     String view = null;
     if (command instanceof CreateViewCommand create
@@ -44,7 +44,7 @@ public final class GlobalTempViews {
   }
 
   /** Returns what a caller lacks to change the global temporary view with this name. */
-  public static List<RequiredRight> toChange(String view, Caller caller, SparkSession session) {
+  public static List<RequiredPrivilege> toChange(String view, Caller caller, SparkSession session) {
     var present = session.sessionState().catalog().getRawGlobalTempView(view);
     if (present.isEmpty() || present.get().tableMeta().owner().equals(caller.name())) {
       return List.of();
@@ -52,7 +52,7 @@ public final class GlobalTempViews {
     String action =
         "replace, rename or drop the global temporary view %s, which %s has created"
             .formatted(view, present.get().tableMeta().owner());
-    return List.of(RequiredRight.ofAdministrator(caller, action));
+    return List.of(RequiredPrivilege.ofAdministrator(caller, action));
   }
 
   /** Returns whether a name is in the schema of global temporary views. */

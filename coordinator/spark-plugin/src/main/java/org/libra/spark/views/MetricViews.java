@@ -47,10 +47,10 @@ import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Gives a metric view the meaning of an ordinary view while rights are checked.
+ * Gives a metric view the meaning of an ordinary view while privileges are checked.
  *
  * <p>Spark resolves the definition of a metric view in the reader's session, with the reader's
- * schema, temporary views and functions. That text cannot have its owner's rights. So this rule
+ * schema, temporary views and functions. That text cannot have its owner's privileges. So this rule
  * resolves it as Spark resolves an ordinary view, and puts it into a {@link View} node.
  *
  * <p>The measures cannot stay in that node, because Spark moves them into the reader's aggregation.
@@ -82,7 +82,7 @@ public record MetricViews(SparkSession session) implements PlanRule {
               method.getName().equals("parsePlan")
                   && CurrentOrigin.get().objectType().contains("METRIC VIEW")
                   && !IS_PARSING.get()
-                  && areRightsChecked()
+                  && arePrivilegesChecked()
                   && CallStack.isInMetricViewPlanner();
           return isSource
               ? new UnresolvedRelation(
@@ -91,13 +91,13 @@ public record MetricViews(SparkSession session) implements PlanRule {
         });
   }
 
-  private static boolean areRightsChecked() {
-    return Grants.current().requiresRightsCheck(Caller.current());
+  private static boolean arePrivilegesChecked() {
+    return Grants.current().requiresPrivilegeCheck(Caller.current());
   }
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    if (!areRightsChecked() || !plan.exists(MetricViews::isUnresolved)) {
+    if (!arePrivilegesChecked() || !plan.exists(MetricViews::isUnresolved)) {
       return plan;
     }
     return plan.resolveOperatorsDown(
@@ -124,7 +124,7 @@ public record MetricViews(SparkSession session) implements PlanRule {
               return aggregate(source, columns, resolver);
             });
     // If a measure needs a step after the aggregation, leave the view to Spark. It then has no View
-    // node, and the check of rights refuses it.
+    // node, and the privilege check refuses it.
     LogicalPlan resolved =
         view.child() instanceof Aggregate aggregate
             ? withMeasuresOutside(placeholder, columns, view, aggregate)
@@ -229,7 +229,7 @@ public record MetricViews(SparkSession session) implements PlanRule {
     return node instanceof View && node.getTagValue(MEASURES).isDefined();
   }
 
-  /** Returns the measures, which need the owner's rights too. An ordinary view has none. */
+  /** Returns the measures, which need the owner's privileges too. An ordinary view has none. */
   public static List<Expression> measuresOf(View view) {
     return view.getTagValue(MEASURES).getOrElse(List::of);
   }

@@ -67,7 +67,7 @@ public final class RecordVisibleChanges extends Rule<LogicalPlan> {
 
   /** The commands of these packages only wrap another command, which this rule sees next. */
   private static final Pattern WRAPPERS =
-      Pattern.compile("org[.]libra[.]spark[.](owners|rights|tables)[.].*");
+      Pattern.compile("org[.]libra[.]spark[.](owners|privileges|tables)[.].*");
 
   private static final Set<ExternalCatalogWithListener> WATCHED =
       Collections.newSetFromMap(new WeakHashMap<>());

@@ -12,15 +12,15 @@ import org.sparkproject.connect.protobuf.ByteString;
 import org.sparkproject.connect.protobuf.TextFormat;
 
 /**
- * Each row is a plan as a client sends it, and the rights that it needs before Spark analyzes it.
+ * Each row is a plan as a client sends it, and the privileges that it needs before Spark analyzes it.
  */
 class ConnectPlanInspectorTest {
-  private static String rightsOf(Plan plan) {
-    String rights =
+  private static String privilegesOf(Plan plan) {
+    String privileges =
         ConnectPlanInspector.needs(plan, Caller.ANONYMOUS, () -> null).stream()
-            .map(right -> (right.right() + " " + right.object()).strip())
+            .map(privilege -> (privilege.privilege() + " " + privilege.object()).strip())
             .collect(Collectors.joining(", "));
-    return rights.isEmpty() ? "-" : rights;
+    return privileges.isEmpty() ? "-" : privileges;
   }
 
   private static Plan compressed(Plan plan) {
@@ -60,9 +60,9 @@ class ConnectPlanInspectorTest {
           root { extension { type_url: 'types/other.Relation' } }              | CODE
           root { filter { condition { extension {} } } }                       | CODE
           """)
-  void aPlanNeedsTheseRightsAlsoIfItIsCompressed(String text, String expected) throws Exception {
+  void aPlanNeedsThesePrivilegesAlsoIfItIsCompressed(String text, String expected) throws Exception {
     Plan plan = TextFormat.parse(text, Plan.class);
-    assertEquals(expected, rightsOf(plan), text);
-    assertEquals(expected, rightsOf(compressed(plan)), text);
+    assertEquals(expected, privilegesOf(plan), text);
+    assertEquals(expected, privilegesOf(compressed(plan)), text);
   }
 }

@@ -48,7 +48,7 @@ class ProtocolTest {
           entry("owned", GrantMessages.Owned.class),
           entry("lock-answer", LockMessages.RegistryResponse.class),
           entry("lock-report", LockMessages.ProcessReport.class),
-          entry("promise", PromiseReport.class),
+          entry("guarantee", GuaranteeReport.class),
           entry("stopped-write", CommitMessages.CancelledWriteStatus.class),
           entry("operations", OperationsReport.class),
           entry("profile", ProfileReport.class),
@@ -58,10 +58,10 @@ class ProtocolTest {
           entry("call", CallRequest.class),
           entry("operation-key", CallRequest.OperationKey.class),
           entry("session-open", SessionMessages.RestoreRequest.class),
-          entry("reuse-request", ReuseMessages.Request.class),
-          entry("reuse-report", ReuseMessages.Report.class),
+          entry("cache-request", CacheMessages.Request.class),
+          entry("cache-report", CacheMessages.Report.class),
           entry("listing", Listing.class),
-          entry("state", PoolsAndRightsUpdate.class));
+          entry("state", PoolsAndPrivilegesUpdate.class));
 
   private static ObjectNode example(String name) throws IOException {
     return (ObjectNode) TREES.readTree(EXAMPLES.resolve(name + ".json").toFile());
@@ -120,7 +120,7 @@ class ProtocolTest {
             Protocol.CANCEL_JOBS_ONLY_HEADER.name(),
             Protocol.DEFAULT_SETTINGS_HEADER.name(),
             Protocol.REGISTRY_ID_HEADER.name(),
-            Protocol.REUSE_HEADER.name());
+            Protocol.CACHE_HEADER.name());
     assertEquals(
         example("names"),
         TREES.valueToTree(Map.of("protocol", Protocol.VERSION, "keys", keys, "headers", headers)));
@@ -128,7 +128,7 @@ class ProtocolTest {
 
   @ParameterizedTest
   @CsvSource({
-    "state, rights",
+    "state, privileges",
     "caller, isReader",
     "batch-response, wanted",
     "session-changes-request, since"
@@ -147,7 +147,7 @@ class ProtocolTest {
     assertEquals(
         new SessionMessages.ChangesRequest("u", "s", 0, null),
         read(
-            "{'user': 'u', 'session': 's', 'since': 0, 'handOver': null}",
+            "{'user': 'u', 'session': 's', 'since': 0, 'handoff': null}",
             SessionMessages.ChangesRequest.class));
   }
 

@@ -14,7 +14,7 @@ class CoreAccountTest {
   private final List<CoreAccount> pools = List.of(low, high, interactive);
 
   CoreAccountTest() {
-    interactive.configuredReserve = 1;
+    interactive.configuredReservation = 1;
     low.waitingTasks = 100;
   }
 
@@ -33,16 +33,16 @@ class CoreAccountTest {
   }
 
   @Test
-  void reservesShrinkToHalfOfTheCores() {
-    high.configuredReserve = 6;
-    interactive.configuredReserve = 3;
+  void reservationsShrinkToHalfOfTheCores() {
+    high.configuredReservation = 6;
+    interactive.configuredReservation = 3;
     CoreAccount.divide(9, pools);
-    assertEquals(List.of(0, 3, 1), pools.stream().map(it -> it.reserve).toList());
+    assertEquals(List.of(0, 3, 1), pools.stream().map(it -> it.reservation).toList());
     assertTrue(mayStart(low, false, 1));
   }
 
   @Test
-  void anOldStatementLeavesTheReserveToAYoungOne() {
+  void anOldStatementLeavesTheReservationToAYoungOne() {
     low.runningTasks = 2;
     interactive.waitingTasks = 5;
     assertFalse(mayStart(low, true, 3));
@@ -53,7 +53,7 @@ class CoreAccountTest {
   }
 
   @Test
-  void oldStatementsGetAtMostTwiceTheReserve() {
+  void oldStatementsGetAtMostTwiceTheReservation() {
     high.waitingTasks = 100;
     high.runningTasks = 3;
     interactive.runningTasks = 1;
@@ -64,8 +64,8 @@ class CoreAccountTest {
   }
 
   @Test
-  void noPoolTakesTheReserveOfAnother() {
-    high.configuredReserve = 1;
+  void noPoolTakesTheReservationOfAnother() {
+    high.configuredReservation = 1;
     high.runningTasks = 1;
     low.runningTasks = 8;
     assertFalse(mayStart(high, true, 10));
@@ -73,8 +73,8 @@ class CoreAccountTest {
   }
 
   @Test
-  void oldStatementsLeaveOneCoreToPoolsWithoutAReserve() {
-    high.configuredReserve = 2;
+  void oldStatementsLeaveOneCoreToPoolsWithoutAReservation() {
+    high.configuredReservation = 2;
     high.runningTasks = 2;
     interactive.runningTasks = 1;
     assertTrue(mayStart(low, false, 6));

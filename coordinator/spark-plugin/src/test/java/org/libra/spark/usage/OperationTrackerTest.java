@@ -28,7 +28,7 @@ class OperationTrackerTest {
     Node first = new Node();
     Node second = new Node();
     for (String id : List.of("a", "b", "c", "a")) {
-      OperationTracker.recordMissingRights(id, List.of());
+      OperationTracker.recordMissingPrivileges(id, List.of());
     }
     assertEquals(Map.of("a", 0, "b", 2, "c", 0), first.ask(Map.of("b", 2)));
     assertEquals(Map.of("a", 0, "b", 2, "c", 0), second.ask(Map.of("b", 2)));

@@ -1,0 +1,51 @@
+//! What a statement's record says about the coordinator cache, which answers without Spark.
+
+use super::ids::JobId;
+use crate::registry::{CacheEntryTerms, StatementRecord, StatementState};
+use crate::sql::{is_one_of, may_change_session, words};
+
+impl StatementRecord {
+    /// The statement whose cache entry this one has hit. `None` unless the coordinators have answered alone.
+    pub fn cache_entry_job(&self) -> Option<JobId> {
+        Some(JobId(self.cache.as_ref()?.entry_job)).filter(|job| job.0 != 0)
+    }
+
+    /// Whether the coordinators have answered the statement alone.
+    pub fn is_coordinator_hit(&self) -> bool {
+        self.cache_entry_job().is_some()
+    }
+
+    /// The terms under which later statements may take this one's result without Spark.
+    pub fn cache_entry_terms(&self) -> Option<&CacheEntryTerms> {
+        let terms = self.cache_entry.as_ref()?.terms.as_ref();
+        terms.filter(|_| self.state() == StatementState::Succeeded)
+    }
+
+    /// Why the query needed Spark although the coordinator cache is on. `None` if it is new, or something has changed.
+    pub fn coordinator_miss_reason(&self) -> Option<&str> {
+        let miss_reason = self.cache_entry.as_ref()?.miss_reason.as_str();
+        Some(miss_reason).filter(|it| !it.is_empty() && self.active_lookup().is_some())
+    }
+
+    /// Whether the statement can change the result of a query in another session. `REFRESH` announces an outside change.
+    pub fn is_writer(&self) -> bool {
+        let refreshes = || {
+            words(&self.code)
+                .next()
+                .is_some_and(|it| is_one_of(it, &["REFRESH"]))
+        };
+        !self.is_query() && (self.can_write() || refreshes())
+    }
+
+    /// The directory below which a writer changes files. Empty if it can change anything.
+    pub fn write_scope(&self) -> &str {
+        let directory = self.written_directory.as_deref();
+        // The names of a second attempt are resolved again.
+        directory.filter(|_| !self.has_run_again).unwrap_or_default()
+    }
+
+    /// Whether Libra sends the statement to Spark itself, and it may change the state of its session.
+    pub fn may_change_session(&self) -> bool {
+        !self.only_reads && self.forwarded.is_none() && may_change_session(&self.code)
+    }
+}

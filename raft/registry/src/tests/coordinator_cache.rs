@@ -1,0 +1,468 @@
+//! Hits without Spark. The numbers are those of the attacks in `ARCHITECTURE.md`.
+
+use libra_proto::registry::StatementState::{Failed, Succeeded};
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::*;
+use libra_proto::sql::{is_query, only_reads};
+use libra_proto::types::JobId;
+
+use super::bench::*;
+use super::{batches, policies, server_groups};
+use crate::Registry;
+use crate::revive::{Plan, revive};
+
+const QUERY: &str = "SELECT * FROM t";
+const INSERT: &str = "INSERT INTO u VALUES (1)";
+const DIRECTORY: &str = "s3a://b/t/";
+const VALID_FOR_MS: u64 = 3_600_000;
+
+/// The sessions `a` and `b`. Job 1 has left a cache entry for [`QUERY`].
+fn bench() -> Bench {
+    let mut bench = Bench::new(Mode::Isolated, 10);
+    bench.register(&[1]);
+    bench.change_settings(|it| (it.result_cache, it.sole_writer) = (true, true));
+    bench.done(put_pool(PoolRecord {
+        max_staleness_seconds: 60,
+        ..pool("stale", 0)
+    }));
+    for id in ["a", "b"] {
+        bench.done(create(id, &format!("spark-{id}")));
+        bench.open_in(id, "environment");
+    }
+    assert!(!bench.hits() && bench.hits());
+    bench
+}
+
+impl Bench {
+    fn open_in(&mut self, id: &str, environment: &str) {
+        let session = self.session(id);
+        let mut open = open_session(id, session.epoch, &session.spark_session_id);
+        open.keeps_state = true;
+        open.incarnation.as_mut().unwrap().environment = environment.to_owned();
+        self.done(Kind::OpenSession(open));
+    }
+
+    fn send_with(&mut self, code: &str, change: impl FnOnce(&mut Submit)) -> u64 {
+        let cache = CacheLookup {
+            query: code.to_owned(),
+            ..CacheLookup::default()
+        };
+        let mut submit = Submit {
+            code: code.to_owned(),
+            only_reads: only_reads(code),
+            cache: is_query(code).then(|| cache.into()),
+            allows_coordinator_cache: true,
+            ..self.next_submit("a", "default")
+        };
+        change(&mut submit);
+        self.accept(submit).job
+    }
+
+    fn send_to(&mut self, session: &str, code: &str) -> u64 {
+        self.send_with(code, |it| it.session_id = session.to_owned())
+    }
+
+    /// The end that Spark reports. `USE` makes its text the session's state.
+    fn success_of(&self, job: u64) -> Finish {
+        let statement = self.statement(job);
+        let mut finish = finish(job, self.session(&statement.session_id).epoch, Succeeded);
+        finish.result.as_mut().unwrap().inline = "rows".into();
+        let report = finish.cache.get_or_insert_default();
+        report.key = "key".to_owned();
+        report.entry_terms = Some(CacheEntryTerms {
+            directories: vec![DIRECTORY.to_owned()],
+            valid_for_ms: VALID_FOR_MS,
+            refusal: String::new(),
+            needs_staleness: statement.code.contains("private"),
+        });
+        finish.session_state = statement
+            .code
+            .starts_with("USE")
+            .then(|| SessionStateChange {
+                spark_session_id: statement.spark_session_id.clone(),
+                last: job,
+                objects: vec![SessionObject {
+                    number: job,
+                    kind: "schema".to_owned(),
+                    value: statement.code.clone(),
+                    ..SessionObject::default()
+                }],
+                ..SessionStateChange::default()
+            });
+        finish
+    }
+
+    /// Lets the statement succeed if it runs. Returns whether it was a hit.
+    fn completes(&mut self, job: u64) -> bool {
+        if self.state(job) == StatementState::Running {
+            self.done(Kind::Finish(self.success_of(job)));
+        }
+        self.statement(job).is_coordinator_hit()
+    }
+
+    fn hits_with(&mut self, change: impl FnOnce(&mut Submit)) -> bool {
+        let job = self.send_with(QUERY, change);
+        self.completes(job)
+    }
+
+    fn hits_in(&mut self, session: &str, code: &str) -> bool {
+        let job = self.send_to(session, code);
+        self.completes(job)
+    }
+
+    fn hits(&mut self) -> bool {
+        self.hits_in("a", QUERY)
+    }
+
+    /// The plug-in limits a write of `b` to a directory, and announces a change in another or the same one.
+    fn narrows(&mut self, job: u64, directory: &str, changed: &str) {
+        let attempt = format!("spark-b/{}/", self.statement(job).operation_id);
+        let lock = Lock {
+            attempt: attempt.clone(),
+            changes: vec![changed.to_owned()],
+            ..Lock::default()
+        };
+        self.done(Kind::SyncLocks(SyncLocks {
+            owner: Some(LockOwner {
+                process: "p".to_owned(),
+                server: SERVER.to_owned(),
+                sequence: job,
+                locks: vec![lock],
+                ..LockOwner::default()
+            }),
+            writes: vec![WriteRequest {
+                attempt,
+                directory: directory.to_owned(),
+                ..WriteRequest::default()
+            }],
+        }));
+    }
+
+    fn newest(&self) -> &StatementRecord {
+        self.statement(self.registry.records.last_job)
+    }
+}
+
+#[test]
+fn attacks_5_7_and_8_a_writer_suspends_cache_entries_and_its_end_ends_them() {
+    for code in [
+        INSERT,
+        "DROP VIEW v",
+        "CALL p()",
+        "REFRESH TABLE t",
+        "NOT KNOWN YET",
+    ] {
+        let mut bench = bench();
+        let writer = bench.send_to("b", code);
+        let overlapping = bench.send_to("a", QUERY);
+        assert!(
+            bench
+                .newest()
+                .coordinator_miss_reason()
+                .unwrap()
+                .starts_with("job-3 may be writing")
+        );
+        bench.done(fails(writer, Written::No));
+        assert!(
+            !bench.completes(overlapping) && !bench.hits() && bench.hits(),
+            "{code}"
+        );
+    }
+}
+
+#[test]
+fn attacks_1_and_3_a_narrow_writer_concerns_only_the_directories_around_its_own() {
+    for (directory, changed, is_spared) in [
+        ("s3a://b/t2/", "s3a://b/t2/p=1/", true),
+        ("s3a://b/t2/", DIRECTORY, false),
+        (DIRECTORY, DIRECTORY, false),
+        ("s3a://b/", "s3a://b/", false),
+        ("s3a://b/t/p=1/", "s3a://b/t/p=1/", false),
+    ] {
+        let mut bench = bench();
+        let writer = bench.send_to("b", INSERT);
+        bench.narrows(writer, directory, changed);
+        assert_eq!(bench.hits(), is_spared, "{directory}");
+        bench.completes(writer);
+        assert_eq!(bench.hits(), is_spared, "{directory}");
+    }
+}
+
+#[test]
+fn attack_4_a_batch_is_a_writer_that_staleness_tolerates_until_its_end() {
+    let mut bench = bench();
+    let stale = |it: &mut Submit| it.pool = "stale".to_owned();
+    let batch = batches::running(&mut bench);
+    assert_eq!(bench.registry.cache_blockers(0)[0].writer, "batch-1");
+    bench.now += 59_999;
+    assert!(bench.hits_with(stale));
+    assert_eq!(bench.newest().cache.as_ref().unwrap().age_ms, Some(59_999));
+    bench.now += 1;
+    assert!(!bench.hits_with(stale) && bench.hits_with(stale) && !bench.hits());
+    bench.done(batches::end(batch, "d", None));
+    assert!(!bench.hits_with(stale) && bench.hits_with(stale));
+    assert_eq!(bench.newest().cache.as_ref().unwrap().age_ms, None);
+    bench.change_settings(|it| it.sole_writer = false);
+    assert!(!bench.hits_with(stale) && bench.hits_with(stale) && !bench.hits());
+}
+
+#[test]
+fn a_server_that_runs_as_its_user_gives_only_hits_within_the_staleness() {
+    let mut bench = bench();
+    let in_pool = |pool: &'static str| {
+        move |it: &mut Submit| {
+            it.code = "SELECT * FROM private".to_owned();
+            it.cache.as_mut().unwrap().query.clone_from(&it.code);
+            it.pool = pool.to_owned();
+        }
+    };
+    assert!(!bench.hits_with(in_pool("default")) && !bench.hits_with(in_pool("default")));
+    bench.now += 59_999;
+    assert!(bench.hits_with(in_pool("stale")));
+    bench.now += 1;
+    assert!(!bench.hits_with(in_pool("stale")));
+}
+
+#[test]
+fn attacks_9_and_10_a_lost_write_blocks_until_ten_minutes_after_its_stop() {
+    let release = Kind::NoteWriter(NoteWriter {
+        owner: SERVER.to_owned(),
+        for_ms: 0,
+    });
+    for (stop, rest_ms) in [(orphan_stopped(3, 1), 600_000), (release, 0)] {
+        let mut bench = bench();
+        let writer = bench.send_to("b", INSERT);
+        bench.done(Kind::Finish(Finish {
+            error: Some(error("LIBRA_OUTCOME_UNKNOWN")),
+            leaves_orphan: true,
+            ..finish(writer, 1, Failed)
+        }));
+        bench.now += 700_000;
+        assert!(!bench.hits() && !bench.hits());
+        assert_eq!(
+            bench.registry.cache_blockers(bench.now)[0].lost_with,
+            SERVER
+        );
+        bench.done(stop);
+        if rest_ms > 0 {
+            bench.now += rest_ms - 1;
+            assert!(!bench.hits() && !bench.hits());
+            bench.now += 1;
+        }
+        assert!(!bench.hits() && bench.hits());
+    }
+}
+
+#[test]
+fn attack_10_a_failed_commit_on_a_working_server_needs_no_confirmed_termination() {
+    let mut bench = bench();
+    let writer = bench.send_to("b", INSERT);
+    bench.done(Kind::Finish(Finish {
+        error: Some(error("LIBRA_OUTCOME_UNKNOWN")),
+        ..finish(writer, 1, Failed)
+    }));
+    assert!(!bench.hits() && !bench.hits());
+    bench.now += 600_000;
+    assert!(!bench.hits() && bench.hits());
+}
+
+#[test]
+fn attacks_13_and_26_a_cache_entry_counts_only_on_an_equal_server() {
+    for (environment, hits) in [
+        ("environment", [true, true]),
+        ("other", [false, true]),
+        ("", [false, false]),
+    ] {
+        let mut bench = bench();
+        bench.done(create("c", "spark-c"));
+        bench.open_in("c", environment);
+        assert_eq!([(); 2].map(|()| bench.hits_in("c", QUERY)), hits);
+        assert!(bench.hits());
+    }
+}
+
+#[test]
+fn attack_16_a_cache_entry_expires() {
+    let mut bench = bench();
+    bench.now += VALID_FOR_MS;
+    assert!(!bench.hits());
+}
+
+#[test]
+fn attacks_17_to_19_the_state_of_the_session_must_be_equal_and_known() {
+    let mut bench = bench();
+    let change = bench.send_to("a", "USE x");
+    assert!(!bench.hits());
+    bench.completes(change);
+    let overlapped = bench.send_to("a", QUERY);
+    assert!(!bench.hits_in("a", "USE y") && !bench.hits_in("a", "USE x"));
+    assert!(!bench.completes(overlapped) && !bench.hits() && bench.hits());
+
+    let [unreported, earlier_report] = ["USE y", "USE x"].map(|it| bench.send_to("a", it));
+    bench.done(ends(unreported, Failed));
+    bench.completes(earlier_report);
+    assert!(!bench.hits() && !bench.hits());
+    assert!(!bench.hits_in("a", "USE x") && bench.hits());
+}
+
+#[test]
+fn attacks_21_24_28_and_29_the_request_must_be_equal_and_ready() {
+    let changes: [fn(&mut Submit); 7] = [
+        |it| it.user = "bob".to_owned(),
+        |it| it.access.get_or_insert_default().is_admin = true,
+        |it| it.access.get_or_insert_default().groups = vec!["g".to_owned()],
+        |it| it.allows_coordinator_cache = false,
+        |it| it.code.push_str(" -- ${a}"),
+        |it| it.unreadable_jobs = vec![1],
+        |it| it.in_order = true,
+    ];
+    for (case, change) in changes.into_iter().enumerate() {
+        let mut bench = bench();
+        bench.send_to("a", "SELECT * FROM slow");
+        assert!(bench.hits() && !bench.hits_with(change), "{case}");
+    }
+}
+
+#[test]
+fn a_hit_needs_no_slot_and_no_room_in_the_queue_but_a_pool_that_is_not_paused() {
+    let mut bench = bench();
+    let narrow = |it: &mut Submit| it.pool = "narrow".to_owned();
+    for _ in 0..11 {
+        bench.send_with("SELECT * FROM slow", narrow);
+    }
+    bench.rejects(
+        Kind::Submit(bench.next_submit("a", "narrow")),
+        RejectionCode::QueueFull,
+    );
+    assert!(bench.hits_with(narrow));
+
+    let mut bench = self::bench();
+    bench.done(Kind::PausePool(PausePool {
+        name: "narrow".to_owned(),
+        paused: true,
+    }));
+    assert!(!bench.hits() && bench.hits() && !bench.hits_with(narrow));
+}
+
+#[test]
+fn attacks_25_and_27_revisions_outlast_a_snapshot_but_cache_entries_no_restore() {
+    let mut bench = bench();
+    let plan = Plan {
+        now: bench.now,
+        servers: &[],
+        unreachable: &[],
+        seed: &[0; 16],
+    };
+    let records = &bench.registry.records;
+    let (restored, _) = revive(records, records.clone(), &plan).unwrap();
+    assert!(restored.statements.values().all(|it| it.cache_entry.is_none()));
+
+    bench.change_settings(|it| it.set_authorization(AuthorizationMode::On));
+    for hits in [false, true] {
+        bench.registry = Registry::restore(bench.records()).unwrap();
+        assert_eq!(bench.hits(), hits);
+    }
+}
+
+#[test]
+fn each_change_of_a_policy_an_owner_or_rangers_copy_ends_cache_entries() {
+    let mut bench = bench();
+    bench.change_settings(|it| it.set_authorization(AuthorizationMode::On));
+    let filter = policies::filter("eu");
+    for change in [
+        policies::change(PolicyAction::Create, &filter),
+        policies::reassign(),
+        super::owners::set(ObjectKind::Table, "c.s.t", "ann"),
+        policies::change(PolicyAction::Drop, &filter),
+        policies::node_with_ranger(2, Some("hive")),
+        policies::poll("hive", 0, Some(7), ""),
+    ] {
+        bench.hits();
+        assert!(bench.hits());
+        assert!(bench.changed(change));
+        assert!(!bench.hits());
+    }
+    let known_at_ms = bench.registry.ranger_copy().unwrap().stored_at_ms;
+    assert!(bench.changed(policies::poll("hive", known_at_ms, None, "")));
+    assert!(bench.hits(), "a poll without news");
+}
+
+#[test]
+fn a_hit_has_the_policies_of_its_source() {
+    let mut bench = bench();
+    let usage = |job, policies: &[&str]| StatementUsage {
+        job,
+        policies: policies.iter().map(|it| (*it).to_owned()).collect(),
+        ..StatementUsage::default()
+    };
+    let statements = vec![usage(1, &["eu on t"]), usage(2, &[])];
+    bench.done(Kind::RecordUsage(RecordUsage { statements }));
+    assert!(bench.hits());
+    for job in [2, 3] {
+        assert_eq!(bench.statement(job).policies, ["eu on t"], "job {job}");
+    }
+}
+
+#[test]
+fn attack_30_hits_displace_only_hits() {
+    let mut bench = bench();
+    bench.hits_in("a", "SHOW TABLES");
+    assert!((0..21).all(|_| bench.hits()));
+    assert_eq!(
+        bench.registry.retirable(bench.now, 100).0,
+        [JobId(2), JobId(4)]
+    );
+    assert!(!bench.changed(retire(&[1])), "hits keep their cache entry");
+}
+
+#[test]
+fn the_source_of_a_cache_entry_does_not_hold_up_the_cleanup_of_the_history() {
+    let bench = bench();
+    assert_eq!(bench.registry.ended_in_use(), [JobId(1)].into());
+    assert_eq!(bench.registry.first_unused_end(false), None);
+    let hit_ms = bench.statement(2).completed_at_ms;
+    assert_eq!(bench.registry.first_unused_end(true), Some(hit_ms));
+}
+
+#[test]
+fn a_suspended_session_connects_and_hits_without_asking_for_a_server() {
+    let mut bench = server_groups::bench();
+    bench.change_settings(|it| (it.result_cache, it.sole_writer) = (true, true));
+    bench.add_ready_server();
+    let connects = |bench: &mut Bench, id: &str| {
+        ["SELECT 1", "USE x", QUERY].map(|code| {
+            let job = bench.send_with(code, |it| {
+                (it.session_id, it.pool) = (id.to_owned(), "reports".to_owned())
+            });
+            bench.completes(job)
+        })
+    };
+    for (id, hits) in [("a", [false; 3]), ("b", [false, false, true])] {
+        bench.done(Kind::CreateSession(server_groups::in_bi(id, "bi-1")));
+        bench.open_in(id, "environment");
+        assert_eq!(connects(&mut bench, id), hits);
+    }
+    bench.done(Kind::CreateSession(server_groups::in_bi("c", "group/bi")));
+    assert_eq!(connects(&mut bench, "c"), [true; 3]);
+    assert_eq!(
+        bench.registry.records.session_states["c"].objects[0].value,
+        "USE x"
+    );
+    assert_eq!(bench.registry.last_use_ms(bench.session("c")), 0);
+}
+
+#[test]
+fn a_hit_has_a_run_of_its_own_for_lineage() {
+    let mut bench = bench();
+    super::lineage::switch(&mut bench, true);
+    assert!(
+        !bench.hits() && bench.hits(),
+        "a changed node invalidates the cache"
+    );
+    // Job 4 has hit before the tables of job 3 were known.
+    bench.done(super::lineage::reads(3, &["t"]));
+    bench.done(super::lineage::reads(4, &[]));
+    assert!(bench.hits());
+    let numbers = [3, 4, 5].map(|job| bench.statement(job).lineage_number);
+    assert_eq!(numbers, [1, 2, 3]);
+}

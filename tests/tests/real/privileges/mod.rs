@@ -1,0 +1,270 @@
+//! Privileges on tables, checked inside a real Spark. Authorization applies to a whole server, so the tests start their own.
+//!
+//! The scripts get the arguments that `libra_kit.users` describes.
+
+use anyhow::{Context, Result, ensure};
+use libra_tests::dice::seed;
+use libra_tests::harness::{
+    ADMIN_TOKEN, Cluster, Libra, LibraBuilder, SharedSpark, SparkServer, Yarn, libra, run_users,
+    tokens_of_users, until_some,
+};
+use libra_tests::scene::{NOWHERE, TIME_LIMIT};
+
+use crate::compare::passes;
+
+async fn start_spark() -> Result<SparkServer> {
+    // One thread in each of these pools, so that the users certainly share it.
+    SparkServer::builder()
+        .with_plugin()
+        .runs_python()
+        .conf("spark.sql.broadcastExchange.maxThreadThreshold", "1")
+        .conf("spark.sql.subquery.maxThreadThreshold", "1")
+        .start()
+        .await
+}
+
+/// Lets a node start drivers on this machine. They end with the test.
+pub(crate) fn with_local_drivers(node: LibraBuilder) -> Result<LibraBuilder> {
+    let variable = |name: &'static str| std::env::var(name).context(name);
+    Ok(node
+        .set("spark.launch.spark-home", variable("SPARK_HOME")?)
+        .set("spark.launch.jar", variable("LIBRA_TEST_PLUGIN")?)
+        .env("SPARK_LOCAL_IP", "127.0.0.1")
+        .env("SPARK_LIBRA_PARENT", &std::process::id().to_string()))
+}
+
+/// A node that has no Spark server but those that it launches.
+pub(crate) fn launching_node() -> Result<LibraBuilder> {
+    with_local_drivers(Libra::on(NOWHERE).set("spark.launch.master", "local[2]"))
+}
+
+/// Like [`run_with_logins`], with authorization on.
+pub(crate) async fn run_with_authorization(
+    node: LibraBuilder,
+    script: &str,
+    arguments: &[&str],
+) -> Result<(Libra, String)> {
+    run_with_logins(node.set("libra.authorization", "on"), script, arguments).await
+}
+
+/// Starts a node and runs a script. Returns the node, and the tokens of the script's users.
+pub(crate) async fn run_with_logins(
+    node: LibraBuilder,
+    script: &str,
+    arguments: &[&str],
+) -> Result<(Libra, String)> {
+    let node = node.with_logins().start().await?;
+    let tokens = tokens_of_users(&node, ADMIN_TOKEN).await?;
+    run_users(script, &node, &[&[tokens.as_str()], arguments].concat()).await?;
+    Ok((node, tokens))
+}
+
+/// Runs `libra admin`, and returns what it prints, on one line.
+pub(crate) async fn admin(node: &Libra, line: &str) -> Result<String> {
+    let token = tempfile::NamedTempFile::new()?;
+    std::fs::write(&token, ADMIN_TOKEN)?;
+    let (port, token) = (node.grpc(), token.path().display());
+    let line = format!("admin --endpoint 127.0.0.1:{port} --token-file {token} {line}");
+    let ended = libra(&line.split(' ').collect::<Vec<_>>()).await?;
+    let said = format!("{} {}", ended.out, ended.err);
+    Ok(said.split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+#[tokio::test]
+async fn real_drivers_and_agents_name_their_user_through_a_proxy() -> Result<()> {
+    let node =
+        Libra::on(&SharedSpark::find()?.address).set("libra.security.proxy-users.hue.users", "*");
+    run_with_logins(node, "real/privileges/proxy_users.py", &[]).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn real_privileges_hold_on_all_ports_and_after_a_restore() -> Result<()> {
+    let spark = start_spark().await?;
+    let address = spark.address();
+    let node = || {
+        Libra::on(&address)
+            .set("spark.config.spark.sql.columnNameOfCorruptRecord", "bad")
+            .set("spark.config.spark.sql.catalog.unused.sesame", "MARKED")
+    };
+    let (old, tokens) = run_with_authorization(node(), "real/privileges/ports.py", &["--short"]).await?;
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("backup").display().to_string();
+    let said = admin(&old, &format!("backup {file}")).await?;
+    ensure!(said.contains("5 tokens"), "{said}");
+    drop(old);
+
+    let new = node().with_logins().start().await?;
+    // The bootstrap token counts a moment after the start.
+    until_some("the restore", TIME_LIMIT, || async {
+        let said = admin(&new, &format!("restore {file} --yes")).await?;
+        Ok(said.contains("Restored").then_some(()))
+    })
+    .await?;
+    run_users("real/privileges/restored.py", &new, &[&tokens]).await?;
+    let mut errors = Vec::new();
+    for (script, argument) in [
+        ("definitions.py", "--short"),
+        ("kinds.py", "--short"),
+        ("owners.py", "spark_catalog:parquet"),
+        ("reasons.py", "--short"),
+        ("threads.py", "--short"),
+    ] {
+        let ended = run_users(&format!("real/privileges/{script}"), &new, &[&tokens, argument]).await;
+        errors.extend(ended.err().map(|error| format!("{script}: {error:#}")));
+    }
+    ensure!(errors.is_empty(), "{}", errors.join("\n"));
+    Ok(())
+}
+
+#[tokio::test]
+async fn long_real_privileges_hold_for_many_revocations_and_each_kind_of_statement() -> Result<()> {
+    let spark = start_spark().await?;
+    let node = Libra::on(&spark.address());
+    let (node, tokens) = run_with_authorization(node, "real/privileges/ports.py", &["--long"]).await?;
+    run_users("real/privileges/kinds.py", &node, &[&tokens, "--long"]).await
+}
+
+#[tokio::test]
+async fn long_real_pysparks_own_tests_get_no_refusal() -> Result<()> {
+    let spark = start_spark().await?;
+    let node = Libra::on(&spark.address());
+    run_with_authorization(node, "real/privileges/pyspark_suite.py", &[]).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn long_real_work_on_other_threads_belongs_to_its_user() -> Result<()> {
+    let mut spark = start_spark().await?;
+    let node = Libra::on(&spark.address());
+    let (node, tokens) = run_with_authorization(node, "real/privileges/threads.py", &["--long"]).await?;
+    spark.kill()?;
+    run_users("real/privileges/threads.py", &node, &[&tokens, "killed"]).await
+}
+
+#[tokio::test]
+async fn long_real_paths_and_caching_follow_hdfs() -> Result<()> {
+    let hdfs = Yarn::start_only_hdfs().await?;
+    let [files, web] = hdfs.hdfs_urls();
+    let spark = SparkServer::builder()
+        .with_plugin()
+        .conf("spark.hadoop.fs.defaultFS", &files)
+        .conf("spark.hadoop.dfs.replication", "1")
+        .conf("spark.sql.warehouse.dir", &format!("{files}/warehouse"))
+        // Spark only warns of an extension whose class is missing.
+        .conf("spark.sql.extensions", "org.example.Shapes")
+        .conf("spark.libra.resultCache.trustedExtensions", "org.example.Shapes");
+    let spark = spark.start().await?;
+    run_with_authorization(
+        Libra::on(&spark.address()),
+        "real/privileges/on_hdfs.py",
+        &[&web],
+    )
+    .await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn long_real_owners_change_and_each_privilege_has_its_reasons() -> Result<()> {
+    let spark = SparkServer::builder()
+        .with_plugin()
+        .runs_python()
+        .token("sesame");
+    // With these settings, a session keeps the tables that it has read.
+    let spark = spark
+        .conf("spark.libra.allWritersUsePlugin", "true")
+        .conf("spark.sql.filesourceTableRelationCacheSize", "100");
+    let spark = spark.start().await?;
+    let node = Libra::on(&format!("{}/;token=sesame", spark.address()));
+    let (node, tokens) =
+        run_with_authorization(node, "real/privileges/owners.py", &["spark_catalog:parquet"]).await?;
+    run_users(
+        "real/privileges/reasons.py",
+        &node,
+        &[&tokens, &spark.address(), "--long"],
+    )
+    .await
+}
+
+#[tokio::test]
+async fn long_real_group_changes_and_disabling_a_user_reach_open_connections() -> Result<()> {
+    let spark = start_spark().await?;
+    let cluster = Cluster::on(&spark.address())
+        .with_logins()
+        .set("libra.authorization", "on")
+        .set("libra.scheduler.slots", 14)
+        .set("spark.launch.master", "local[1]")
+        .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
+        .set("spark.launch.jar", std::env::var("LIBRA_TEST_PLUGIN")?)
+        .start()
+        .await?;
+    let nodes = [cluster.node(1)?, cluster.node(2)?, cluster.node(3)?];
+    let ports = nodes.map(|it| {
+        (
+            it.api.base(),
+            it.connect(),
+            it.flight(),
+            it.thrift(),
+            it.livy(),
+        )
+    });
+    let tokens = tokens_of_users(nodes[0], ADMIN_TOKEN).await?;
+    run_users(
+        "real/privileges/leaving.py",
+        nodes[0],
+        &[&tokens, &serde_json::to_string(&ports)?],
+    )
+    .await
+}
+
+#[tokio::test]
+async fn long_real_streams_show_their_progress_and_never_share_a_checkpoint() -> Result<()> {
+    let spark = start_spark().await?;
+    let cluster = Cluster::on(&spark.address())
+        .with_logins()
+        .set("libra.authorization", "on")
+        .set("libra.session.timeout-minutes", "0.25")
+        .set("spark.launch.master", "local[1]")
+        .set("spark.launch.orphan-timeout-minutes", "0.5")
+        .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
+        .set("spark.launch.jar", std::env::var("LIBRA_TEST_PLUGIN")?)
+        .start()
+        .await?;
+    let (node, pid) = (cluster.node(1)?, spark.pid().context("no pid")?.to_string());
+    let urls = [node, cluster.node(2)?, cluster.node(3)?]
+        .map(|it| it.api.base())
+        .join(",");
+    let tokens = tokens_of_users(node, ADMIN_TOKEN).await?;
+    run_users(
+        "real/privileges/streams.py",
+        node,
+        &[&tokens, &urls, &spark.address(), &pid],
+    )
+    .await
+}
+
+#[tokio::test]
+async fn long_real_privileges_hold_in_exclusive_servers() -> Result<()> {
+    let node = launching_node()?.set("libra.session.mode", "ISOLATED");
+    run_with_authorization(node, "real/privileges/exclusive_server.py", &[]).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn long_real_each_user_has_a_server_and_reaches_no_other() -> Result<()> {
+    let node = launching_node()?
+        .set("spark.server-groups.default.sharing", "server-per-user")
+        .set("spark.server-groups.default.max", 2);
+    run_with_logins(node, "real/privileges/server_per_user.py", &[]).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn long_real_policies_hold_on_parquet_orc_and_hives_reader() -> Result<()> {
+    passes("policies --only cases,generator", seed()).await
+}
+
+#[tokio::test]
+async fn long_real_hidden_rows_leak_without_the_barrier() -> Result<()> {
+    passes("policies --without-barrier", seed()).await
+}
