@@ -33,6 +33,8 @@ x-cluster: &cluster
   LIBRA_CLUSTER_NAME: compose
   LIBRA_CLUSTER_PEERS: '{"1": "libra-1:9090", "2": "libra-2:9090", "3": "libra-3:9090"}'
   LIBRA_SPARK_REMOTE: sc://spark:15002
+  # Nothing else writes the managed tables (deploy/docs/catalog.md).
+  LIBRA_TABLES_WRITERS: plugin
   LIBRA_SESSION_MODE: ${LIBRA_SESSION_MODE:-SHARED}
   LIBRA_LOG_FORMAT: ${LIBRA_LOG_FORMAT:-text}
   LIBRA_BOOTSTRAP_TOKEN: ${LIBRA_BOOTSTRAP_TOKEN:-}
@@ -92,8 +94,6 @@ services:
     command:
       - --conf=spark.hadoop.hive.metastore.uris=thrift://metastore:9083
       - --conf=spark.sql.warehouse.dir=${LAKE_WAREHOUSE:-/var/lib/spark/tables}
-      # Nothing else writes these tables (coordinator/spark-plugin/README.md).
-      - --conf=spark.libra.allWritersUsePlugin=true
       - spark-internal
 
   # The catalog of tables (deploy/docs/catalog.md). It has no authentication: its port is published nowhere.

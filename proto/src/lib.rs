@@ -15,6 +15,7 @@
 //! - [`parameters`]: values for the parameter markers of a statement.
 //! - [`sql`]: the tokens of Spark's SQL.
 //! - [`secrets`]: hides passwords, keys and tokens.
+//! - [`renamed`]: the old names of keys, and the translation of stored data.
 //! - [`safety`]: test-only switches, each of which turns off one safety mechanism.
 //!
 //! **Invariant:** this crate depends on no other Libra crate and on no runtime: it opens no
@@ -27,6 +28,7 @@ pub mod fields;
 pub mod json;
 mod nested;
 pub mod parameters;
+pub mod renamed;
 pub mod safety;
 pub mod secrets;
 pub mod sql;

@@ -62,9 +62,6 @@ const PLUGIN_CLASS: &str = "LibraInterceptor";
 const SCHEDULER_MODE: &str = "spark.scheduler.mode";
 /// Setting: the number of tables whose file list a session caches; 0 = none.
 const KEPT_FILE_LISTS: &str = "spark.sql.filesourceTableRelationCacheSize";
-/// Setting of the plug-in: whether all programs that write tables use the plug-in. If so, the plug-in refreshes
-/// the file lists after each write.
-const ALL_WRITERS_USE_PLUGIN: &str = "spark.libra.allWritersUsePlugin";
 const METASTORE: &str = "spark.hadoop.hive.metastore.uris";
 const COMMIT_PROTOCOL: &str = "spark.sql.sources.commitProtocolClass";
 /// Spark's own commit protocol. With it, concurrent INSERTs delete each other's files.
@@ -150,7 +147,6 @@ impl DefaultConf {
             INTERCEPTORS,
             SCHEDULER_MODE,
             KEPT_FILE_LISTS,
-            ALL_WRITERS_USE_PLUGIN,
             COMMIT_PROTOCOL,
             METASTORE,
             MASTER,
@@ -218,11 +214,9 @@ impl DefaultConf {
 /// settings, and none of the problems that the plug-in prevents.
 fn plugin_of(settings: &BTreeMap<String, String>) -> Plugin {
     let keeps_lists = !["", "0"].contains(&setting(settings, KEPT_FILE_LISTS));
-    let refreshes_lists =
-        has_interceptor(settings) && setting(settings, ALL_WRITERS_USE_PLUGIN) == "true";
     Plugin {
         is_loaded: has_interceptor(settings),
-        reads_stale_files: keeps_lists && !refreshes_lists,
+        reads_stale_files: keeps_lists && !has_interceptor(settings),
         metastore: setting(settings, METASTORE).to_owned(),
         loses_concurrent_writes: setting(settings, COMMIT_PROTOCOL).ends_with(UNSAFE_PROTOCOL),
         task_reaper: task_reaper(settings),
@@ -344,7 +338,6 @@ mod tests {
         for (interceptor, is_stale) in [("org.libra.spark.LibraInterceptor", false), ("", true)] {
             let settings = [
                 (KEPT_FILE_LISTS, "1000"),
-                (ALL_WRITERS_USE_PLUGIN, "true"),
                 (INTERCEPTORS, interceptor),
             ];
             let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned()));

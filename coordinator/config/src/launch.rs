@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use libra_proto::renamed::{new_spark_key, use_instead};
 use libra_config_derive::Section;
 
 use super::declaration::Stored;
@@ -213,6 +214,8 @@ pub(super) fn launch_key(key: &str) -> Result<String, String> {
     let is_port = key.ends_with(".port") && !key.starts_with("spark.connect.");
     if !key.starts_with("spark.") || key.contains(|c: char| c.is_whitespace() || c.is_control()) {
         Err("Spark configuration keys, such as spark.executor.memory".to_owned())
+    } else if let Some(new) = new_spark_key(key) {
+        Err(use_instead(new))
     } else if is_own_key(key) && !is_port {
         Err("none; Libra sets this key, so remove it".to_owned())
     } else {

@@ -19,7 +19,8 @@ pub use self::security::{
     Authentication, Jwt, Kerberos, Ldap, Login, Protection, Ranger, Secret, Security, Tls,
 };
 pub use self::spark::{REDACTION_KEY, Spark};
-pub use self::workload::{Batches, History, Limits, Results, Scheduler, Session};
+pub use self::workload::{Batches, History, Limits, Results, Scheduler, Session, Tables};
+pub(super) use self::workload::TABLE_WRITERS;
 use super::launch::{Launch, Manager};
 use super::parse::word;
 use super::ports::Port;
@@ -38,6 +39,8 @@ pub struct Config {
     pub scheduler: Scheduler,
     #[key(section)]
     pub results: Results,
+    #[key(section)]
+    pub tables: Tables,
     #[key(section)]
     pub history: History,
     #[key(section)]

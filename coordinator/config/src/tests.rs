@@ -3,6 +3,7 @@
 mod loading;
 mod reference;
 mod refusals;
+mod renamed;
 mod sharing;
 
 use tempfile::TempDir;

@@ -4,15 +4,14 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::programs::{ALL_WRITERS_USE_PLUGIN, Pyspark};
+use crate::programs::Pyspark;
 use crate::settings::Settings;
 
 /// Environment variables for the coordinators.
 pub(crate) type Variables = Vec<(&'static str, String)>;
 
 /// The variables that each launcher needs. `conf` is an object with Spark settings for all drivers.
-pub(crate) fn variables(pyspark: &Pyspark, settings: &Settings, mut conf: Value) -> Variables {
-    conf[ALL_WRITERS_USE_PLUGIN] = "true".into();
+pub(crate) fn variables(pyspark: &Pyspark, settings: &Settings, conf: Value) -> Variables {
     let mut variables = vec![
         (
             "LIBRA_SPARK_LAUNCH_SPARK_HOME",

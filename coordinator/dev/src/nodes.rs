@@ -69,7 +69,9 @@ impl Nodes {
             command.arg("serve");
             add_configuration(&mut command, options);
             if settings.has_own_catalog && options.warehouse.is_none() {
-                command.arg("--default=libra.results.sole-writer=true");
+                command.arg("--default=libra.tables.writers=cluster");
+            } else if settings.has_own_catalog {
+                command.arg("--default=libra.tables.writers=plugin");
             }
             let mut set = |key: &str, value: String| {
                 command.arg("--set").arg(format!("{key}={value}"));

@@ -16,10 +16,6 @@ pub const CONNECT_CLASS: &str = "org.apache.spark.sql.connect.service.SparkConne
 pub const CONNECT_STARTED: &str = "Spark Connect server started at";
 /// The setting with the port of the master's submission server, which starts drivers.
 pub const SUBMISSION_PORT_KEY: &str = "spark.master.rest.port";
-/// Setting of Libra's plug-in for Spark. The value `true` declares that all programs that write tables use the
-/// plug-in. Sessions can then keep the file list of a table until a program writes the table
-/// (coordinator/spark-plugin/README.md).
-pub(crate) const ALL_WRITERS_USE_PLUGIN: &str = "spark.libra.allWritersUsePlugin";
 const PLUGIN_CLASS: &str = "org.libra.spark.LibraInterceptor";
 const MASTER_CLASS: &str = "org.apache.spark.deploy.master.Master";
 const WORKER_CLASS: &str = "org.apache.spark.deploy.worker.Worker";
@@ -167,13 +163,12 @@ fn metastore_settings(directory: &Path, warehouse: &str) -> [(&'static str, Stri
     ]
 }
 
-/// The settings of a Spark whose tables are in the metastore at this address. All writers must have the plug-in.
-pub fn catalog_conf(metastore: String, warehouse: String) -> [(String, String); 4] {
+/// The settings of a Spark whose tables are in the metastore at this address.
+pub fn catalog_conf(metastore: String, warehouse: String) -> [(String, String); 3] {
     [
         ("spark.sql.catalogImplementation", "hive".to_owned()),
         ("spark.hadoop.hive.metastore.uris", metastore),
         ("spark.sql.warehouse.dir", warehouse),
-        (ALL_WRITERS_USE_PLUGIN, "true".to_owned()),
     ]
     .map(|(key, value)| (key.to_owned(), value))
 }

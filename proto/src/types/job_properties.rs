@@ -1,6 +1,7 @@
 //! Spark settings that a session must not set, although Spark would accept them.
 
 use crate::registry::StatementError;
+use crate::renamed::{SPARK_KEYS, new_spark_key};
 use crate::sql::{is_one_of, words};
 
 /// Properties that Spark itself sets for each of its jobs. If a session has a setting of the same name, Spark uses the
@@ -29,16 +30,16 @@ pub fn is_job_property(key: &str) -> bool {
     JOB_PROPERTIES.contains(&key)
 }
 
-/// The first setting in [`JOB_PROPERTIES`] that an SQL text sets; `None` if it sets none of them. A SET inside a
+/// The first setting in [`JOB_PROPERTIES`], or old key of the plug-in, that an SQL text sets. A SET inside a
 /// string counts too, because EXECUTE IMMEDIATE may run the string. Always `None` for queries, because queries cannot
 /// set anything.
-pub fn job_property_set_by(sql: &str) -> Option<&'static str> {
+pub fn forbidden_key_set_by(sql: &str) -> Option<&'static str> {
     let first = words(sql).next().unwrap_or_default();
     if is_one_of(first, &["SELECT", "VALUES", "TABLE", "WITH", "FROM"]) {
         return None;
     }
     let is_set = |key: &&str| sql.match_indices(*key).any(|(at, key)| sets(sql, at, key));
-    JOB_PROPERTIES.iter().copied().find(is_set)
+    JOB_PROPERTIES.into_iter().chain(SPARK_KEYS.map(|(old, _)| old)).find(is_set)
 }
 
 /// Whether the setting's name `key`, which begins at byte `at`, stands between SET and `=`.
@@ -56,12 +57,16 @@ fn sets(sql: &str, at: usize, key: &str) -> bool {
 
 /// The error with which Spark refuses to change a static setting.
 pub fn cannot_set(key: &str) -> StatementError {
+    let reason = match new_spark_key(key) {
+        Some(new) => format!("It was replaced by {new}"),
+        None => "Spark sets it for each statement".to_owned(),
+    };
     StatementError {
         error_class: "CANNOT_MODIFY_STATIC_CONFIG".to_owned(),
         sql_state: "46110".to_owned(),
         message: format!(
-            "[CANNOT_MODIFY_STATIC_CONFIG] Cannot modify the value of the static Spark config: \"{key}\". Spark sets it \
-             for each statement. SQLSTATE: 46110"
+            "[CANNOT_MODIFY_STATIC_CONFIG] Cannot modify the value of the static Spark config: \"{key}\". {reason}. \
+             SQLSTATE: 46110"
         ),
         ..StatementError::default()
     }
@@ -80,7 +85,7 @@ mod tests {
             "EXECUTE IMMEDIATE 'SET spark.job.tags=mine'",
             "BEGIN SET spark.job.tags=mine; END",
         ] {
-            assert_eq!(job_property_set_by(sql), Some("spark.job.tags"), "{sql}");
+            assert_eq!(forbidden_key_set_by(sql), Some("spark.job.tags"), "{sql}");
         }
         for sql in [
             "SET spark.job.tags",
@@ -91,7 +96,7 @@ mod tests {
             "SET my.spark.job.tags=1",
             "é",
         ] {
-            assert_eq!(job_property_set_by(sql), None, "{sql}");
+            assert_eq!(forbidden_key_set_by(sql), None, "{sql}");
         }
     }
 

@@ -42,6 +42,8 @@ pub struct LockAnswer {
     pub versions: BTreeMap<String, u64>,
     /// No directory has a lower version.
     pub version_floor: u64,
+    /// A cached file list is valid only while this is unchanged. 0 = none may be cached: `tables.writers` is `any`.
+    pub listing_epoch: u64,
     /// The directories whose files change now.
     pub changing: BTreeSet<String>,
     /// The commits whose process has died or stopped answering. Queries of their tables fail.

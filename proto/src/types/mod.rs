@@ -44,7 +44,7 @@ pub use ids::{
     BatchId, Epoch, FileName, InvalidId, JobId, NodeId, PoolName, ServerGroupName, SessionId,
     UserName,
 };
-pub use job_properties::{cannot_set, is_job_property, job_property_set_by};
+pub use job_properties::{cannot_set, is_job_property, forbidden_key_set_by};
 pub use levels::*;
 pub use limits::{MAX_STATEMENT_BYTES, admin_reserve, user_share};
 pub use lineage::{LineageRun, PARENT_TAG, ParentRun};
@@ -62,4 +62,4 @@ pub use users::sorted_names;
 
 /// The version of the protocol between coordinators and Libra's plug-in in Spark (`proto/plugin`). Both sides must have
 /// the same one.
-pub const PLUGIN_PROTOCOL: u32 = 7;
+pub const PLUGIN_PROTOCOL: u32 = 8;

@@ -68,6 +68,7 @@ impl Registry {
             refused_writes: refused.map(|it| it.id).collect(),
             versions: changed.map(|(directory, it)| (directory.clone(), *it)).collect(),
             version_floor: versions.floor,
+            listing_epoch: self.listing_epoch(),
             changing: self
                 .locks()
                 .flat_map(|(_, it)| it.changes.clone())

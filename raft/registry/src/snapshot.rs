@@ -115,7 +115,7 @@ pub(super) fn read_records(
     known_level: u32,
     records: impl IntoIterator<Item = SnapshotRecord>,
 ) -> Result<Records, RestoreError> {
-    let mut input = records.into_iter();
+    let mut input = records.into_iter().map(|it| SnapshotRecord { entity: it.entity.map(Entity::with_new_names) });
     let Some(SnapshotRecord {
         entity: Some(Entity::Header(header)),
     }) = input.next()

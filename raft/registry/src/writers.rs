@@ -6,7 +6,7 @@
 use std::ops::Bound::{Included, Unbounded};
 
 use libra_proto::admin::CacheBlocker;
-use libra_proto::registry::{BatchState, LockOwner, Revisions, StatementRecord};
+use libra_proto::registry::{TableWriters, BatchState, LockOwner, Revisions, StatementRecord};
 use libra_proto::safety::{self, Safety};
 use libra_proto::types::{BatchId, JobId};
 
@@ -20,9 +20,15 @@ const MAX_DIRECTORIES: usize = 4_096;
 const LONG_RUN_MS: u64 = 60_000;
 
 impl Registry {
-    /// Whether the setting `results.sole-writer` is on.
+    /// Whether the setting `tables.writers` is `cluster`.
     pub(super) fn is_sole_writer(&self) -> bool {
-        self.settings().is_some_and(|it| it.sole_writer)
+        self.settings().is_some_and(|it| it.table_writers() == TableWriters::Cluster)
+    }
+
+    /// Is new after each change of the settings: Spark may have missed a short period with `tables.writers: any`.
+    pub(super) fn listing_epoch(&self) -> u64 {
+        let settings = self.settings().filter(|it| it.table_writers() != TableWriters::Any);
+        settings.map_or(0, |it| it.version)
     }
 
     /// Invalidates the coordinator cache entries that read in `scope`.
@@ -67,7 +73,7 @@ impl Registry {
             .next()
     }
 
-    /// The writers that suspend exact hits in the coordinator cache for long. Empty unless `results.sole-writer` is on.
+    /// The writers that suspend exact hits in the coordinator cache for long. Empty unless `tables.writers` is `cluster`.
     pub fn cache_blockers(&self, now_ms: u64) -> Vec<CacheBlocker> {
         if !self.is_sole_writer() || !self.caches_results() {
             return Vec::new();

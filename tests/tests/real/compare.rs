@@ -12,7 +12,7 @@ pub(crate) async fn passes(line: &str, seed: u64) -> Result<()> {
     report.passed()
 }
 
-/// Fixed cases, and one sequence of each of these checks. An odd seed sets `allWritersUsePlugin`.
+/// Fixed cases, and one sequence of each of these checks. An odd seed sets `tables.writers: plugin`.
 #[tokio::test]
 async fn real_writes_of_two_servers_are_no_worse_than_on_plain_spark() -> Result<()> {
     let line = "compare --cases short --only writes,pairs --count 8";

@@ -7,9 +7,11 @@ use std::collections::BTreeMap;
 use libra_proto::registry::{
     ChosenSetting, ChosenSettings, Mode, PutSettings, RaiseFeatureLevel, Settings, command,
 };
+use libra_proto::renamed::use_instead;
 use libra_proto::types::FEATURE_LEVEL;
 
 use super::table::{MODE, SETTINGS, Setting, apply_settings, settings_of};
+use crate::relaxed::replacement;
 use crate::{Config, Key};
 
 /// The settings that the registry stores.
@@ -208,6 +210,9 @@ fn value_of<'a>(changes: &'a [(String, Option<String>)], name: &str) -> Option<&
 /// Checks the change of one setting. Returns the setting's name and its formatted value, or describes what is allowed.
 fn checked(name: &str, value: Option<&str>) -> Result<(&'static str, Option<String>), String> {
     let Some(key) = Key::find(name) else {
+        if let Some(new) = replacement(name).and_then(Key::find) {
+            return Err(use_instead(new.name()));
+        }
         let nearest = Key::nearest(name).map(|key| format!("; did you mean {}?", key.name()));
         let nearest = nearest.unwrap_or_default();
         return Err(format!(

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 pub use libra_proto::admin::Setting as SettingView;
-use libra_proto::registry::{Mode, AuthorizationMode, SchedulingMode, Settings};
+use libra_proto::registry::{Mode, SchedulingMode, Settings};
 
-use crate::settings::AUTHORIZATION_MODES;
+use crate::settings::{TABLE_WRITERS, AUTHORIZATION_MODES};
 use crate::{Config, Key, show_bytes};
 
 /// One setting of the cluster.
@@ -47,7 +47,7 @@ pub(super) const SETTINGS: &[Setting] = &[
     }),
     setting("results.replicas", |c| c.results.replicas.to_string()),
     setting("results.cache", |c| c.results.cache.to_string()),
-    setting("results.sole-writer", |c| c.results.sole_writer.to_string()),
+    setting("tables.writers", |c| word_for(c.tables.writers, &TABLE_WRITERS)),
     setting("history.days", |c| {
         (c.history.time.as_secs() / 86_400).to_string()
     }),
@@ -79,7 +79,7 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("limits.statements-per-user", |c| {
         c.limits.statements_per_user.to_string()
     }),
-    setting("authorization", |c| authorization(c.security.authorization)),
+    setting("authorization", |c| word_for(c.security.authorization, &AUTHORIZATION_MODES)),
     setting("spark.scheduler.mode", |c| {
         scheduling(c.spark.scheduler_mode)
     }),
@@ -146,7 +146,7 @@ pub fn settings_of(config: &Config) -> Settings {
         running_batches: config.batches.max_running,
         uploaded_bytes: config.batches.upload_bytes,
         result_cache: config.results.cache,
-        sole_writer: config.results.sole_writer,
+        table_writers: config.tables.writers.into(),
     }
 }
 
@@ -154,7 +154,7 @@ pub fn settings_of(config: &Config) -> Settings {
 pub(super) fn apply_settings(config: &mut Config, settings: &Settings) {
     config.session.mode = settings.mode();
     config.results.cache = settings.result_cache;
-    config.results.sole_writer = settings.sole_writer;
+    config.tables.writers = settings.table_writers();
     config.scheduler.slots = settings.slots;
     config.scheduler.max_queued = settings.max_queued;
     config.session.max_sessions = settings.max_sessions;
@@ -191,9 +191,10 @@ fn scheduling(mode: SchedulingMode) -> String {
     .to_owned()
 }
 
-fn authorization(mode: AuthorizationMode) -> String {
-    let found = AUTHORIZATION_MODES.iter().find(|(_, it)| *it == mode);
-    found.map_or("off", |(word, _)| word).to_owned()
+/// The word for a value. An unspecified value has the first one.
+fn word_for<T: PartialEq>(value: T, words: &[(&str, T); 3]) -> String {
+    let found = words.iter().find(|(_, it)| *it == value);
+    found.unwrap_or(&words[0]).0.to_owned()
 }
 
 /// Formats a time in minutes, with as many decimals as needed.
@@ -214,7 +215,7 @@ mod tests {
             "spark.scheduler.mode" => "FIFO",
             "authorization" => "report",
             "results.cache" => "false",
-            "results.sole-writer" => "true",
+            "tables.writers" => "plugin",
             name if name.ends_with("-minutes") => "7.5",
             "results.replicas" => "3",
             "limits.user-share" => "0.25",

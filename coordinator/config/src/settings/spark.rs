@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use libra_config_derive::Section;
 use libra_proto::registry::{SchedulingMode, ServerGroupSettings};
 use libra_proto::secrets;
+use libra_proto::renamed::{new_spark_key, use_instead};
 use libra_proto::types::{DEFAULT_GROUP, is_job_property};
 
 use crate::catalog::Catalog;
@@ -96,6 +97,9 @@ fn remotes(items: &[String]) -> Result<Vec<Remote>, Allowed> {
 fn insert_setting(conf: &mut BTreeMap<String, String>, key: &str, value: &str) -> Stored {
     if key.is_empty() || key.contains(|ch: char| ch.is_whitespace() || ch.is_control()) {
         return Err("Spark configuration keys, such as spark.sql.shuffle.partitions".to_owned());
+    }
+    if let Some(new) = new_spark_key(key) {
+        return Err(use_instead(new));
     }
     if is_job_property(key) {
         return Err(

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use libra_config_derive::Section;
-use libra_proto::registry::Mode;
+use libra_proto::registry::{TableWriters, Mode};
 use libra_proto::types::{MAX_STATEMENT_BYTES, PoolName};
 
 use crate::declaration::Stored;
@@ -77,10 +77,21 @@ pub struct Results {
     /// Enables the result cache: equal queries share a result until their tables change.
     #[key(default = "true", one = flag)]
     pub cache: bool,
-    /// Declares that only this cluster writes the tables, so that the result cache can answer without Spark.
-    #[key(default = "false", one = flag)]
-    pub sole_writer: bool,
 }
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "libra.tables")]
+pub struct Tables {
+    /// Declares who writes the tables; plugin lets Spark cache file lists, and cluster also enables the coordinator cache; see docs/catalog.md.
+    #[key(default = "any", one = |v| word(v, &TABLE_WRITERS))]
+    pub writers: TableWriters,
+}
+
+pub(crate) const TABLE_WRITERS: [(&str, TableWriters); 3] = [
+    ("any", TableWriters::Any),
+    ("plugin", TableWriters::Plugin),
+    ("cluster", TableWriters::Cluster),
+];
 
 /// Limits of the history, which keeps ended statements without their results.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]

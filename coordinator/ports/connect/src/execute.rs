@@ -13,7 +13,7 @@ use libra_middleware::{Failure, named_pool, statement_tags};
 use libra_proto::registry::{StatementRecord, StatementState, Written};
 use libra_proto::spark::release_execute_request::Release;
 use libra_proto::spark::{ReattachExecuteRequest, ReleaseExecuteRequest, ReleaseExecuteResponse};
-use libra_proto::types::{ErrorClass, JobId, cannot_set, job_property_set_by};
+use libra_proto::types::{ErrorClass, JobId, cannot_set, forbidden_key_set_by};
 use libra_service::{Caller, ClientOperation, ErrorCode, InterruptTarget, ServiceError};
 use prost::Message as _;
 use tokio::time::{sleep, timeout};
@@ -67,7 +67,7 @@ impl Connect {
             kind => kind,
         };
         let mut operation = self.operation(&call, execution, operation_id)?;
-        if let Some(key) = job_property_set_by(&operation.code) {
+        if let Some(key) = forbidden_key_set_by(&operation.code) {
             operation.failed = Some(cannot_set(key));
             let refused = self
                 .services

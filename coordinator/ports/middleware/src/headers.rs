@@ -4,6 +4,7 @@
 use std::str::FromStr;
 
 use http::{HeaderMap, HeaderValue, Uri, header};
+use libra_proto::renamed::{OLD_CACHE_HEADER, use_instead};
 use libra_proto::types::{InvalidId, PoolName, UserName};
 use libra_service::{Caller, ErrorCode, ServiceError, name_and_password};
 
@@ -54,9 +55,13 @@ pub fn statement_tags(headers: &HeaderMap) -> Vec<String> {
 /// Whether the client's queries may get stored results: the header `x-libra-cache`. `None` without this header.
 ///
 /// # Errors
-/// When the value is not `true` or `false`.
+/// When the value is not `true` or `false`, or the request has the header's old name.
 pub fn wants_cache(headers: &HeaderMap) -> Result<Option<bool>, ServiceError> {
     const NAME: &str = "x-libra-cache";
+    if let Some(value) = headers.get(OLD_CACHE_HEADER) {
+        let value = String::from_utf8_lossy(value.as_bytes());
+        return Err(ServiceError::invalid(OLD_CACHE_HEADER, value, use_instead(NAME)));
+    }
     let value = headers
         .get(NAME)
         .map(|it| String::from_utf8_lossy(it.as_bytes()));

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use libra_config::{BatchKey, Launch, Spark, ignored_commit_protocol};
 use libra_proto::registry::Sharing;
+use libra_proto::renamed::{new_spark_key, use_instead};
 use libra_proto::types::is_job_property;
 
 use crate::{Caller, FieldError, SessionService};
@@ -170,6 +171,8 @@ fn check_each(
         let is_plain = key.bytes().all(|b| b.is_ascii_graphic());
         let allowed = if key.is_empty() || key.len() > 256 || !is_plain {
             "a key of 1 to 256 visible ASCII characters".to_owned()
+        } else if let Some(new) = new_spark_key(key) {
+            use_instead(new)
         } else {
             refusal(key, value)?
         };

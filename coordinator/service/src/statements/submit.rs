@@ -8,7 +8,7 @@ use libra_proto::parameters::{InvalidParameter, with_parameters};
 use libra_proto::registry::{Mode, StatementSource, Submit, applied, command};
 use libra_proto::sql::{may_add_to_session, only_reads};
 use libra_proto::trace::{self, TraceContext};
-use libra_proto::types::{JobId, SessionId, cannot_set, job_property_set_by};
+use libra_proto::types::{JobId, SessionId, cannot_set, forbidden_key_set_by};
 use libra_raft::registry::SHARED_SESSION;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -365,7 +365,7 @@ impl StatementService {
             }
             (None, Mode::Shared | Mode::Unspecified) => (submission.session, None),
         };
-        let refused = job_property_set_by(&request.code);
+        let refused = forbidden_key_set_by(&request.code);
         let mut access = self.privileges.statement_access(caller);
         access.is_reader |= caller.only_reads;
         let mut submit = Submit {

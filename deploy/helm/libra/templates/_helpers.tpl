@@ -111,6 +111,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- $_ := set $spark "server-groups" . -}}
 {{- end -}}
 {{- $defaults := dict -}}
+{{- $libraDefaults := dict -}}
 {{- if hasKey (.Values.launch.serverGroups | default dict) "default" -}}
 {{- $_ := set $defaults "server-groups" (dict "default" (dict "source" "launcher")) -}}
 {{- end -}}
@@ -118,8 +119,8 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- $uri := printf "thrift://%s.%s.svc.%s:9083" . $root.Release.Namespace $root.Values.clusterDomain -}}
 {{- $_ := set $defaults "catalog" (dict "metastore" $uri "warehouse" (include "libra.warehouse" $root)) -}}
 {{- if $root.Values.launch.enabled -}}
-{{- $_ := set $defaults "launch" (dict "config" (dict "spark.libra.allWritersUsePlugin" "true")) -}}
+{{- $_ := set $libraDefaults "tables" (dict "writers" "plugin") -}}
 {{- end -}}
 {{- end -}}
-{{- toYaml (mergeOverwrite (dict "spark" $defaults) $config (dict "libra" (dict "cluster" $cluster)) (dict "spark" $spark)) -}}
+{{- toYaml (mergeOverwrite (dict "libra" $libraDefaults "spark" $defaults) $config (dict "libra" (dict "cluster" $cluster)) (dict "spark" $spark)) -}}
 {{- end -}}

@@ -145,6 +145,8 @@ impl Registry {
         changes: &mut Vec<Change>,
         events: &mut Vec<Event>,
     ) -> Applied {
+        let translated = command.with_new_names();
+        let command = translated.as_ref().unwrap_or(command);
         // The clock is at least 1, because 0 means "never" in records.
         self.records.clock_ms = self.records.clock_ms.max(command.proposed_at_ms).max(1);
         let now = self.records.clock_ms;

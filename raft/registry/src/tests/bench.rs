@@ -1,5 +1,6 @@
 //! A registry for tests, which checks the invariants after every command.
 
+use libra_proto::registry::TableWriters;
 use libra_proto::events::Event;
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
@@ -243,7 +244,7 @@ pub(super) fn settings(mode: Mode, slots: u32) -> Settings {
         running_batches: 4,
         uploaded_bytes: 10 << 30,
         result_cache: false,
-        sole_writer: false,
+        table_writers: TableWriters::Any.into(),
     }
 }
 

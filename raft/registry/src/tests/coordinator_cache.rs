@@ -1,5 +1,6 @@
 //! Hits without Spark. The numbers are those of the attacks in `ARCHITECTURE.md`.
 
+use libra_proto::registry::TableWriters;
 use libra_proto::registry::StatementState::{Failed, Succeeded};
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
@@ -20,7 +21,7 @@ const VALID_FOR_MS: u64 = 3_600_000;
 fn bench() -> Bench {
     let mut bench = Bench::new(Mode::Isolated, 10);
     bench.register(&[1]);
-    bench.change_settings(|it| (it.result_cache, it.sole_writer) = (true, true));
+    bench.change_settings(|it| (it.result_cache, it.table_writers) = (true, TableWriters::Cluster.into()));
     bench.done(put_pool(PoolRecord {
         max_staleness_seconds: 60,
         ..pool("stale", 0)
@@ -202,7 +203,7 @@ fn attack_4_a_batch_is_a_writer_that_staleness_tolerates_until_its_end() {
     bench.done(batches::end(batch, "d", None));
     assert!(!bench.hits_with(stale) && bench.hits_with(stale));
     assert_eq!(bench.newest().cache.as_ref().unwrap().age_ms, None);
-    bench.change_settings(|it| it.sole_writer = false);
+    bench.change_settings(|it| it.set_table_writers(TableWriters::Plugin));
     assert!(!bench.hits_with(stale) && bench.hits_with(stale) && !bench.hits());
 }
 
@@ -427,7 +428,7 @@ fn the_source_of_a_cache_entry_does_not_hold_up_the_cleanup_of_the_history() {
 #[test]
 fn a_suspended_session_connects_and_hits_without_asking_for_a_server() {
     let mut bench = server_groups::bench();
-    bench.change_settings(|it| (it.result_cache, it.sole_writer) = (true, true));
+    bench.change_settings(|it| (it.result_cache, it.table_writers) = (true, TableWriters::Cluster.into()));
     bench.add_ready_server();
     let connects = |bench: &mut Bench, id: &str| {
         ["SELECT 1", "USE x", QUERY].map(|code| {

@@ -1,5 +1,6 @@
 //! The gate, confirmed termination, and the recovery of writes. The numbers are those of the attacks in `ARCHITECTURE.md`.
 
+use libra_proto::registry::TableWriters;
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::resolve_write::Outcome;
 use libra_proto::registry::*;
@@ -266,7 +267,7 @@ fn attack_19_death_passes_the_lock_to_the_recovery() {
 fn a_commit_that_stays_unknown_suspends_cache_entries_until_the_death_of_its_own_server() {
     for closes in [false, true] {
         let mut bench = guarded(Some("receipt"));
-        bench.change_settings(|it| it.sole_writer = true);
+        bench.change_settings(|it| it.set_table_writers(TableWriters::Cluster));
         bench.loses_server();
         if closes {
             bench.done(close("a"));

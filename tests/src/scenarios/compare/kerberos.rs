@@ -28,13 +28,12 @@ pub(super) async fn compare(options: &Options, first: u32, report: &mut Report) 
     let plain = plain.master("local[4,2]").start().await?;
     let directory = tempfile::tempdir()?;
     for &seed in &seeds {
-        let all_writers_use_plugin = !seed.is_multiple_of(2);
+        let writers = super::table_writers(seed);
         let mut conf = hadoop.spark_conf();
-        conf["spark.libra.allWritersUsePlugin"] = all_writers_use_plugin.to_string().into();
         for (key, value) in SETTINGS {
             conf[key] = value.into();
         }
-        let mut node = Libra::on(NOWHERE)
+        let mut node = Libra::on(NOWHERE).set("libra.tables.writers", writers)
             .with_logins()
             .process_options(hadoop.process_options()?);
         for (key, value) in hadoop.settings()? {
@@ -46,7 +45,7 @@ pub(super) async fn compare(options: &Options, first: u32, report: &mut Report) 
         let node = node.start().await?;
         let setup = json!({
             "hdfs": hadoop.hadoop.hdfs_urls(),
-            "allWritersUsePlugin": all_writers_use_plugin,
+            "tableWriters": writers,
             "plain": plain.address(),
             "nodes": [describe_node(&node, "").await?],
         });

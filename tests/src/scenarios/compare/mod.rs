@@ -31,7 +31,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::{Options, Scenario};
-use crate::harness::{
+use crate::harness::{LibraBuilder, 
     ADMIN_TOKEN, Catalog, GroupProcess, Libra, ObjectStore, SparkBuilder, SparkServer,
     libra_binary, pyspark, run_users, tokens_of_users,
 };
@@ -127,7 +127,12 @@ impl Outcome {
     }
 }
 
-/// Each seed has one value of `allWritersUsePlugin`. A full run takes the next seed too, and so has both.
+/// The value of `tables.writers` in the run of a seed.
+fn table_writers(seed: u64) -> &'static str {
+    if seed.is_multiple_of(2) { "any" } else { "plugin" }
+}
+
+/// Each seed has one value of `tables.writers`. A full run takes the next seed too, and so has both.
 fn seeds(options: &Options) -> Vec<u64> {
     [options.seed, options.seed.wrapping_add(1)][..options.pick(1, 2)].to_vec()
 }
@@ -145,7 +150,7 @@ impl Scenario for Compare {
         let count = |check: Check| (check.size().1 * options.count(40, WRITES)).div_ceil(WRITES);
         let seeds = seeds(options);
         for &seed in &seeds {
-            let mut servers = Servers::start(!seed.is_multiple_of(2), None, self.lake).await?;
+            let mut servers = Servers::start(table_writers(seed), None, self.lake).await?;
             if let Some(groups) = &self.cases {
                 // The error has the output of all cases, and a note is printed whole.
                 if let Err(error) = servers.run_cases(groups).await {
@@ -185,14 +190,14 @@ struct Servers {
     with_plugin: [SparkServer; 2],
     plain: SparkServer,
     catalog: Catalog,
-    all_writers_use_plugin: bool,
+    table_writers: &'static str,
     directory: TempDir,
 }
 
 impl Servers {
     /// `jar` replaces the plug-in of the source tree.
     async fn start(
-        all_writers_use_plugin: bool,
+        table_writers: &'static str,
         jar: Option<&Path>,
         on_lake: bool,
     ) -> Result<Self> {
@@ -209,11 +214,7 @@ impl Servers {
         let with_plugin = || {
             // As in the image and in `libra dev`.
             let server = server()
-                .conf("spark.sql.optimizer.singleTaskExecution.enabled", "true")
-                .conf(
-                    "spark.libra.allWritersUsePlugin",
-                    &all_writers_use_plugin.to_string(),
-                );
+                .conf("spark.sql.optimizer.singleTaskExecution.enabled", "true");
             match jar {
                 Some(jar) => server.with_plugin_jar(jar).start(),
                 None => server.start(),
@@ -228,15 +229,19 @@ impl Servers {
             with_plugin: [first, second],
             plain,
             catalog,
-            all_writers_use_plugin,
+            table_writers,
             directory: tempfile::tempdir()?,
         })
     }
 
     async fn run_cases(&self, groups: &str) -> Result<()> {
         let addresses = self.with_plugin.each_ref().map(SparkServer::address);
-        let node = Libra::on(&addresses.join(",")).start().await?;
+        let node = self.node_on(&addresses.join(",")).start().await?;
         run_users("real/catalog/tables.py", &node, &[groups]).await
+    }
+
+    fn node_on(&self, remote: &str) -> LibraBuilder {
+        Libra::on(remote).set("libra.tables.writers", self.table_writers)
     }
 
     /// Runs a check behind new coordinators, because checks change their settings.
@@ -260,7 +265,7 @@ impl Servers {
             Check::Writes | Check::Privileges | Check::Moves => addresses.into(),
         };
         for remote in remotes {
-            let node = Libra::on(&remote).with_logins();
+            let node = self.node_on(&remote).with_logins();
             let node = node.start().await?;
             nodes.push(describe_node(&node, &remote).await?);
             self.nodes.push(node);
@@ -275,7 +280,7 @@ impl Servers {
         };
         Ok(json!({
             "store": store,
-            "allWritersUsePlugin": self.all_writers_use_plugin,
+            "tableWriters": self.table_writers,
             "plain": self.plain.address(),
             "nodes": nodes,
         }))

@@ -15,7 +15,7 @@ class Reads:
 
     def __init__(self, setup):
         self.setup = setup
-        self.SETTING += f" allWritersUsePlugin is {str(setup.all_writers_use_plugin).lower()}."
+        self.SETTING += f" tables.writers is {setup.table_writers}."
 
     def draw(self, dice):
         statements = draw_statements(self.setup, dice, may_run_code=False)
@@ -116,7 +116,7 @@ def draw_write(setup, dice, statements, users):
     """A write of one of these users, or of `program`."""
     statements.user = dice.choice([*users, *users, "program"])
     step = statements.write()
-    if statements.user != "program" or not setup.all_writers_use_plugin:
+    if statements.user != "program" or setup.table_writers == "any":
         return step
     if re.search("DROP TABLE|RENAME TO", step.code):
         # Nobody can refresh a table that is gone.

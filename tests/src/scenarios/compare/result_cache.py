@@ -48,12 +48,12 @@ class ResultCache:
     COUNTED = "queries with the result cache"
     SETTING = (
         "Authorization is on. `alice` and `bob` ask over REST, on two servers. Administrators write there as `first` and `second`. "
-        "`program` is a Spark without the plug-in. Without it, results.sole-writer is true."
+        "`program` is a Spark without the plug-in. Without it, tables.writers is cluster. With it,"
     )
 
     def __init__(self, setup):
         self.setup = setup
-        self.SETTING += f" allWritersUsePlugin is {str(setup.all_writers_use_plugin).lower()}."
+        self.SETTING += f" tables.writers is {setup.table_writers}."
         setup.first.admin("settings", "set", "authorization", "on")
 
     def draw(self, dice):
@@ -101,7 +101,7 @@ class ResultCache:
     def compare(self, steps, counts):
         setup = self.setup
         is_sole_writer = not any("program." in it.code for it in steps)
-        setup.first.admin("settings", "set", "results.sole-writer", str(is_sole_writer).lower())
+        setup.first.admin("settings", "set", "tables.writers", "cluster" if is_sole_writer else setup.table_writers)
         with Schema(setup) as schema:
             names = schema.names(
                 alice=session_on(schema, setup.first, "alice"),

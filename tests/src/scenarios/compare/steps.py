@@ -106,7 +106,7 @@ class Setup:
         self.hdfs = setup.get("hdfs") and Hdfs(*setup["hdfs"])
         self.directory = "s3a://lake" if self.store else self.hdfs.url if self.hdfs else setup["directory"]
         self.jars = Path(setup["sparkHome"]) / "jars"
-        self.all_writers_use_plugin = setup["allWritersUsePlugin"]
+        self.table_writers = setup["tableWriters"]
         # The address of the Spark server without the plug-in.
         self.plain = setup["plain"]
         # Two Spark servers with the plug-in. Each has a coordinator, or they share one. On HDFS, Libra launches one server.

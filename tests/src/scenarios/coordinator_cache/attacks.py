@@ -231,7 +231,7 @@ def attack_11_a_table_gets_another_owner():
 def attack_12_an_outside_writer_is_missed_only_as_long_as_the_pool_allows():
     place = directory(new_name())
     counter = Counter("parquet", place)
-    libra("settings set results.sole-writer false")
+    libra("settings set tables.writers any")
     try:
         alice.hit(counter.query, pool="stale")
         pyarrow.parquet.write_table(pyarrow.table({"n": [1], "p": [0]}), f"{place}/outside.parquet")
@@ -244,7 +244,7 @@ def attack_12_an_outside_writer_is_missed_only_as_long_as_the_pool_allows():
 
         wait_until("the outside write", is_seen)
     finally:
-        libra("settings set results.sole-writer true")
+        libra("settings set tables.writers cluster")
 
 
 @attack(quick=True)

@@ -180,7 +180,6 @@ impl Site {
         }
         let spark = spark
             .conf("spark.driver.memory", "3g")
-            .conf("spark.libra.allWritersUsePlugin", "false")
             .start()
             .await?;
         let parent = std::process::id().to_string();
@@ -210,7 +209,7 @@ impl Site {
             .set("spark.server-groups.elastic.max", 1)
             .set("spark.server-groups.elastic.spare", 0)
             .set("spark.server-groups.elastic.idle-minutes", 0.25)
-            .set("libra.results.sole-writer", true)
+            .set("libra.tables.writers", "cluster")
             .set("libra.authorization", "on")
             .with_logins();
         if let Some(jar) = jar {

@@ -73,7 +73,7 @@ impl Scenario for Policies {
         let cluster = Cluster::on(&format!("{},{}", one.address(), other.address()))
             .with_logins()
             .set("libra.authorization", "on")
-            .set("libra.results.sole-writer", true)
+            .set("libra.tables.writers", "cluster")
             .start()
             .await?;
         let nodes = [cluster.node(1)?, cluster.node(2)?, cluster.node(3)?];

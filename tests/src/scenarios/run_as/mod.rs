@@ -90,7 +90,7 @@ impl<'a> Site<'a> {
         let mut cluster = Cluster::on(NOWHERE)
             .nodes(nodes)
             .with_logins()
-            .set("libra.results.sole-writer", true);
+            .set("libra.tables.writers", "cluster");
         for id in 1..=nodes {
             cluster = cluster.process_options(id, hadoop.process_options()?);
         }

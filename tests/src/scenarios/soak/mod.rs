@@ -40,7 +40,7 @@ const SETTINGS: [(&str, &str); 8] = [
     ("libra.session.mode", "SHARED"),
     ("libra.session.timeout-minutes", "10"),
     ("libra.authorization", "on"),
-    ("libra.results.sole-writer", "true"),
+    ("libra.tables.writers", "cluster"),
     ("libra.results.retention-minutes", "10"),
     ("libra.results.idempotency-minutes", "20"),
     ("libra.history.statements", "500"),

@@ -133,7 +133,6 @@ async fn long_real_python_programs_run_as_with_spark_submit() -> Result<()> {
 async fn start_reader() -> Result<SparkServer> {
     let reader = SparkServer::builder().with_plugin();
     reader
-        .conf("spark.libra.allWritersUsePlugin", "true")
         .start()
         .await
 }

@@ -36,10 +36,10 @@ async fn long_real_servers_share_tables_lose_no_rows_and_outlive_their_metastore
         quiet: true,
         ..ProcessOptions::default()
     };
-    let launched = json!({"spark.driver.memory": "1g", "spark.libra.allWritersUsePlugin": "true"});
+    let launched = json!({"spark.driver.memory": "1g"});
     let cluster = metastore
         .configure_exclusive_servers(cluster)
-        .set("spark.launch.config", launched)
+        .set("spark.launch.config", launched).set("libra.tables.writers", "plugin")
         .process_options(1, options);
     let cluster = cluster.nodes(1).start().await?;
     let node = cluster.node(1)?;

@@ -172,10 +172,9 @@ async fn long_real_owners_change_and_each_privilege_has_its_reasons() -> Result<
         .token("sesame");
     // With these settings, a session keeps the tables that it has read.
     let spark = spark
-        .conf("spark.libra.allWritersUsePlugin", "true")
         .conf("spark.sql.filesourceTableRelationCacheSize", "100");
     let spark = spark.start().await?;
-    let node = Libra::on(&format!("{}/;token=sesame", spark.address()));
+    let node = Libra::on(&format!("{}/;token=sesame", spark.address())).set("libra.tables.writers", "plugin");
     let (node, tokens) =
         run_with_authorization(node, "real/privileges/owners.py", &["spark_catalog:parquet"]).await?;
     run_users(

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use libra_tests::dice::seed;
-use libra_tests::harness::{
+use libra_tests::harness::{LibraBuilder, 
     Api, BorrowedSpark, Cluster, Libra, SparkBuilder, SparkServer, Submit, until,
 };
 use libra_tests::scene::{TIME_LIMIT, session_owned_by};
@@ -17,8 +17,8 @@ async fn start_at_noon(spark: SparkBuilder) -> Result<SparkServer> {
     spark.at_noon().with_plugin().start().await
 }
 
-async fn run_attacks(spark: &str, inline_bytes: &str, form: &str) -> Result<()> {
-    let node = Libra::on(spark).set("libra.results.inline-bytes", inline_bytes);
+async fn run_attacks(node: LibraBuilder, inline_bytes: &str, form: &str) -> Result<()> {
+    let node = node.set("libra.results.inline-bytes", inline_bytes);
     run_with_authorization(node, "real/result_cache/attacks.py", &[form]).await?;
     Ok(())
 }
@@ -26,16 +26,16 @@ async fn run_attacks(spark: &str, inline_bytes: &str, form: &str) -> Result<()> 
 #[tokio::test]
 async fn real_a_cached_result_is_never_stale_or_forbidden() -> Result<()> {
     let spark = BorrowedSpark::take()?;
-    run_attacks(&spark.address, "1KiB", "--short").await
+    run_attacks(Libra::on(&spark.address), "1KiB", "--short").await
 }
 
 #[tokio::test]
 async fn long_real_caching_is_right_with_kept_file_lists_and_without_inline_results() -> Result<()> {
     let spark = SparkServer::builder()
-        .conf("spark.libra.allWritersUsePlugin", "true")
         .conf("spark.sql.filesourceTableRelationCacheSize", "1000");
     let spark = start_at_noon(spark).await?;
-    run_attacks(&spark.address(), "0", "--long").await
+    let node = Libra::on(&spark.address()).set("libra.tables.writers", "plugin");
+    run_attacks(node, "0", "--long").await
 }
 
 #[tokio::test]

@@ -75,8 +75,9 @@ fn spark() -> SparkBuilder {
 
 /// Switches the coordinator cache, and lets both users get these queries once.
 async fn prepare(dashboard: &Dashboard, side: &str, queries: &[String]) -> Result<()> {
+    let writers = if side == ON { "cluster" } else { "plugin" };
     dashboard
-        .admin(&format!("settings set results.sole-writer {}", side == ON))
+        .admin(&format!("settings set tables.writers {writers}"))
         .await?;
     dashboard.over_rest(2, queries, 0, None).await.map(drop)
 }
@@ -165,7 +166,7 @@ async fn beside_thrift_server(dashboard: &Dashboard, report: &mut Report) -> Res
 
 async fn without_server(dashboard: &Dashboard, report: &mut Report) -> Result<()> {
     dashboard
-        .admin("settings set results.sole-writer true")
+        .admin("settings set tables.writers cluster")
         .await?;
     dashboard
         .admin("pools set elastic --server-group elastic")

@@ -32,6 +32,7 @@ import org.libra.spark.cache.ResultCache;
 import org.libra.spark.session.ClearOwnCache;
 import org.libra.spark.session.SessionStates;
 import org.libra.spark.settings.HideCatalogSettings;
+import org.libra.spark.settings.RenamedSettings;
 import org.libra.spark.settings.SessionSettings;
 import org.libra.spark.streams.RunningStreams;
 import org.libra.spark.tables.IgnoreCommitProtocolSetting;
@@ -104,6 +105,7 @@ final class ConnectInterceptor implements ServerInterceptor {
     JOB_PROPERTIES.forEach(SQLConf::registerStaticConfigKey);
     TableSettings.registerStaticKeys();
     if (SparkEnv.get() != null) {
+      RenamedSettings.refuse(SparkEnv.get().conf());
       ConnectToken.takeFromEnvironment(SparkEnv.get().conf());
     }
   }

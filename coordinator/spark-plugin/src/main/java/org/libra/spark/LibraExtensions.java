@@ -37,6 +37,7 @@ import org.libra.spark.session.ClearOwnCache;
 import org.libra.spark.session.NoteCachedPlans;
 import org.libra.spark.settings.HideCatalogSettings;
 import org.libra.spark.settings.KeepLockedSettings;
+import org.libra.spark.settings.RenamedSettings;
 import org.libra.spark.settings.SessionSettings;
 import org.libra.spark.streams.RefuseHiddenWrites;
 import org.libra.spark.streams.StreamWatcher;
@@ -175,6 +176,7 @@ final class LibraExtensions {
    * shares its tables with other programs.
    */
   static synchronized void installForBatch(Hooks hooks, SparkContext context) {
+    RenamedSettings.refuse(context.conf());
     configure(context);
     shareTables(hooks);
   }

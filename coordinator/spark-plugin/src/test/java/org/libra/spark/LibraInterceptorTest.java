@@ -49,21 +49,21 @@ class LibraInterceptorTest {
 
   @Test
   void aCoordinatorWithAnotherProtocolVersionIsRefused() {
-    assertEquals("[]", ask("7", "take-missing-privileges").get(0));
+    assertEquals("[]", ask("8", "take-missing-privileges").get(0));
     assertEquals(
         List.of(
-            "LIBRA_PLUGIN_MISMATCH: Libra's plug-in speaks protocol 7, but the coordinator speaks"
-                + " protocol 8: start Spark with the plug-in of the coordinator's release."),
-        ask("8", "take-missing-privileges"));
+            "LIBRA_PLUGIN_MISMATCH: Libra's plug-in speaks protocol 8, but the coordinator speaks"
+                + " protocol 7: start Spark with the plug-in of the coordinator's release."),
+        ask("7", "take-missing-privileges"));
   }
 
   @Test
   void anUnknownCallAndAMissingArgumentAreRefusedByName() {
     assertEquals(
-        List.of("java.lang.IllegalArgumentException: unknown call: other"), ask("7", "other"));
+        List.of("java.lang.IllegalArgumentException: unknown call: other"), ask("8", "other"));
     assertEquals(
         List.of("java.io.IOException: expected OperationKey, but got null"),
-        ask("7", "cache-report"));
+        ask("8", "cache-report"));
   }
 
   /**

@@ -284,7 +284,7 @@ final class Guarantees {
     if (TableSettings.cachesFileLists()) {
       add(
           "limited",
-          "spark.libra.allWritersUsePlugin is set, so queries do not see files that programs"
+          "tables.writers is not `any`, so queries do not see files that programs"
               + " outside this cluster add to managed tables",
           "if such programs exist, run REFRESH TABLE after they write",
           FRESH);

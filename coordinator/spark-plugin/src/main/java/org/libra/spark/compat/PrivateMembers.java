@@ -28,6 +28,8 @@ import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
 import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
 import org.apache.spark.sql.types.DataType;
 import org.sparkproject.guava.cache.Cache;
+import org.sparkproject.guava.cache.CacheBuilder;
+import java.util.WeakHashMap;
 import scala.Function1;
 import scala.collection.immutable.Seq;
 import scala.collection.mutable.Buffer;
@@ -38,6 +40,9 @@ import scala.jdk.javaapi.CollectionConverters;
  * exists.
  */
 public final class PrivateMembers {
+  /** The relation caches that are switched off. They are empty, so they keep no session alive. */
+  private static final Map<SessionCatalog, Cache<?, ?>> DISABLED_CACHES = new WeakHashMap<>();
+
   private PrivateMembers() {}
 
   /** Returns what resolves references in the values of these settings. A copy has its own. */
@@ -84,6 +89,25 @@ public final class PrivateMembers {
       Cache<QualifiedTableName, ?> tables =
           (Cache<QualifiedTableName, ?>) relationCache().get(catalog);
       return List.copyOf(tables.asMap().keySet());
+    } catch (ReflectiveOperationException error) {
+      throw Reflection.unknownVersion(SessionCatalog.class, error);
+    }
+  }
+
+  /** Switches a session's relation cache. Spark's setting for its size cannot change at run time. */
+  public static synchronized void enableRelationCache(SessionCatalog catalog, boolean isEnabled) {
+    if (DISABLED_CACHES.containsKey(catalog) != isEnabled) {
+      return;
+    }
+    try {
+      Cache<?, ?> present = (Cache<?, ?>) relationCache().get(catalog);
+      if (isEnabled) {
+        relationCache().set(catalog, DISABLED_CACHES.remove(catalog));
+      } else {
+        relationCache().set(catalog, CacheBuilder.newBuilder().maximumSize(0).build());
+        present.invalidateAll();
+        DISABLED_CACHES.put(catalog, present);
+      }
     } catch (ReflectiveOperationException error) {
       throw Reflection.unknownVersion(SessionCatalog.class, error);
     }

@@ -1,5 +1,6 @@
 package org.libra.spark.formats;
 
+import com.fasterxml.jackson.annotation.JsonProperty;
 import java.io.IOException;
 import java.util.List;
 import java.util.Objects;
@@ -28,7 +29,8 @@ import org.libra.spark.tables.ClusterLock;
  */
 record IcebergReceipt(
     List<String> table,
-    String directory,
+    // Receipts are stored in the registry, so the field keeps its first name.
+    @JsonProperty("folder") String directory,
     String uuid,
     String branch,
     String id,

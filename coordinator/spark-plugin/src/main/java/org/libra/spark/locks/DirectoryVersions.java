@@ -27,6 +27,8 @@ public final class DirectoryVersions {
 
   private List<String> changing = List.of();
   private long latest;
+  private long listingEpoch;
+  private long epochLearnedAt;
 
   DirectoryVersions(String registryId) {
     floor = new Version(registryId, 0, System.nanoTime());
@@ -53,6 +55,24 @@ public final class DirectoryVersions {
       directories.values().removeIf(version -> version.number() <= floor.number());
     }
     changing = answer.changing();
+    if (answer.listingEpoch() != listingEpoch) {
+      listingEpoch = answer.listingEpoch();
+      epochLearnedAt = now;
+    }
+  }
+
+  boolean coverAllWriters() {
+    return listingEpoch != 0;
+  }
+
+  /** Like {@link #of}, but new in each epoch: between two epochs, others may have written. */
+  Version ofListing(String directory) {
+    Version version = coverAllWriters() ? of(directory) : null;
+    if (version == null) {
+      return null;
+    }
+    long learnedAt = version.learnedAt() - epochLearnedAt > 0 ? version.learnedAt() : epochLearnedAt;
+    return new Version(version.registryId() + "-" + listingEpoch, version.number(), learnedAt);
   }
 
   /**

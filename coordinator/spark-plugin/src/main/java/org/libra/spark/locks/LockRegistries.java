@@ -12,7 +12,7 @@ import org.libra.spark.common.DriverContext;
  *
  * <p>Each statement from Libra names its registry. A client that bypasses Libra names none. If this
  * process shares its tables, such a client uses the registry that polled last, and cannot write
- * before the first poll. Otherwise it takes locks only in this process.
+ * before the first poll. It also uses that registry if the cluster caches file lists. Otherwise it takes locks only in this process.
  */
 public final class LockRegistries {
   /** The local property with the id of a statement's registry. */
@@ -42,12 +42,10 @@ public final class LockRegistries {
     if (id != null) {
       return withId(id);
     }
-    if (!isRequired) {
-      return null;
-    }
     long now = System.nanoTime();
     return clients.values().stream()
         .min(Comparator.comparingLong(it -> now - it.lastPollNanos()))
+        .filter(it -> isRequired || it.knowsAllWriters())
         .orElse(null);
   }
 

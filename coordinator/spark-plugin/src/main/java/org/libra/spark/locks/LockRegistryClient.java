@@ -131,6 +131,17 @@ public final class LockRegistryClient {
     return refresh(since) ? versions.of(directory) : null;
   }
 
+  /** Like {@link #versionOf}, for a cached file list. Also null if the cluster has other writers. */
+  public synchronized DirectoryVersions.Version versionOfListing(String directory, long since)
+      throws InterruptedException {
+    return refresh(since) ? versions.ofListing(directory) : null;
+  }
+
+  /** Returns whether, by the registry's last answer, each writer of a managed table reports to it. */
+  public synchronized boolean knowsAllWriters() {
+    return versions.coverAllWriters();
+  }
+
   /**
    * Returns the commits that other processes have abandoned. If no coordinator answers in time,
    * returns the last known ones.
@@ -144,7 +155,7 @@ public final class LockRegistryClient {
   }
 
   /** Waits for an answer that covers all writes until {@code since}. False after a timeout. */
-  private boolean refresh(long since) throws InterruptedException {
+  public synchronized boolean refresh(long since) throws InterruptedException {
     if (freshAt - since >= 0) {
       return true;
     }

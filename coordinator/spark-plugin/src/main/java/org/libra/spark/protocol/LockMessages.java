@@ -68,6 +68,7 @@ public final class LockMessages {
    * @param versions the new version of each directory changed since the report's {@code knownVersion}
    * @param versionFloor a lower bound: every directory, listed or not, counts as having at least this
    *     version
+   * @param listingEpoch a cached file list is valid only while this is unchanged; 0 if none may be cached
    * @param changing the directories whose files are being changed
    * @param abandoned the commits of other processes that have died or stopped answering
    */
@@ -79,6 +80,7 @@ public final class LockMessages {
       List<Long> refusedWrites,
       Map<String, Long> versions,
       long versionFloor,
+      long listingEpoch,
       List<String> changing,
       List<AbandonedCommit> abandoned,
       List<String> coordinators)

@@ -8,7 +8,7 @@ import org.sparkproject.connect.grpc.Metadata;
  */
 public final class Protocol {
   /** The protocol version. Coordinators use only a plug-in with their own version. */
-  public static final int VERSION = 7;
+  public static final int VERSION = 8;
 
   /** The config key that each call reads. Its default value is the {@link CallRequest}. */
   public static final String CALL_KEY = "libra.call";

@@ -21,7 +21,8 @@ import org.libra.spark.compat.PrivateMembers;
  * Invalidates stale entries in the session's table relation cache.
  *
  * <p>Spark caches the columns and files of each table that a session has read. Before analysis,
- * this rule evicts the statement's tables if they may have changed since they were cached.
+ * this rule evicts the statement's tables if they may have changed since they were cached. If the
+ * cluster does not know all writers, the cache is off.
  */
 public record InvalidateStaleTables(SparkSession session) implements PlanRule {
   /** The {@link System#nanoTime} at which the analysis of each statement began. */
@@ -30,6 +31,7 @@ public record InvalidateStaleTables(SparkSession session) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
+    PrivateMembers.enableRelationCache(session.sessionState().catalog(), TableSettings.cachesFileLists());
     SharedOptions.forgetInView();
     plan.transformDownWithSubqueries(new PlanRewrite<>(this::look));
     QueryPlanningTracker.get().foreach(it -> BEGAN_AT.putIfAbsent(it, System.nanoTime()));

@@ -169,7 +169,7 @@ public final class RefreshFileLists implements PlanRule {
   private void bumpVersionOnRefreshTable(LogicalPlan node) {
     CatalogTable table = tableOf(node);
     // Detect a refresh from the call stack, because catalog.refreshTable() adds no plan node.
-    if (table != null && TableSettings.cachesFileLists() && CallStack.isInRefreshTable()) {
+    if (table != null && CallStack.isInRefreshTable() && TableVersions.areInUse()) {
       // Bump the version of the default location too. If the table has moved, other sessions may
       // still have it cached with that location.
       Set<Path> directories = new HashSet<>();

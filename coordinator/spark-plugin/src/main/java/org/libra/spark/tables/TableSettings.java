@@ -5,24 +5,13 @@ import org.apache.spark.SparkContext;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.locks.LockRegistries;
+import org.libra.spark.locks.LockRegistryClient;
 
 /**
  * Configures Spark for concurrent use of tables. Values that the administrator has set are kept,
  * except that Spark's default commit protocol is replaced by the plug-in's.
  */
 public final class TableSettings {
-  /**
-   * The setting for the size of a session's table relation cache, which holds file lists. Size 0
-   * disables the cache, so each statement lists the files again.
-   */
-  private static final String KEPT_FILE_LISTS = "spark.sql.filesourceTableRelationCacheSize";
-
-  /**
-   * The setting that declares that only programs with this plug-in write to the catalog's tables.
-   * If true, file lists are cached until the next write. Otherwise each statement lists the files.
-   */
-  private static final String ALL_WRITERS = "spark.libra.allWritersUsePlugin";
-
   /** The setting for the class that moves the files of an INSERT into their table. */
   public static final String COMMIT_PROTOCOL_KEY = "spark.sql.sources.commitProtocolClass";
 
@@ -40,19 +29,14 @@ public final class TableSettings {
   private static volatile boolean usesCloudCommitters;
   private static volatile String commitProtocol;
   private static volatile boolean usesLibraCommitProtocol;
-  private static volatile boolean cachesFileLists;
   private static volatile boolean usesRemoteMetastore;
 
   private TableSettings() {}
 
-  /**
-   * Makes the commit protocols and {@code spark.libra.allWritersUsePlugin} static settings, which
-   * no session can change.
-   */
+  /** Makes the commit protocols static settings, which no session can change. */
   public static void registerStaticKeys() {
     SQLConf.registerStaticConfigKey(COMMIT_PROTOCOL_KEY);
     SQLConf.registerStaticConfigKey(STREAM_COMMIT_PROTOCOL_KEY);
-    SQLConf.registerStaticConfigKey(ALL_WRITERS);
   }
 
   public static boolean isConfigured() {
@@ -64,9 +48,13 @@ public final class TableSettings {
     return usesLibraCommitProtocol;
   }
 
-  /** Returns whether a table's file list is cached until the next write to the table. */
+  /**
+   * Returns whether a table's file list is cached until the next write to the table. That depends
+   * on the setting {@code tables.writers} of this thread's cluster, as last heard.
+   */
   public static boolean cachesFileLists() {
-    return cachesFileLists;
+    LockRegistryClient registry = LockRegistries.OF_PROCESS.current();
+    return usesLibraCommitProtocol && registry != null && registry.knowsAllWriters();
   }
 
   /**
@@ -89,10 +77,7 @@ public final class TableSettings {
     return commitProtocol;
   }
 
-  /**
-   * Sets the commit protocols for writes and for streaming queries, and configures the caching of
-   * file lists.
-   */
+  /** Sets the commit protocols for writes and for streaming queries. */
   public static void configure(SparkContext context, Class<?> forWrites, Class<?> forStreams) {
     SparkConf conf = context.conf();
     commitProtocol = forWrites.getName();
@@ -101,15 +86,11 @@ public final class TableSettings {
     replaceDefault(conf, COMMIT_PROTOCOL_KEY, commitProtocol);
     replaceDefault(conf, STREAM_COMMIT_PROTOCOL_KEY, forStreams.getName());
     usesLibraCommitProtocol = conf.get(COMMIT_PROTOCOL_KEY).equals(commitProtocol);
-    cachesFileLists = conf.getBoolean(ALL_WRITERS, false) && usesLibraCommitProtocol;
-    if (!cachesFileLists) {
-      conf.setIfMissing(KEPT_FILE_LISTS, "0");
-    }
     refreshIcebergTables(conf);
     usesRemoteMetastore =
         conf.get("spark.sql.catalogImplementation", "").equals("hive")
             && !context.hadoopConfiguration().get("hive.metastore.uris", "").isEmpty();
-    if (usesRemoteMetastore || cachesFileLists) {
+    if (usesRemoteMetastore) {
       LockRegistries.OF_PROCESS.requireForAllStatements();
     }
   }

@@ -79,7 +79,7 @@ public final class TableVersions {
     }
     try {
       DirectoryVersions.Version inRegistry =
-          registry.versionOf(Directories.nameInRegistry(directory), DriverContext.operationStartNanos());
+          registry.versionOfListing(Directories.nameInRegistry(directory), DriverContext.operationStartNanos());
       if (inRegistry == null) {
         return null;
       }
@@ -116,6 +116,15 @@ public final class TableVersions {
     // streaming file sinks, record their files in a log.
     boolean isListed = list instanceof InMemoryFileIndex || list instanceof CatalogFileIndex;
     return isListed && list.rootPaths().size() == 1 ? list.rootPaths().head() : null;
+  }
+
+  /** Asks the registry whether file lists are cached. Other servers may have heard of it first. */
+  static boolean areInUse() {
+    LockRegistryClient registry = LockRegistries.OF_PROCESS.current();
+    if (registry != null) {
+      Errors.orThrow(() -> registry.refresh(DriverContext.operationStartNanos()));
+    }
+    return TableSettings.cachesFileLists();
   }
 
   static boolean hasAllFilesIn(Path directory, TableIdentifier table, SparkSession session)

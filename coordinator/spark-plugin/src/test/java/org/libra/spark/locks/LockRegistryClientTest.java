@@ -30,7 +30,7 @@ class LockRegistryClientTest {
         List.of(locks),
         report.writes().stream().map(it -> it.id()).toList(),
         Map.of(),
-        0,
+        0, 0,
         List.of(),
         List.of(),
         List.of());
@@ -39,7 +39,7 @@ class LockRegistryClientTest {
   private static RegistryResponse versions(
       Map<String, Long> versions, long floor, String... changing) {
     return new RegistryResponse(
-        "r", "", 0, List.of(), List.of(), versions, floor, List.of(changing), List.of(), List.of());
+        "r", "", 0, List.of(), List.of(), versions, floor, 0, List.of(changing), List.of(), List.of());
   }
 
   @Test
