@@ -75,7 +75,7 @@ mod tests {
 
     /// Each row: description, registry clock, uptime, expected estimate.
     #[test]
-    fn it_goes_on_while_the_registry_stands_still() {
+    fn the_clock_estimate_advances_between_registry_commits() {
         let rows = [
             ("nothing has passed", 1_000, 50, 1_000),
             ("time passes", 1_000, 350, 1_300),

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_double_and_then_it_gives_up() {
+    fn restart_backoff_doubles_until_the_crash_limit_is_reached() {
         let policy = RestartPolicy {
             intensity: 3,
             ..RestartPolicy::default()
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn old_crashes_are_forgotten() {
+    fn old_crashes_do_not_count_toward_the_crash_limit() {
         let policy = RestartPolicy {
             intensity: 1,
             ..RestartPolicy::default()
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_wait_has_a_limit() {
+    fn restart_backoff_is_capped_at_five_seconds() {
         let policy = RestartPolicy {
             intensity: 100,
             ..RestartPolicy::default()

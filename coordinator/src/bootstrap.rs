@@ -340,7 +340,7 @@ mod tests {
     use super::excessive_total;
 
     #[test]
-    fn min_shares_fit_up_to_the_slots() {
+    fn min_shares_are_reported_when_their_sum_exceeds_the_slots() {
         assert_eq!(excessive_total(10, [1, 2, 4, 3].into_iter()), None);
         assert_eq!(excessive_total(10, [1, 2, 4, 4].into_iter()), Some(11));
         assert_eq!(

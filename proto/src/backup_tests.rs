@@ -49,7 +49,7 @@ fn read(bytes: &[u8], step: usize) -> Result<(Vec<Part>, BackupSummary), Malform
 }
 
 #[test]
-fn what_was_written_is_read_however_it_is_cut() {
+fn a_backup_round_trips_with_any_read_chunk_size() {
     let records = records(5);
     let bytes = file(&records);
     for step in [1, 7, 8, 100, bytes.len()] {
@@ -67,7 +67,7 @@ fn what_was_written_is_read_however_it_is_cut() {
 }
 
 #[test]
-fn a_file_that_is_cut_off_is_no_backup() {
+fn a_truncated_backup_is_rejected() {
     let bytes = file(&records(3));
     for length in 0..bytes.len() {
         let error = read(&bytes[..length], 64).unwrap_err();
@@ -77,7 +77,7 @@ fn a_file_that_is_cut_off_is_no_backup() {
 }
 
 #[test]
-fn what_follows_the_end_is_refused() {
+fn bytes_after_the_trailer_are_rejected() {
     let mut bytes = file(&records(2));
     bytes.push(0);
     assert_eq!(
@@ -87,7 +87,7 @@ fn what_follows_the_end_is_refused() {
 }
 
 #[test]
-fn a_length_is_not_taken_for_granted() {
+fn an_oversized_frame_or_a_wrong_magic_number_is_rejected() {
     let mut bytes = file(&records(2));
     bytes[8..12].copy_from_slice(&u32::MAX.to_le_bytes());
     let error = read(&bytes, 10).unwrap_err();
@@ -106,7 +106,7 @@ fn a_length_is_not_taken_for_granted() {
 }
 
 #[test]
-fn a_record_left_out_or_doubled_is_seen_at_the_end() {
+fn a_duplicated_record_fails_the_trailer_check() {
     let all = records(3);
     let mut writer = Writer::default();
     let mut bytes = writer.begin(header());
@@ -122,7 +122,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn no_byte_can_be_another(at in 0..10_000_usize, to in 1..=255_u8) {
+    fn any_corrupted_byte_is_detected(at in 0..10_000_usize, to in 1..=255_u8) {
         let mut bytes = file(&records(4));
         let at = at % bytes.len();
         bytes[at] ^= to;
@@ -130,7 +130,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_taken_without_falling_over(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+    fn arbitrary_bytes_are_rejected_without_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
         let mut reader = BackupReader::default();
         let begun = reader.push(MAGIC).map(drop);
         prop_assert_eq!(begun, Ok(()));

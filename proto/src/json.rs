@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_is_written_in_utc_and_none_is_none() {
+    fn a_timestamp_is_formatted_in_utc_unless_zero_or_out_of_range() {
         let written = rfc3339(1_767_225_600_042);
         assert_eq!(written.as_deref(), Some("2026-01-01T00:00:00.042Z"));
         assert_eq!(rfc3339(0), None);

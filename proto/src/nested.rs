@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn levels_are_counted_without_the_schema_itself() {
+    fn a_schema_is_too_deep_only_above_the_nesting_limit() {
         assert!(!DataType::is_too_deep(&schema(
             DataType::MAX_NESTING_LEVELS
         )));

@@ -179,7 +179,7 @@ mod tests {
     const EXAMPLE: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
 
     #[test]
-    fn w3cs_example_reads_and_writes() {
+    fn the_w3c_example_traceparent_round_trips() {
         let context = TraceContext::read(EXAMPLE, Some("congo=t61rcWkgMzE")).unwrap();
         assert_eq!(context.trace(), "4bf92f3577b34da6a3ce929d0e0e4736");
         assert_eq!(context.span_id, 0x00f0_67aa_0ba9_02b7);
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_of_its_form_is_none() {
+    fn a_malformed_traceparent_is_ignored() {
         for text in [
             "",
             "00",
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_to_come_may_say_more() {
+    fn extra_fields_of_a_future_traceparent_version_are_ignored() {
         let more = EXAMPLE.replacen("00", "01", 1) + "-more";
         assert_eq!(
             TraceContext::read(&more, None),
@@ -225,7 +225,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_context_is_read_as_it_was_written(
+        fn any_trace_context_round_trips(
             trace_id in 1..=u128::MAX, span_id in 1..=u64::MAX, sampled: bool,
         ) {
             let context = TraceContext { trace_id, span_id, sampled, state: String::new() };
@@ -233,7 +233,7 @@ mod tests {
         }
 
         #[test]
-        fn no_text_upsets_it(text: String, state: String) {
+        fn arbitrary_text_does_not_panic_the_parser(text: String, state: String) {
             let _ = TraceContext::read(&text, Some(&state));
         }
     }

@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_after_a_position_is_read_in_order_and_in_parts() {
+    fn events_after_a_position_are_returned_in_order_and_in_pages() {
         let (log, events) = log(9);
         assert_eq!(
             read(&events, at(10, LAST_ORDINAL), 5),
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_no_more_says_from_where_it_is() {
+    fn reading_an_expired_position_reports_the_oldest_available_one() {
         let (log, events) = log(2);
         let before = events.after(at(9, LAST_ORDINAL), 5).unwrap_err();
         let oldest = at(10, LAST_ORDINAL);
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_are_bounded_too() {
+    fn the_oldest_events_are_evicted_at_the_byte_limit() {
         let (log, events) = log(usize::MAX);
         let large = |index| Event {
             kind: Some(Kind::PoolRemoved(PoolRemoved {
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_reader_waits_for_more() {
+    async fn a_reader_blocks_until_the_log_advances() {
         let (log, events) = log(9);
         let second = Duration::from_secs(1);
         let waited = timeout(second, events.wait_beyond(at(10, LAST_ORDINAL))).await;

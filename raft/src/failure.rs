@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_core_that_panics_is_told_of_and_takes_nothing_more() {
+    async fn a_raft_core_panic_is_fatal_and_stops_the_node() {
         let dir = tempfile::tempdir().unwrap();
         let (node, mut fatal) = node(&dir).await;
         let handle = node.handle();
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_core_that_is_stopped_is_no_failure() {
+    async fn a_clean_shutdown_reports_no_fatal_error() {
         let dir = tempfile::tempdir().unwrap();
         let (node, mut fatal) = node(&dir).await;
         node.shutdown().await.unwrap();

@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn changes_come_in_order_then_closed() {
+    async fn a_subscriber_receives_changes_in_order_until_the_feed_closes() {
         let publisher = Publisher::new(4);
         let mut feed = publisher.subscribe();
         publisher.changes(vec![Change::Settings], 1);
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_slow_subscriber_is_told_once_and_goes_on() {
+    async fn a_slow_subscriber_receives_lagged_once_and_then_resumes() {
         let publisher = Publisher::new(2);
         let mut feed = publisher.subscribe();
         for index in 1..=5 {
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn many_changes_wake_a_reader_of_the_registry_once() {
+    async fn many_changes_coalesce_into_one_wakeup() {
         let publisher = Publisher::new(2);
         let mut feed = publisher.subscribe();
         for index in 1..=5 {
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_replaced_registry_is_read_anew() {
+    async fn replacing_the_registry_sends_lagged_to_subscribers() {
         let publisher = Publisher::new(2);
         let mut feed = publisher.subscribe();
         publisher.replaced();

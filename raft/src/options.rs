@@ -249,7 +249,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn peers_that_cannot_form_a_group_are_refused() {
+    fn an_inconsistent_peer_list_is_rejected() {
         let with = |peers: &[(u64, &str)]| {
             let mut options = Options::new("c", NodeId(1), "d");
             let peer = |(id, address): &(u64, &str)| (NodeId(*id), (*address).to_owned());
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_compared_whatever_their_spelling() {
+    fn addresses_are_normalized_before_comparison() {
         for (one, other) in [
             ("localhost:1", "LocalHost.:1"),
             ("[::1]:1", "[0:0:0:0:0:0:0:1]:1"),
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn each_bad_option_is_named() {
+    fn a_validation_error_names_the_invalid_option() {
         type Spoil = fn(&mut Options);
         let cases: [(&str, Spoil); 7] = [
             ("cluster_name", |o| o.cluster_name.clear()),

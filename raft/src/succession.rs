@@ -98,7 +98,7 @@ mod tests {
     const LEASE: Duration = Duration::from_millis(600);
 
     #[test]
-    fn a_restarted_node_gives_no_votes_for_a_lease() {
+    fn a_restarted_node_does_not_vote_for_one_lease_period() {
         assert!(Succession::new(false, LEASE).may_vote(Duration::ZERO));
         let restarted = Succession::new(true, LEASE);
         assert!(!restarted.may_vote(Duration::ZERO));
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_before_is_known_to_have_been_silent() {
+    fn the_previous_leader_counts_as_silent_for_a_lease_except_just_after_startup() {
         let succession = Succession::new(true, LEASE);
         succession.note_leader(NodeId(2), 4);
         assert_eq!(succession.predecessor(LEASE), None, "only just started");
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_concluded_after_votes_out_of_turn_until_a_leader_was_heard() {
+    fn a_forced_election_leaves_the_predecessor_unknown_until_a_new_leader_is_seen() {
         let succession = Succession::new(true, LEASE);
         let up = LEASE * LEASES_AFTER_START;
         succession.note_leader(NodeId(2), 4);
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_leader_before_nothing_is_concluded() {
+    fn a_node_that_never_saw_a_leader_reports_no_predecessor() {
         let succession = Succession::new(false, LEASE);
         assert_eq!(succession.predecessor(LEASE * 10), None);
     }

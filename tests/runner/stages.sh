@@ -18,9 +18,9 @@ SIMULATION='(binary(=simulation) | binary(=inside))'
 STUB="(binary(=stub) - $REAL)"
 CORE="(binary(=main) - $REAL)"
 UNIT="(all() - ($CORE | $REAL | $STUB | $SIMULATION))"
-GUARANTEES='(test(=connect::failover::real_a_query_and_a_write_go_on_when_their_coordinator_is_killed)
+GUARANTEES='(test(=connect::failover::real_a_query_and_a_write_continue_after_their_coordinator_is_killed)
   | test(=pools::real_pools_share_sparks_cores_by_weight_and_min_share)
-  | test(=failover::kills::real_a_statement_outlives_the_owner_of_its_session))'
+  | test(=failover::kills::real_a_running_statement_continues_after_its_owner_node_is_killed))'
 MAIN_PATHS='(binary(=real) & test(/^skeleton::(guide|results)::real_/))'
 PRIVILEGES='(binary(=real) & test(/^privileges::/))'
 LAKE='(binary(=real) & test(/^lake::/))'

@@ -71,7 +71,7 @@ mod tests {
     use super::Dice;
 
     #[test]
-    fn the_seed_decides_and_streams_differ() {
+    fn numbers_repeat_only_for_the_same_seed_and_stream() {
         let draw = |seed, stream| -> Vec<u64> {
             let mut dice = Dice::new(seed, stream);
             (0..8).map(|_| dice.below(1000)).collect()
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shuffled_list_holds_the_same() {
+    fn shuffle_reorders_a_list_and_keeps_its_elements() {
         let mut list: Vec<u64> = (0..50).collect();
         Dice::new(1, 1).shuffle(&mut list);
         assert_ne!(list, (0..50).collect::<Vec<_>>());

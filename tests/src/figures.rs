@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_are_samples() {
+    fn a_quantile_returns_a_sample_without_interpolation() {
         let samples = [5.0, 1.0, 4.0, 2.0, 3.0];
         for (share, expected) in [(0.0, 1.0), (0.5, 3.0), (0.99, 5.0), (1.0, 5.0)] {
             assert!((quantile(&samples, share) - expected).abs() < 1e-9);

@@ -213,7 +213,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_pause_is_the_one_that_the_node_names() {
+    fn the_pause_is_parsed_from_the_retry_after_header() {
         let refusal = "29 Too Many Requests\r\nretry-after: 10\r\ncontent-length: 0\r\n\r\n";
         assert_eq!(retry_after(refusal), Some(Duration::from_secs(10)));
         assert_eq!(retry_after("00 Bad Request\r\n\r\n"), None);

@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn too_little_is_no_pass_and_a_lost_or_doubled_write_fails() {
+    fn too_few_events_give_unknown_and_lost_or_duplicate_writes_are_violations() {
         let mut report = Report::default();
         report.add("writes", 2);
         report.require("writes", 2);

@@ -51,14 +51,14 @@ fn ticks(clocks: &mut Clocks, from: u64, to: u64) -> Vec<u64> {
 }
 
 #[test]
-fn a_new_leader_waits_a_full_lease_and_a_margin_from_its_start() {
+fn a_new_leader_waits_a_lease_plus_margin_before_declaring_a_node_down() {
     let mut clocks = clocks();
     assert_eq!(ticks(&mut clocks, 10_000, 11_350), [0; 0]);
     assert_eq!(ticks(&mut clocks, 11_350, 11_400), [2]);
 }
 
 #[test]
-fn the_leader_before_is_waited_for_only_as_long_as_its_lease_can_go_on() {
+fn known_silence_of_the_previous_leader_shortens_the_wait_for_its_lease() {
     let mut clocks = clocks();
     clocks.was_silent(NodeId(2), ms(600), ms(10_000));
     assert_eq!(ticks(&mut clocks, 10_000, 10_750), [0; 0]);
@@ -66,7 +66,7 @@ fn the_leader_before_is_waited_for_only_as_long_as_its_lease_can_go_on() {
 }
 
 #[test]
-fn a_silence_in_the_past_does_not_count_against_what_was_heard_since() {
+fn a_renewal_overrides_an_earlier_report_of_silence() {
     let mut clocks = clocks();
     clocks.was_silent(NodeId(2), ms(600), ms(10_000));
     clocks.renewed(renewal(2, "b"), ms(10_100)).unwrap();
@@ -76,7 +76,7 @@ fn a_silence_in_the_past_does_not_count_against_what_was_heard_since() {
 }
 
 #[test]
-fn it_is_suspect_at_half_and_down_at_the_end() {
+fn a_silent_node_is_suspect_after_half_a_lease_and_down_after_expiry() {
     let mut clocks = clocks();
     clocks.renewed(renewal(2, "b"), ms(10_100)).unwrap();
     let mut ticked = 10_000;
@@ -101,7 +101,7 @@ fn it_is_suspect_at_half_and_down_at_the_end() {
 }
 
 #[test]
-fn a_leader_that_stood_still_starts_all_clocks_anew() {
+fn a_paused_leader_restarts_all_lease_timers() {
     let mut clocks = clocks();
     ticks(&mut clocks, 10_000, 10_050);
     // This tick was due at 10 100 ms, and counts as late after 10 300 ms.
@@ -111,7 +111,7 @@ fn a_leader_that_stood_still_starts_all_clocks_anew() {
 }
 
 #[test]
-fn a_tick_that_is_hardly_late_starts_nothing_anew() {
+fn a_slightly_late_tick_does_not_restart_lease_timers() {
     let mut clocks = clocks();
     assert_eq!(ticks(&mut clocks, 10_000, 11_200), [0; 0]);
     clocks.renewed(renewal(1, "a"), ms(11_450)).unwrap();
@@ -120,7 +120,7 @@ fn a_tick_that_is_hardly_late_starts_nothing_anew() {
 }
 
 #[test]
-fn a_renewal_of_an_older_start_is_ignored() {
+fn a_renewal_from_an_old_incarnation_or_unknown_node_is_rejected() {
     let mut clocks = clocks();
     let old = clocks.renewed(renewal(2, "a"), ms(10_500));
     assert_eq!(old, Err(Refusal::NotRegistered));
@@ -130,7 +130,7 @@ fn a_renewal_of_an_older_start_is_ignored() {
 }
 
 #[test]
-fn a_newer_start_proves_that_the_older_one_is_gone() {
+fn a_restarted_node_gets_a_new_timer_and_its_old_incarnation_is_rejected() {
     let mut clocks = clocks();
     ticks(&mut clocks, 10_000, 11_350);
     clocks.admit(&[member(1, "a"), member(2, "b2")], ms(11_350));
@@ -141,7 +141,7 @@ fn a_newer_start_proves_that_the_older_one_is_gone() {
 }
 
 #[test]
-fn a_node_that_gives_its_sessions_up_is_not_waited_for() {
+fn a_node_reported_as_ended_is_declared_down_at_the_next_tick() {
     let mut clocks = clocks();
     clocks.renewed(renewal(2, "b"), ms(10_040)).unwrap();
     clocks.ended(NodeId(2), "an older start");
@@ -153,7 +153,7 @@ fn a_node_that_gives_its_sessions_up_is_not_waited_for() {
 }
 
 #[test]
-fn what_is_decided_stays_so_until_the_registry_has_it() {
+fn a_node_down_decision_is_repeated_until_it_is_committed() {
     let mut clocks = clocks();
     assert_eq!(ticks(&mut clocks, 10_000, 11_400), [2]);
     let refused = clocks.renewed(renewal(2, "b"), ms(11_401));
@@ -168,7 +168,7 @@ fn what_is_decided_stays_so_until_the_registry_has_it() {
 }
 
 #[test]
-fn it_says_who_cannot_reach_which_server() {
+fn a_node_down_decision_lists_the_servers_that_nodes_cannot_reach() {
     let mut clocks = clocks();
     let cut_off = Renewal {
         unreachable: BTreeSet::from(["sc://spark:15002".to_owned()]),
@@ -271,7 +271,7 @@ proptest! {
     /// This holds for lost and late messages, paused leaders, a change of leader, and an owner whose clock runs
     /// up to a tenth slower.
     #[test]
-    fn the_owners_lease_is_over_before_it_is_declared_down(
+    fn an_owners_lease_expires_before_the_leader_declares_it_down(
         attempts in attempts(),
         looks in looks(),
         succession in prop::option::of(1_u64..4_000),

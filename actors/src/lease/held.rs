@@ -155,7 +155,7 @@ mod tests {
 
     /// The test advances only the tokio clock. So a lease that is measured by the wall clock seems not to expire.
     #[tokio::test(start_paused = true)]
-    async fn by_the_wall_clock_a_lease_may_last_too_long() {
+    async fn a_lease_measured_by_the_wall_clock_can_outlast_its_duration() {
         let second = Duration::from_secs(1);
         let lease = Lease::new(second * 60);
         lease.renewed(Instant::now());

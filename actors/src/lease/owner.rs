@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn it_runs_from_before_it_was_sent() {
+    fn a_lease_starts_when_its_renewal_was_sent() {
         let mut lease = OwnerLease::new(ms(1_200));
         assert_eq!(lease.period(ms(0)), None);
         lease.renewed(ms(100), ms(900));
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn expirations_are_counted_when_they_begin() {
+    fn an_expiration_is_counted_once_as_soon_as_the_lease_ends() {
         let mut lease = OwnerLease::new(ms(1_200));
         assert_eq!((lease.left(ms(50)), lease.expirations(ms(50))), (ms(0), 0));
         lease.renewed(ms(100), ms(150));
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_comes_after_its_end_renews_nothing() {
+    fn a_reply_delayed_by_a_full_lease_does_not_renew_the_lease() {
         let mut lease = OwnerLease::new(ms(1_200));
         lease.renewed(ms(100), ms(1_300));
         assert_eq!(lease.period(ms(1_300)), None);
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_answer_does_not_shorten_it() {
+    fn a_reply_to_an_older_renewal_does_not_shorten_the_lease() {
         let mut lease = OwnerLease::new(ms(1_200));
         lease.renewed(ms(500), ms(600));
         lease.renewed(ms(100), ms(700));
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_begins_another_spell_even_if_nobody_looked() {
+    fn an_unobserved_expiration_still_starts_a_new_lease_period() {
         let mut lease = OwnerLease::new(ms(1_200));
         lease.renewed(ms(0), ms(10));
         lease.renewed(ms(1_100), ms(1_199));
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_ends_it() {
+    fn an_ended_lease_is_invalid_until_the_next_renewal() {
         let mut lease = OwnerLease::new(ms(1_200));
         lease.renewed(ms(0), ms(10));
         lease.end();

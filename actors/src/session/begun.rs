@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ran_at_the_first_look_is_never_new() {
+    fn a_statement_running_at_the_first_update_is_never_fresh() {
         let mut sent = SentStatements::default();
         assert!(!sent.is_fresh(JobId(1)), "nobody has looked yet");
         sent.update(jobs(&[1, 2]));
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn what_starts_after_a_first_look_at_nothing_is_new() {
+    fn a_statement_started_after_an_empty_first_update_is_fresh() {
         let mut sent = SentStatements::default();
         sent.update(jobs(&[]));
         sent.update(jobs(&[7]));

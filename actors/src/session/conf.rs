@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_tell_what_users_of_one_spark_do_to_each_other() {
+    fn spark_settings_reveal_the_risk_of_stale_reads_and_lost_writes() {
         let spark = "org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol";
         let cloud = "org.apache.spark.internal.io.cloud.PathOutputCommitProtocol";
         let ours = "org.libra.spark.JobDirectoryCommitProtocol";
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn only_executors_of_a_cluster_can_be_ended() {
+    fn the_task_reaper_is_on_only_if_enabled_with_a_timeout_on_a_cluster() {
         for (master, enabled, timeout, expected) in [
             ("", "", "", TaskReaper::Unspecified),
             ("local", "true", "5s", TaskReaper::Local),
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_that_the_plug_in_refreshes_are_not_stale() {
+    fn cached_file_lists_are_not_stale_if_the_plugin_refreshes_them() {
         for (interceptor, is_stale) in [("org.libra.spark.LibraInterceptor", false), ("", true)] {
             let settings = [
                 (KEPT_FILE_LISTS, "1000"),

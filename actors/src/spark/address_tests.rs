@@ -7,7 +7,7 @@ fn parsed(text: &str) -> ServerAddress {
 }
 
 #[test]
-fn names_hosts_and_ports() {
+fn an_address_is_normalized_to_a_name_and_a_uri() {
     for (text, name, uri) in [
         ("sc://h", "sc://h:15002", "http://h:15002"),
         ("sc://h/", "sc://h:15002", "http://h:15002"),
@@ -46,7 +46,7 @@ fn names_hosts_and_ports() {
 }
 
 #[test]
-fn parameters_are_decoded_and_the_unknown_ones_become_headers() {
+fn parameters_are_decoded_and_unknown_parameters_become_headers() {
     let address = parsed(
         "sc://h/;user_id=ann%20b;user_agent=me/1;X-Team=a%3Bb;token=s%3Dt;grpc_max_message_size=1048576",
     );
@@ -66,7 +66,7 @@ fn parameters_are_decoded_and_the_unknown_ones_become_headers() {
 }
 
 #[test]
-fn refusals_name_the_field_and_never_a_secret() {
+fn parse_errors_name_the_field_and_hide_secrets() {
     for (text, field, value) in [
         ("", "form", ""),
         ("http://h:1", "form", "http://h:1"),
@@ -126,7 +126,7 @@ fn debug_shows_no_secret() {
 
 proptest! {
     #[test]
-    fn any_text_is_parsed_or_refused(text in "(sc://)?[ -~é]{0,40}") {
+    fn arbitrary_text_is_rejected_or_parses_to_a_stable_name(text in "(sc://)?[ -~é]{0,40}") {
         if let Ok(address) = ServerAddress::parse(&text) {
             let again = parsed(address.name());
             prop_assert_eq!(again.name(), address.name());
@@ -134,7 +134,7 @@ proptest! {
     }
 
     #[test]
-    fn any_parameter_is_parsed_or_refused(text in "[ -~é]{0,40}") {
+    fn arbitrary_parameters_do_not_panic_the_parser(text in "[ -~é]{0,40}") {
         let _ = ServerAddress::parse(&format!("sc://h/;{text}"));
     }
 }

@@ -196,14 +196,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plug_in_that_does_not_fit_makes_its_server_unusable() {
+    fn a_plugin_version_mismatch_makes_the_server_unusable() {
         let refusal = Status::failed_precondition("LIBRA_PLUGIN_MISMATCH: It is for Spark 4.1.");
         let unusable = unusable_server(&Err(refusal)).unwrap();
         assert_eq!(unusable.problem, "It is for Spark 4.1");
     }
 
     #[test]
-    fn a_stopped_context_is_told_from_other_refusals() {
+    fn a_stopped_spark_context_is_distinguished_from_other_errors() {
         for (status, stopped) in [
             (
                 Status::failed_precondition(

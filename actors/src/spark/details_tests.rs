@@ -41,7 +41,7 @@ fn fetched_error(message: &str, cause: Option<i32>, of: Option<SparkThrowable>) 
 }
 
 #[test]
-fn the_status_alone_gives_class_state_message_and_parameters() {
+fn error_class_sqlstate_and_parameters_are_parsed_from_the_grpc_status() {
     let status = spark_status(
         Code::Internal,
         "\n[X] message \n",
@@ -63,7 +63,7 @@ fn the_status_alone_gives_class_state_message_and_parameters() {
 }
 
 #[test]
-fn an_exception_without_class_goes_by_its_name() {
+fn an_exception_without_an_error_class_uses_its_java_class_name() {
     let status = spark_status(Code::Internal, "boom", &[("messageParameters", "no json")]);
     let error = from_status(&status).unwrap();
     assert_eq!(error.error_class, "org.apache.spark.SparkException");
@@ -72,7 +72,7 @@ fn an_exception_without_class_goes_by_its_name() {
 }
 
 #[test]
-fn another_domains_info_is_not_sparks() {
+fn error_info_of_another_domain_is_not_a_spark_error() {
     let mut details = tonic_types::ErrorDetails::new();
     details.set_error_info("QUOTA", "googleapis.com", HashMap::new());
     let status = Status::with_error_details(Code::Internal, "quota", details);
@@ -84,7 +84,7 @@ fn another_domains_info_is_not_sparks() {
 }
 
 #[test]
-fn fetched_details_complete_what_the_status_cut() {
+fn fetched_details_complete_a_truncated_error() {
     let mut error = from_status(&spark_status(
         Code::Internal,
         "[X] cu…",
@@ -110,7 +110,7 @@ fn fetched_details_complete_what_the_status_cut() {
 }
 
 #[test]
-fn odd_answers_leave_the_first_error() {
+fn malformed_error_details_leave_the_original_error_unchanged() {
     let first = from_status(&spark_status(Code::Internal, "m", &[("errorClass", "X")])).unwrap();
     for (root, errors) in [
         (None, vec![fetched_error("n", None, Some(throwable("Y")))]),

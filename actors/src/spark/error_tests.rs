@@ -18,7 +18,7 @@ fn torn(code: Code, kind: io::ErrorKind) -> Status {
 }
 
 #[test]
-fn sparks_own_errors_go_by_class_whatever_the_code() {
+fn spark_errors_are_classified_by_error_class_not_grpc_code() {
     use SparkErrorKind as Kind;
     for (class, kind) in [
         (
@@ -61,7 +61,7 @@ fn sparks_own_errors_go_by_class_whatever_the_code() {
 }
 
 #[test]
-fn without_sparks_mark_the_code_decides() {
+fn errors_without_spark_details_are_classified_by_grpc_code() {
     use SparkErrorKind as Kind;
     for (code, kind) in [
         (Code::Unimplemented, Kind::Unimplemented),
@@ -88,7 +88,7 @@ fn without_sparks_mark_the_code_decides() {
 }
 
 #[test]
-fn refused_is_told_from_reset_by_the_source_chain() {
+fn connection_refused_is_distinguished_from_other_io_errors() {
     use io::ErrorKind as Io;
     for (kind, expected) in [
         (Io::ConnectionRefused, SparkErrorKind::Refused),
@@ -110,7 +110,7 @@ fn refused_is_told_from_reset_by_the_source_chain() {
 }
 
 #[test]
-fn an_error_whose_details_got_lost_is_still_sparks() {
+fn the_error_class_is_parsed_from_the_message_if_details_are_missing() {
     let status = Status::internal("\n[PARSE_SYNTAX_ERROR] Syntax error. SQLSTATE: 42601 (line 1)");
     let error = SparkError::of("x", &status);
     assert_eq!(error.kind, SparkErrorKind::Statement);
@@ -131,7 +131,7 @@ fn an_error_whose_details_got_lost_is_still_sparks() {
 }
 
 #[test]
-fn sizes_beyond_a_limit_are_told_from_overload() {
+fn message_size_errors_are_distinguished_from_overload() {
     use SparkErrorKind as Kind;
     let response =
         "Error, decoded message length too large: found 2000123 bytes, the limit is: 1048576 bytes";
@@ -162,7 +162,7 @@ fn sizes_beyond_a_limit_are_told_from_overload() {
 }
 
 #[test]
-fn a_stream_that_is_reset_is_a_lost_connection_whatever_its_code() {
+fn a_connection_reset_is_classified_as_unreachable_for_any_grpc_code() {
     for code in [Code::Internal, Code::Unknown, Code::ResourceExhausted] {
         let kind = classify(&torn(code, io::ErrorKind::ConnectionReset));
         assert_eq!(kind, SparkErrorKind::Unreachable, "{code:?}");
@@ -170,7 +170,7 @@ fn a_stream_that_is_reset_is_a_lost_connection_whatever_its_code() {
 }
 
 #[test]
-fn a_refused_key_is_named_only_where_spark_refused_it() {
+fn a_config_error_names_the_key_only_if_spark_rejected_it() {
     let refused = spark_status(
         Code::Internal,
         "no",
@@ -188,13 +188,13 @@ fn a_refused_key_is_named_only_where_spark_refused_it() {
 }
 
 #[test]
-fn a_transport_message_is_bounded() {
+fn a_long_transport_error_message_is_truncated() {
     let error = SparkError::of("x", &Status::unavailable("é".repeat(MAX_BYTES)));
     assert!(error.error.message.len() <= MAX_BYTES);
 }
 
 #[test]
-fn an_exception_without_a_message_is_named() {
+fn an_exception_without_a_message_gets_a_fallback_message() {
     let status = spark_status(Code::Internal, "", &[]);
     let error = SparkError::of("a call", &status);
     assert!(

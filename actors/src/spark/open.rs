@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_spark_with_a_memory_remembers() {
+    fn only_apache_spark_4_1_or_later_remembers_operations() {
         for (version, app_id, server_side, expected) in [
             ("4.3.0", "local-1", "b", true),
             ("4.1.0", "local-1", "b", true),

@@ -562,7 +562,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_messages_are_as_in_the_examples() {
+    fn protocol_names_and_messages_match_the_example_files() {
         let names = json!({
             "protocol": PLUGIN_PROTOCOL,
             "keys": [CALL_KEY, RESULT_KEY],
@@ -589,7 +589,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_are_as_in_the_examples() {
+    fn serialized_calls_match_the_example_files() {
         fn read<T: DeserializeOwned>(name: &str) -> T {
             from_value(example(name)).unwrap()
         }
@@ -664,7 +664,7 @@ mod tests {
     }
 
     #[test]
-    fn state_and_caller_are_as_in_the_examples() {
+    fn serialized_state_and_caller_header_match_the_example_files() {
         let state = example_state();
         assert_eq!(json!(state), example("state"));
         let header = state.caller_header(&StatementAccess {
@@ -679,7 +679,7 @@ mod tests {
     }
 
     #[test]
-    fn a_caller_has_all_groups_if_they_fit_and_else_the_named_ones() {
+    fn an_oversized_caller_header_keeps_only_the_referenced_groups() {
         for (others, sent, has_all_groups) in [(200, 201, true), (400, 1, false)] {
             let groups = (0..others).map(|n| format!("team-{n:05}"));
             let header = example_state().caller_header(&StatementAccess {

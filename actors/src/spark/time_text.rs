@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read_as_spark_writes_them() {
+    fn spark_duration_strings_are_parsed_to_milliseconds() {
         for (text, expected) in [
             ("3600000ms", Some(3_600_000)),
             ("3600000", Some(3_600_000)),

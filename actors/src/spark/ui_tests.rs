@@ -18,7 +18,7 @@ async fn driver(answer: &'static [u8]) -> String {
 }
 
 #[tokio::test]
-async fn only_a_ui_that_answers_for_the_application_is_named() {
+async fn the_ui_url_is_returned_only_if_the_ui_knows_the_application() {
     const LIMIT: Duration = Duration::from_secs(10);
     let there = driver(b"HTTP/1.1 200 OK\r\n\r\n{}").await;
     let url = find(&there, "app-1", LIMIT).await;
@@ -32,7 +32,7 @@ async fn only_a_ui_that_answers_for_the_application_is_named() {
 }
 
 #[test]
-fn a_place_needs_a_host_and_a_real_port() {
+fn a_ui_address_requires_an_enabled_ui_a_host_and_a_valid_port() {
     for (enabled, host, port, expected) in [
         ("true", "h", "4040", Some("h:4040")),
         ("true", "[::1]", "4040", Some("[::1]:4040")),

@@ -305,7 +305,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_text_tells_what_a_statement_can_change() {
+    fn sql_text_is_classified_by_its_possible_side_effects() {
         for (sql, expected) in [
             ("SELECT 1", Effect::Nothing),
             ("  -- INSERT\n /* DROP */ ( select 1 )", Effect::Nothing),
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_has_changed_nothing_only_with_evidence() {
+    fn a_failed_statement_counts_as_having_no_effect_only_with_evidence() {
         use VisibleChanges::{InCommand, Possible};
         let (missing, hive) = (
             ("SCHEMA_NOT_FOUND", "42704"),

@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_holds_a_replica_is_tried_first_and_nobody_who_could_not_store_it() {
+    fn a_move_prefers_replica_nodes_and_excludes_nodes_that_failed_to_store() {
         let node = |node_id, state: NodeState| NodeRecord {
             node_id,
             state: state.into(),

@@ -7,7 +7,7 @@ use super::*;
 const PARTS: [Part; 3] = [Part::Sessions, Part::Scheduler, Part::Reaper];
 
 #[test]
-fn parts_of_the_leader_start_with_leadership_and_stop_with_it() {
+fn leader_only_actors_start_and_stop_with_leadership() {
     let mut roster = Roster::new(&PARTS);
     assert_eq!(roster.lead(None), [Step::Start(Part::Sessions, 0)]);
     let started = [
@@ -23,7 +23,7 @@ fn parts_of_the_leader_start_with_leadership_and_stop_with_it() {
 }
 
 #[test]
-fn the_next_term_waits_until_nothing_of_the_last_is_left() {
+fn an_actor_starts_in_a_new_term_only_after_its_old_tasks_finish() {
     let mut roster = Roster::new(&[Part::Scheduler]);
     assert_eq!(roster.lead(Some(3)), [Step::Start(Part::Scheduler, 3)]);
     assert_eq!(roster.lead(None), [Step::Stop(Part::Scheduler)]);
@@ -37,7 +37,7 @@ fn the_next_term_waits_until_nothing_of_the_last_is_left() {
 
 /// Between the two terms, this node did not lead for a moment, but the roster was not told.
 #[test]
-fn another_term_is_another_instance() {
+fn a_term_change_restarts_a_leader_only_actor() {
     let mut roster = Roster::new(&[Part::Reaper]);
     assert_eq!(roster.lead(Some(3)), [Step::Start(Part::Reaper, 3)]);
     assert_eq!(roster.lead(Some(4)), [Step::Stop(Part::Reaper)]);
@@ -47,7 +47,7 @@ fn another_term_is_another_instance() {
 }
 
 #[test]
-fn a_crash_is_followed_by_another_of_the_same_term() {
+fn a_crashed_actor_is_restarted_in_the_same_term() {
     let mut roster = Roster::new(&[Part::Reaper]);
     assert_eq!(roster.lead(Some(3)), [Step::Start(Part::Reaper, 3)]);
     roster.crashed(Part::Reaper);
@@ -56,7 +56,7 @@ fn a_crash_is_followed_by_another_of_the_same_term() {
 }
 
 #[test]
-fn what_ends_by_itself_is_not_started_again_in_its_term() {
+fn an_actor_that_exits_normally_is_not_restarted_in_the_same_term() {
     let mut roster = Roster::new(&[Part::Reaper, Part::Sessions]);
     assert_eq!(roster.lead(Some(3)).len(), 2);
     for part in [Part::Reaper, Part::Sessions] {
@@ -71,7 +71,7 @@ proptest! {
     /// For any order of events: no part has two instances, and an instance starts only in a term that this node
     /// leads.
     #[test]
-    fn one_instance_of_the_term_that_is_led(
+    fn an_actor_never_runs_twice_or_starts_in_a_stale_term(
         events in prop::collection::vec((0_usize..3, 0_u8..5, 0_u64..4), 0..60),
     ) {
         let mut roster = Roster::new(&PARTS);

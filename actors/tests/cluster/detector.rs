@@ -67,7 +67,7 @@ fn declared(registry: &FakeRegistry) -> Vec<(u64, String, u64)> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_the_leader_counts() {
+async fn a_follower_rejects_renewals_and_declares_no_node_down() {
     let (registry, node) = node().await;
     let detector = node.detector();
     sleep(LIMIT * 3).await;
@@ -96,7 +96,7 @@ async fn a_silent_node_is_declared_down_in_the_leaders_term() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_declaration_without_answer_is_made_again_until_the_registry_has_it() {
+async fn an_unanswered_node_down_proposal_is_retried_until_committed() {
     let (registry, node) = node().await;
     let detector = node.detector();
     registry.set_unknown(true);
@@ -116,7 +116,7 @@ async fn a_declaration_without_answer_is_made_again_until_the_registry_has_it() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_next_term_begins_all_clocks_anew() {
+async fn a_new_term_restarts_all_lease_timers() {
     let (registry, node) = node().await;
     let detector = node.detector();
     begin_term(&registry, 7).await;
@@ -141,7 +141,7 @@ async fn a_node_that_has_ended_is_declared_down_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_crash_that_was_reported_before_its_term_counts_in_it() {
+async fn a_crash_reported_before_the_election_is_declared_in_the_new_term() {
     let (registry, node) = node().await;
     let detector = node.detector();
     detector.ended(NodeId(1), "an earlier start".to_owned());
@@ -154,7 +154,7 @@ async fn a_crash_that_was_reported_before_its_term_counts_in_it() {
 
 /// The decision that a node is down may be committed although no answer has arrived.
 #[tokio::test(start_paused = true)]
-async fn a_detector_that_crashes_takes_nothing_back() {
+async fn an_expired_lease_stays_expired_after_the_detector_crashes() {
     let (registry, node) = node().await;
     let detector = node.detector();
     registry.set_unknown(true);

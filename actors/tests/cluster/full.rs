@@ -49,7 +49,7 @@ async fn responds(fixture: &Fixture) {
 }
 
 #[tokio::test]
-async fn a_result_that_this_disk_refuses_is_stored_by_another_node() {
+async fn a_full_disk_moves_the_session_and_the_next_owner_stores_the_result() {
     for step in [Step::Open, Step::Append, Step::Sync, Step::Seal] {
         let fixture = among(&[2, 3]).await;
         fixture.store.fill(Some(step));
@@ -78,7 +78,7 @@ async fn a_result_that_this_disk_refuses_is_stored_by_another_node() {
 }
 
 #[tokio::test]
-async fn a_result_that_was_sent_for_before_its_file_could_be_opened_is_left_running() {
+async fn a_sent_statement_keeps_running_if_its_result_file_cannot_be_opened() {
     let fixture = among(&[2]).await;
     let _node = fixture.start(None).await;
     fixture.run(1).await;
@@ -95,7 +95,7 @@ async fn a_result_that_was_sent_for_before_its_file_could_be_opened_is_left_runn
 }
 
 #[tokio::test]
-async fn who_holds_a_replica_is_asked_first_and_the_next_where_it_refuses() {
+async fn a_session_moves_to_a_replica_node_first_and_falls_back_if_it_is_down() {
     let fixture = among(&[2, 3, 4]).await;
     fixture.store.fill(Some(Step::Append));
     let _node = fixture.start(None).await;
@@ -119,7 +119,7 @@ async fn who_holds_a_replica_is_asked_first_and_the_next_where_it_refuses() {
 }
 
 #[tokio::test]
-async fn where_nobody_else_can_store_it_the_result_is_lost() {
+async fn a_result_is_lost_if_no_other_node_can_store_it() {
     // No other node; one that is down; one that could not store the result; and after many moves.
     let cases: [(&[u64], bool, &[u64]); 4] = [
         (&[], false, &[]),

@@ -29,7 +29,7 @@ fn terms(registry: &FakeRegistry, nth: usize) -> Vec<u64> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_does_not_lead_proposes_nothing() {
+async fn a_follower_proposes_no_command() {
     let (registry, _node) = node().await;
     sleep(ROUNDS).await;
     assert_eq!(terms(&registry, 0), [0; 0]);
@@ -45,7 +45,7 @@ async fn who_does_not_lead_proposes_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leadership_that_comes_and_goes_leaves_one_instance() {
+async fn flapping_leadership_leaves_exactly_one_reaper_running() {
     let (registry, _node) = node().await;
     for term in 1..200 {
         registry.lead((term % 3 != 0).then_some(term));
@@ -66,7 +66,7 @@ async fn leadership_that_comes_and_goes_leaves_one_instance() {
 /// Deadlines use the registry clock. So a node with a wrong clock finds them overdue at the same time as the
 /// others.
 #[tokio::test(start_paused = true)]
-async fn deadlines_are_judged_by_the_registrys_clock() {
+async fn deadlines_use_the_registry_clock_not_the_wall_clock() {
     const SKEW_MS: u64 = 600_000;
     for (clock_ms, wall_ms) in [
         (STARTED_MS, STARTED_MS + SKEW_MS),
@@ -88,7 +88,7 @@ async fn deadlines_are_judged_by_the_registrys_clock() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn history_goes_as_fast_as_it_comes() {
+async fn the_reaper_removes_old_statements_as_fast_as_they_accumulate() {
     let (registry, _node) = node().await;
     registry.lead(Some(3));
     for _ in 0..4 {
@@ -102,7 +102,7 @@ async fn history_goes_as_fast_as_it_comes() {
 
 /// Without an answer, the next sweep tries again. The reaper does not repeat the proposal at once.
 #[tokio::test(start_paused = true)]
-async fn history_that_nobody_removes_waits_for_the_next_sweep() {
+async fn an_unanswered_retire_proposal_is_retried_only_at_the_next_sweep() {
     let (registry, _node) = node().await;
     registry.set_old(1_500);
     registry.set_unknown(true);
@@ -113,7 +113,7 @@ async fn history_that_nobody_removes_waits_for_the_next_sweep() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reaper_that_crashes_is_started_again_in_its_term() {
+async fn a_crashed_reaper_is_restarted_in_the_same_term() {
     let (registry, _node) = node().await;
     registry.panic_times(2);
     registry.lead(Some(3));

@@ -72,7 +72,7 @@ async fn nothing_is_sent_stored_or_committed_without_a_lease() {
 /// The pause between two calls to Spark may be longer than a lease. So the fence must be checked after the
 /// pause.
 #[tokio::test]
-async fn a_wait_that_outlasts_the_lease_ends_at_the_fence() {
+async fn a_retry_after_lease_expiry_waits_for_ownership_confirmation() {
     let fixture = Fixture::with_session(1).await;
     fixture.registry.change(|view| {
         view.session.set_state(SessionState::Starting);
@@ -96,7 +96,7 @@ async fn a_wait_that_outlasts_the_lease_ends_at_the_fence() {
 
 /// The node was suspended. Its registry is out of date, and the session has another owner.
 #[tokio::test]
-async fn an_owner_that_has_slept_finds_out_before_it_does_anything() {
+async fn a_stale_owner_checks_ownership_before_it_stores_sends_or_commits() {
     let fixture = Fixture::with_session(1).await;
     let (port, node) = start(&fixture).await;
     fixture.run(1).await;
@@ -119,7 +119,7 @@ async fn an_owner_that_has_slept_finds_out_before_it_does_anything() {
 
 /// This node learns that the statement's end is committed only after the session has got another owner.
 #[tokio::test]
-async fn an_operation_is_not_released_for_another_owner() {
+async fn a_former_owner_does_not_release_a_finished_operation() {
     let fixture = Fixture::with_session(1).await;
     let (port, node) = start(&fixture).await;
     fixture.run(1).await;
@@ -140,7 +140,7 @@ async fn an_operation_is_not_released_for_another_owner() {
 
 /// A session that moves here while the lease is expired must wait, too.
 #[tokio::test]
-async fn a_session_that_comes_waits_for_the_lease() {
+async fn a_session_moved_to_a_node_without_a_lease_waits_for_the_lease() {
     let fixture = Fixture::with_session(2).await;
     fixture.registry.run(1);
     fixture.spark.know(1);
@@ -159,7 +159,7 @@ async fn a_session_that_comes_waits_for_the_lease() {
 /// The session has another owner, but its previous owner continues.
 #[cfg(feature = "safety-switches")]
 #[tokio::test]
-async fn without_the_epoch_check_an_owner_goes_on_unconfirmed() {
+async fn without_the_epoch_check_a_stale_owner_ends_the_statement() {
     use libra_proto::safety::{Safety, turn_off};
 
     turn_off(&[Safety::EpochCheck]);

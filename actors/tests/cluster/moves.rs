@@ -27,7 +27,7 @@ async fn opened_epochs(fixture: &Fixture) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn what_runs_in_a_session_that_comes_is_reattached_and_never_sent() {
+async fn a_new_owner_reattaches_to_a_running_statement_without_resending_it() {
     let fixture = Fixture::with_session(2).await;
     fixture.registry.run(1);
     fixture.spark.know(1);
@@ -90,7 +90,7 @@ async fn a_new_owner_that_cannot_attach_at_once_does_not_send_the_statement_agai
 }
 
 #[tokio::test]
-async fn an_unsent_statement_is_sent_with_its_own_id() {
+async fn a_new_owner_sends_an_unsent_statement_with_its_original_id() {
     let fixture = Fixture::with_session(2).await;
     fixture.registry.run(1);
     fixture
@@ -108,7 +108,7 @@ async fn an_unsent_statement_is_sent_with_its_own_id() {
 /// By the registry clock, the statement has been running for four minutes, although this node's own clock is
 /// behind. So it is not sent again.
 #[tokio::test]
-async fn an_old_statement_ends_unknown_by_the_registry_clock() {
+async fn a_statement_too_old_by_the_registry_clock_is_not_resent() {
     let fixture = Fixture::with_session(2).await;
     fixture.registry.run(1);
     fixture
@@ -171,7 +171,7 @@ async fn a_former_owner_leaves_its_operations_untouched() {
 }
 
 #[tokio::test]
-async fn a_session_that_leaves_while_it_is_opened_is_opened_by_the_next_owner() {
+async fn a_session_moved_while_opening_is_opened_by_the_next_owner() {
     let fixture = Fixture::with_session(1).await;
     fixture.registry.change(|view| {
         view.session.set_state(SessionState::Starting);
@@ -195,7 +195,7 @@ async fn a_session_that_leaves_while_it_is_opened_is_opened_by_the_next_owner() 
 }
 
 #[tokio::test]
-async fn a_closed_session_that_is_reopened_elsewhere_stays_there() {
+async fn a_session_reopened_on_another_node_is_not_opened_by_its_former_owner() {
     let fixture = Fixture::with_session(1).await;
     let _node = fixture.start(None).await;
     fixture.run(1).await;
@@ -223,7 +223,7 @@ type Pick = fn(&Kind) -> Option<()>;
 /// A registry without a leader answers at once. There must still be a pause between two calls to it or to
 /// Spark.
 #[tokio::test]
-async fn proposals_that_nobody_answers_are_repeated_with_growing_pauses() {
+async fn unanswered_proposals_are_retried_with_backoff() {
     let closed = |kind: &Kind| matches!(kind, Kind::SessionClosed(_)).then_some(());
     let reset = |kind: &Kind| matches!(kind, Kind::ResetSession(_)).then_some(());
     let cases: [(SessionState, Pick); 2] =
@@ -252,7 +252,7 @@ async fn proposals_that_nobody_answers_are_repeated_with_growing_pauses() {
 }
 
 #[tokio::test]
-async fn a_session_whose_server_this_node_cannot_use_fails_with_the_reason() {
+async fn a_session_on_an_unusable_server_fails_with_the_reason() {
     let registry = FakeRegistry::new();
     registry.put_node(1, "boot-1");
     registry.open_session("sc://elsewhere:15002", 1);
@@ -270,7 +270,7 @@ async fn a_session_whose_server_this_node_cannot_use_fails_with_the_reason() {
 
 /// The store knows the next owner's writer before this node knows of the move.
 #[tokio::test]
-async fn a_result_that_another_writes_is_left_alone() {
+async fn a_superseded_writer_neither_stores_rows_nor_ends_the_statement() {
     let fixture = Fixture::with_session(1).await;
     let _node = fixture.start(None).await;
     fixture.run(1).await;
@@ -292,7 +292,7 @@ async fn a_result_that_another_writes_is_left_alone() {
 
 /// The other client may be an old owner or a new one. Only the registry knows.
 #[tokio::test]
-async fn who_was_cut_off_does_not_attach_again_before_it_is_known_to_be_the_owner() {
+async fn a_disconnected_node_reattaches_only_after_confirming_ownership() {
     let fixture = Fixture::with_session(1).await;
     let _node = fixture.start(None).await;
     fixture.run(1).await;

@@ -98,7 +98,7 @@ async fn ms_until_expiry(port: &Port, node: &Node) -> u128 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_is_held_as_long_as_it_is_renewed() {
+async fn a_lease_is_held_while_renewed_and_expires_afterwards() {
     let (port, node) = node().await;
     let lease = node.lease();
     let period = lease.period();
@@ -117,7 +117,7 @@ async fn it_is_held_as_long_as_it_is_renewed() {
 
 /// A lease starts when the renewal was sent: after an answer that took 0.5 s, 0.7 s are left.
 #[tokio::test(start_paused = true)]
-async fn a_slow_leader_leaves_less_of_it() {
+async fn slow_renewal_replies_do_not_extend_the_lease_beyond_its_duration() {
     let (port, node) = node().await;
     port.set(Leader::RenewsAfter(Duration::from_millis(500)));
     let lease = node.lease();
@@ -130,7 +130,7 @@ async fn a_slow_leader_leaves_less_of_it() {
 
 /// A renewal times out after half the lease length.
 #[tokio::test(start_paused = true)]
-async fn an_answer_that_comes_too_late_renews_nothing() {
+async fn a_reply_after_the_renewal_timeout_does_not_renew_the_lease() {
     let (port, node) = node().await;
     port.set(Leader::RenewsAfter(Duration::from_millis(610)));
     sleep(Duration::from_secs(3)).await;
@@ -138,7 +138,7 @@ async fn an_answer_that_comes_too_late_renews_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_hangs_does_not_keep_the_next_from_its_chance() {
+async fn a_hanging_renewal_does_not_block_the_next_renewal() {
     let (port, node) = node().await;
     let period = node.lease().period();
     for _ in 0..10 {
@@ -151,7 +151,7 @@ async fn one_that_hangs_does_not_keep_the_next_from_its_chance() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_node_joins_anew_once() {
+async fn a_node_rejoins_once_after_its_renewal_is_rejected() {
     let (port, node) = node().await;
     let period = node.lease().period();
     port.set(Leader::Refuses);
@@ -162,7 +162,7 @@ async fn a_refused_node_joins_anew_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_stays_refused_holds_no_lease() {
+async fn a_node_holds_no_lease_while_its_renewals_are_rejected() {
     let (port, node) = node().await;
     port.forgiving.store(false, Ordering::SeqCst);
     port.set(Leader::Refuses);
@@ -174,7 +174,7 @@ async fn a_node_that_stays_refused_holds_no_lease() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_renewal_that_crashes_is_one_without_answer() {
+async fn the_renewer_recovers_after_renewals_panic() {
     let (port, node) = node().await;
     port.set(Leader::Panics);
     sleep(Duration::from_secs(2)).await;
@@ -185,7 +185,7 @@ async fn a_renewal_that_crashes_is_one_without_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_of_one_needs_none() {
+async fn a_single_node_holds_its_lease_without_renewals() {
     let node = Node::start(options(&FakeRegistry::new(), None))
         .await
         .unwrap();

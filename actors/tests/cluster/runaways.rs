@@ -39,7 +39,7 @@ async fn a_cancelled_statement_keeps_its_slot_only_if_it_has_tasks() {
 }
 
 #[tokio::test]
-async fn a_successful_statement_ends_without_a_question() {
+async fn a_successful_statement_ends_without_a_check_for_running_tasks() {
     let fixture = Fixture::with_session(1).await;
     let _node = fixture.start(None).await;
     fixture.run(1).await;
@@ -50,7 +50,7 @@ async fn a_successful_statement_ends_without_a_question() {
 }
 
 #[tokio::test]
-async fn a_kept_slot_becomes_free_when_the_tasks_have_ended() {
+async fn an_orphaned_operation_frees_its_slot_when_its_tasks_end() {
     let fixture = Fixture::with_session(1).await;
     let _node = fixture.start(None).await;
     fixture.spark.set_tasks(1, true);

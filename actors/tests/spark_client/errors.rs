@@ -3,7 +3,7 @@ use libra_actors::spark::SparkErrorKind;
 use super::support::{open, run};
 
 #[tokio::test]
-async fn real_spark_says_what_is_wrong_with_a_statement() {
+async fn real_a_failed_statement_reports_error_class_sqlstate_and_context() {
     let spark = open().await.spark;
     for (code, class, sql_state, fragment) in [
         ("SELEC 1", "PARSE_SYNTAX_ERROR", "42601", None),
@@ -64,7 +64,7 @@ async fn real_spark_says_what_is_wrong_with_a_statement() {
 
 /// What does not fit into the status comes from `FetchErrorDetails`, up to the limit.
 #[tokio::test]
-async fn real_a_long_message_is_whole_up_to_the_limit() {
+async fn real_a_long_error_message_is_preserved_up_to_the_size_limit() {
     let spark = open().await.spark;
     for (length, expected) in [(10_000, 10_000), (300_000, 60_000)] {
         let code = format!("SELECT raise_error(repeat('é', {length}))");

@@ -3,7 +3,7 @@ use libra_actors::spark::{OperationState, Poisoned, SparkErrorKind};
 use super::support::{id, open, read};
 
 #[tokio::test]
-async fn real_a_released_operation_is_forgotten_and_its_id_is_spent() {
+async fn real_a_released_operation_cannot_be_reattached_or_executed_again() {
     let spark = open().await.spark;
     let operation = id();
     // Even a user's `SELECT 0` is told from the poison.
@@ -33,7 +33,7 @@ async fn real_a_released_operation_is_forgotten_and_its_id_is_spent() {
 }
 
 #[tokio::test]
-async fn real_a_poisoned_id_never_runs() {
+async fn real_executing_with_a_poisoned_operation_id_is_rejected() {
     let spark = open().await.spark;
     let operation = id();
     assert_eq!(
@@ -48,7 +48,7 @@ async fn real_a_poisoned_id_never_runs() {
 
 /// A poison that was not released, by a crash, is found by the next owner's reattach.
 #[tokio::test]
-async fn real_what_a_poison_left_behind_is_no_result() {
+async fn real_reattaching_to_a_poisoned_operation_returns_an_error() {
     let spark = open().await.spark;
     let operation = id();
     let poison = format!("SELECT 0 AS `libra-poison-{operation}`");

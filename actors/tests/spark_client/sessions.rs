@@ -6,7 +6,7 @@ use libra_proto::registry::Incarnation;
 use super::support::{client, id, open, open_with, run, server_address, ui};
 
 #[tokio::test]
-async fn real_opening_learns_who_answers() {
+async fn real_opening_a_session_returns_the_spark_version_and_ids() {
     let opened = open_with(&[("spark.sql.shuffle.partitions", "7")]).await;
     let incarnation = &opened.incarnation;
     assert!(
@@ -35,7 +35,7 @@ async fn real_opening_learns_who_answers() {
 }
 
 #[tokio::test]
-async fn real_opening_again_finds_the_same_session() {
+async fn real_opening_the_same_id_twice_returns_the_same_session() {
     let client = client();
     let session_id = id();
     let first = client.open(&session_id, &BTreeMap::new()).await.unwrap();
@@ -51,7 +51,7 @@ async fn real_opening_again_finds_the_same_session() {
 }
 
 #[tokio::test]
-async fn real_a_key_that_spark_refuses_is_named() {
+async fn real_a_rejected_config_key_is_named_in_the_error() {
     for (key, value, class) in [
         ("spark.executor.memory", "1g", "CANNOT_MODIFY_CONFIG"),
         (
@@ -98,7 +98,7 @@ async fn real_a_restarted_driver_is_noticed_by_every_call() {
 }
 
 #[tokio::test]
-async fn real_a_released_session_is_closed_for_good() {
+async fn real_a_released_session_cannot_be_used_or_reopened() {
     let opened = open().await;
     opened.spark.keep_alive().await.unwrap();
     opened.spark.release_session().await.unwrap();

@@ -8,7 +8,7 @@ use prost::Message as _;
 use super::support::{id, open, open_with, read, run, sleeper};
 
 #[tokio::test]
-async fn real_a_query_gives_schema_rows_and_an_end() {
+async fn real_a_query_streams_its_schema_all_rows_and_a_completion() {
     let spark = open().await.spark;
     let code = "SELECT id, 'é' AS text FROM range(0, 10000, 1, 30)";
     let mut stream = spark.execute(&id(), code, "default").await.unwrap();
@@ -57,7 +57,7 @@ fn columns(schema: &[u8]) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn real_compressed_batches_arrive() {
+async fn real_compressed_batches_have_all_rows_in_fewer_bytes() {
     let mut plain = 0;
     for codec in ["none", "lz4", "zstd"] {
         let conf = [("spark.sql.execution.arrow.compression.codec", codec)];
@@ -76,7 +76,7 @@ async fn real_compressed_batches_arrive() {
 
 /// 40 MB do not fit into the windows, so flow control has to hold Spark back and let it go on.
 #[tokio::test]
-async fn real_a_large_result_read_slowly_is_whole() {
+async fn real_a_slow_reader_receives_all_rows_of_a_large_result() {
     let spark = open().await.spark;
     let code = "SELECT id, repeat(uuid(), 100) FROM range(0, 10000, 1, 4)";
     let mut stream = spark.execute(&id(), code, "").await.unwrap();

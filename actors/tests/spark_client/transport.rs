@@ -39,7 +39,7 @@ fn somebody() -> Incarnation {
 }
 
 #[tokio::test]
-async fn a_refused_port_is_told_from_silence() {
+async fn a_closed_port_is_reported_as_connection_refused() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     drop(listener);
@@ -68,7 +68,7 @@ async fn a_refused_port_is_told_from_silence() {
 
 /// A listener that accepts connections and never answers, like a network that drops all packets.
 #[tokio::test]
-async fn a_black_hole_ends_within_the_limits() {
+async fn calls_to_a_silent_server_time_out_as_unreachable() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let accepting = tokio::spawn(async move {
@@ -96,7 +96,7 @@ async fn a_black_hole_ends_within_the_limits() {
 }
 
 #[tokio::test]
-async fn what_is_no_spark_is_unreachable() {
+async fn a_server_that_does_not_speak_grpc_is_reported_as_unreachable() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let accepting = tokio::spawn(async move {
@@ -180,7 +180,7 @@ async fn behind(proxy: &Proxy, options: ClientOptions) -> SparkSession {
 }
 
 #[tokio::test]
-async fn real_a_cut_connection_is_unreachable_and_comes_back() {
+async fn real_a_stream_can_be_reattached_after_a_dropped_connection() {
     let proxy = Proxy::start().await;
     let spark = behind(&proxy, ClientOptions::default()).await;
     let operation = id();
@@ -232,7 +232,7 @@ async fn real_a_frozen_connection_is_replaced() {
 
 /// A statement may send nothing for longer than the idle limit while Spark itself answers.
 #[tokio::test]
-async fn real_a_silent_statement_is_waited_for_while_spark_answers() {
+async fn real_a_silent_statement_outlasts_the_idle_limit_if_spark_is_reachable() {
     let opened = open().await;
     let client = Client::new(
         &server_address(),

@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_name_is_refused_even_without_a_value() {
+    fn an_unknown_field_is_rejected_even_without_a_value() {
         let changes =
             FieldChanges::from_texts::<PoolRecord>([("wieght".to_owned(), String::new())]);
         assert_eq!(

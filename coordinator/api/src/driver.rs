@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn the_messages_of_drivers_are_as_in_the_examples() {
+    fn driver_messages_match_the_example_files() {
         check::<ServerDriverReport>("server-report");
         check::<ServerDriverResponse>("server-response");
         check::<TokensRequest>("tokens-request");

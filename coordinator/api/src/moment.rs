@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lengths_of_time_have_units() {
+    fn durations_are_parsed_with_their_units() {
         for (text, millis) in [
             ("1", Some(1_000)),
             ("90s", Some(90_000)),
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn points_in_time_are_read_as_people_write_them() {
+    fn absolute_and_relative_times_are_parsed_in_the_local_zone() {
         let zone = FixedOffset::east_opt(2 * 3_600).unwrap();
         let now = zone.with_ymd_and_hms(2026, 8, 23, 1, 30, 0).unwrap();
         for (text, expected) in [

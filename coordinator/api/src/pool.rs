@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn those_who_wait_hear_what_runs_in_numbers() {
+    fn the_running_summary_counts_statements_per_pool() {
         let now_ms = 1_000_000;
         let reports = pool("reports", 4, now_ms - 59_999);
         let etl = pool("etl", 6, now_ms - 12 * 60_000);
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_time_is_shown_in_one_unit() {
+    fn a_duration_is_formatted_in_a_single_unit() {
         let words = [0, 3_600_000, 172_799_999, 172_800_000].map(in_words);
         assert_eq!(words, ["0 s", "1 h", "47 h", "2 days"]);
     }

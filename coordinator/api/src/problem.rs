@@ -118,13 +118,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_value_is_cut_at_a_character() {
+    fn a_long_value_is_truncated_at_a_character_boundary() {
         let error = FieldError::new("code", "ä".repeat(500), "short");
         assert_eq!(error.value.chars().count(), SHOWN_VALUE_CHARS + 1);
     }
 
     #[test]
-    fn a_secret_that_was_sent_does_not_come_back() {
+    fn a_field_error_redacts_a_secret_value() {
         for (field, value) in [
             ("conf.spark.my.password", "hunter2"),
             ("code", "SET spark.my.password=hunter2"),

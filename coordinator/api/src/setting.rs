@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_read_as_a_file_would_have_them() {
+    fn json_setting_values_are_converted_to_strings_in_order() {
         let body = r#"{"a":50,"b":"4MiB","c":null,"d":0.5,"e":7.0,"f":[1],"a":51}"#;
         let ChangeSettingsRequest(changes) = serde_json::from_str(body).unwrap();
         let changes: Vec<_> = changes

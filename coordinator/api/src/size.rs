@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_are_short() {
+    fn byte_sizes_are_formatted_with_binary_units() {
         for (size, text) in [
             (0, "0 B"),
             (1_023, "1023 B"),

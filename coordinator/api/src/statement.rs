@@ -434,7 +434,7 @@ mod tests {
 
     /// Clients rely on the names of these fields.
     #[test]
-    fn all_fields_have_the_names_of_the_contract() {
+    fn statement_json_has_the_field_names_of_the_api_contract() {
         let record = StatementRecord {
             spark_session_id: "s".to_owned(),
             description: Some("d".to_owned()),

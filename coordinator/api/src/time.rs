@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_utc_with_fractions() {
+    fn timestamps_round_trip_as_utc_with_milliseconds() {
         for (ms, text) in [
             (1, "1970-01-01T00:00:00.001Z"),
             (1_755_944_130_000, "2025-08-23T10:15:30.000Z"),

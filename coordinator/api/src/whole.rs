@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whole_numbers_are_taken_however_they_are_written() {
+    fn whole_numbers_are_accepted_in_decimal_and_exponent_notation() {
         for (text, expected) in [
             ("0", Some(0)),
             ("43", Some(43)),

@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn times_have_units_everywhere() {
+    fn duration_options_accept_plain_seconds_or_a_unit() {
         let timeout = |text| parsed(&["--timeout", text]).unwrap().timeout_seconds;
         assert_eq!(timeout("90"), Some(Duration::from_secs(90)));
         assert_eq!(timeout("5m"), Some(Duration::from_secs(300)));

@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_refusal_after_a_lost_answer_leaves_the_outcome_unknown() {
+    async fn an_error_after_a_lost_response_leaves_the_outcome_unknown() {
         let _ = rustls::crypto::ring::default_provider().install_default();
         for loses_answer in [false, true] {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_name_fields() {
+    fn an_error_lists_invalid_fields_with_their_allowed_values() {
         let problem = r#"{"type": "t", "code": "invalid", "title": "t", "status": 400, "detail": "no",
             "instance": "/", "errors": [
                 {"field": "pool", "value": "x", "allowed": ["default", "a"]},

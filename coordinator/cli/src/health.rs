@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_an_up_is_well() {
+    async fn only_http_200_with_status_up_is_healthy() {
         let cases = [
             (200, r#"{"status":"UP"}"#, Ok("UP")),
             (
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn each_probe_has_its_own_question() {
+    async fn each_probe_requests_its_own_path() {
         let url = start_coordinator(503, r#"{"status":"PATH"}"#).await;
         for (probe, path) in [
             (Probe::Liveness, "/actuator/health/liveness"),
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn silence_ends_in_time() {
+    async fn a_silent_or_closed_port_is_reported_as_no_response() {
         install_crypto_provider();
         // The kernel accepts connections, but nothing responds.
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

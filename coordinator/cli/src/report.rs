@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_whole_chain_is_told() {
+    fn a_failure_message_includes_the_error_source_chain() {
         #[derive(Debug, thiserror::Error)]
         #[error("cannot read the file x.yml")]
         struct Unreadable(#[source] io::Error);

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_length_may_be_given_by_its_other_end() {
+    fn a_duration_can_be_given_as_a_point_in_time() {
         let now = Utc.with_ymd_and_hms(2026, 8, 23, 12, 0, 0).unwrap();
         let ago = |text| between(text, &now, |now, point| now.checked_sub(point));
         let ahead = |text| between(text, &now, |now, point| point.checked_sub(now));
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_is_told_what_would_be() {
+    fn an_invalid_time_is_rejected_with_the_allowed_formats() {
         for refused in [
             length("soon").unwrap_err(),
             point("soon").unwrap_err(),

@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_one_line() {
+    fn a_token_is_trimmed_and_must_be_one_ascii_word() {
         assert_eq!(parse_token(" abc\n").unwrap(), "abc");
         for bad in ["", "\n", "a b", "a\nb", "ä"] {
             assert!(parse_token(bad).is_err(), "{bad:?}");
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stored_token_is_for_its_owner_only() {
+    fn a_token_file_is_readable_only_by_its_owner() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("libra").join("token");
         for token in ["first", "second"] {

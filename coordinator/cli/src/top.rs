@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn the_picture() {
+    fn the_overview_shows_pools_sessions_and_statements() {
         let expected = "\
 libra   6 running, 12 queued   2 of 3 nodes up, leader 2
 
@@ -293,7 +293,7 @@ job-9     30s  pool-paused      1  high-priority  default  ann   SELECT 3";
     }
 
     #[test]
-    fn whoever_sees_no_running_statement_sees_how_many_there_are() {
+    fn hidden_running_statements_are_summarized_by_pool() {
         let mut overview = overview();
         overview.running.clear();
         let text = drawn(&overview, None, None);
@@ -302,7 +302,7 @@ job-9     30s  pool-paused      1  high-priority  default  ann   SELECT 3";
     }
 
     #[test]
-    fn many_sessions_leave_room_for_statements() {
+    fn a_long_session_list_is_truncated_to_keep_statements_visible() {
         let mut overview = overview();
         overview.queued.clear();
         let busy = overview.sessions[0].clone();

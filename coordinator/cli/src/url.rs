@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_taken_in_every_form_that_people_type() {
+    fn abbreviated_addresses_are_normalized_to_a_base_url() {
         let open = Certificates::default();
         for (typed, url) in [
             ("http://127.0.0.1:8080", "http://127.0.0.1:8080"),
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused() {
+    fn an_invalid_address_is_rejected() {
         for typed in [
             "",
             "http://",

@@ -84,7 +84,7 @@ mod tests {
     use crate::output::{OutputFormat, TextStyle, render};
 
     #[test]
-    fn a_line_for_each_tag() {
+    fn usage_by_tag_is_rendered_as_a_table_and_as_json() {
         let usage = Usage {
             core_seconds: 412.5,
             read_bytes: 1 << 30,

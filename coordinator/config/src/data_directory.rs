@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_existing_directory_is_closed_to_others() {
+    fn an_existing_directory_is_restricted_to_its_owner() {
         let directory = tempfile::tempdir().unwrap();
         fs::set_permissions(directory.path(), Permissions::from_mode(0o755)).unwrap();
         restrict_access(directory.path());
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_of_all_stays_open() {
+    fn a_world_writable_sticky_directory_keeps_its_permissions() {
         let directory = tempfile::tempdir().unwrap();
         fs::set_permissions(directory.path(), Permissions::from_mode(0o1777)).unwrap();
         restrict_access(directory.path());

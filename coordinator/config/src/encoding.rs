@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_read_in_the_encoding_that_it_names() {
+    fn a_file_is_decoded_by_its_bom_or_declared_encoding() {
         let latin = b"<?xml version='1.0' encoding = 'ISO-8859-1'?><a>\xe9</a>";
         assert!(decoded(latin).unwrap().ends_with("<a>é</a>"));
         let declared = "<?xml version=\"1.0\" encoding=\"UTF-16\"?><a>é</a>";
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_told() {
+    fn a_decoding_error_names_the_encoding() {
         let refused = |bytes| decoded(bytes).unwrap_err();
         assert!(refused(b"<a>\n\xe9</a>").contains("UTF-8 (line 2)"));
         assert!(refused(b"<?xml encoding='klingon'?>").contains("`klingon`"));

@@ -317,7 +317,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_session_may_set_what_nobody_else_decides() {
+    fn a_session_cannot_set_reserved_or_denied_spark_keys() {
         let launch = Launch {
             denied_keys: ["spark.*.extra*", "spark.yarn.*"].map(str::to_owned).into(),
             ..Launch::default()
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn statements_stop_as_soon_in_spark_of_the_image() {
+    fn the_spark_image_has_the_same_stop_settings_as_the_launcher() {
         let file = include_str!("../../../deploy/spark/spark-defaults.conf");
         let settings = file.lines().filter_map(|line| line.split_once(' '));
         let settings: BTreeMap<_, _> = settings.map(|(key, value)| (key, value.trim())).collect();
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn a_master_names_its_cluster_manager() {
+    fn the_cluster_manager_is_derived_from_the_master_url() {
         for (master, manager) in [
             ("local", Some(Manager::Local)),
             ("local[*]", Some(Manager::Local)),

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_is_only_refused_for_a_limit_or_a_privilege() {
+    fn batch_settings_are_rejected_only_for_a_limit_or_a_privilege() {
         for (master, setting, expected) in [
             ("local", "master=yarn", "Ignored"),
             ("local", "submit.deployMode=cluster", "Ignored"),
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_livy_session_starts_with_the_settings_of_its_former_cluster() {
+    fn a_livy_session_ignores_cluster_specific_settings() {
         for (key, is_ignored) in [
             ("spark.master", true),
             ("spark.submit.deployMode", true),

@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn no_setting_gets_around_a_limit() {
+    fn settings_that_exceed_a_limit_directly_or_indirectly_are_reported() {
         let limits = "executor.instances=8 executor.memory=8g driver.memory=2g";
         let cores = "cores.max=16";
         for (limits, requested, refused) in [
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn an_application_that_does_not_say_how_large_it_is_has_limits() {
+    fn an_application_without_an_executor_count_gets_a_default_within_limits() {
         const DYNAMIC_ALLOCATION: &str = "dynamicAllocation.enabled=TRUE";
         let eight = "executor.instances=8";
         for (master, limits, app_conf, added) in [

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn listeners_are_found_by_their_user() {
+    fn listening_ports_are_filtered_by_uid() {
         let table = "\
   sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
    0: 0100007F:3A9A 00000000:0000 0A 00000000:00000000 00:00000000 00000000  1000        0 1 1 0 1

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_locked_in_each_spelling_that_spark_takes() {
+    fn a_locked_key_is_recognized_in_every_spelling_that_spark_accepts() {
         for key in [
             "spark.sql.catalog.other",
             "spark.sql.path.enabled",
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn usual_settings_and_own_variables_are_not_locked() {
+    fn common_settings_and_user_variables_are_not_locked() {
         for key in [
             "spark.sql.session.timeZone",
             "spark.sql.caseSensitive",

@@ -252,7 +252,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ratio_is_a_part_of_one() {
+    fn a_ratio_must_be_a_decimal_between_0_and_1() {
         for (text, parts) in [("0", 0), ("1", 1_000), ("1.0", 1_000), ("0.125", 125)] {
             assert_eq!(ratio(text), Ok(parts), "{text}");
         }
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_collector_is_a_scheme_a_host_and_a_port() {
+    fn a_collector_url_must_be_http_or_https_without_path_or_query() {
         for text in [
             "http://127.0.0.1:4317",
             "https://collector.example:443",
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn a_local_file_is_a_path_or_a_uri_of_one() {
+    fn a_local_file_must_be_a_path_or_a_local_file_uri() {
         for (text, file) in [
             ("fairscheduler.xml", "fairscheduler.xml"),
             ("/etc/libra/f.xml", "/etc/libra/f.xml"),
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_plain_decimals() {
+    fn whole_numbers_must_be_plain_decimal_digits_within_range() {
         let read = |text| whole(text, 1_u32, 10);
         assert_eq!((read("1"), read("10")), (Ok(1), Ok(10)));
         for bad in [
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn origins_are_bare() {
+    fn an_origin_must_be_a_wildcard_or_an_http_url_without_a_path() {
         for good in ["*", "http://localhost:3000", "https://a.example"] {
             assert!(origin(good).is_ok(), "{good}");
         }

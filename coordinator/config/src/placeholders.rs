@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn placeholders_are_read_as_spring_reads_them() {
+    fn placeholders_are_resolved_as_in_spring() {
         for (text, resolved) in [
             ("${A}", "1"),
             ("a${A}b${B_C}c", "a1b2c"),
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_without_value_and_default_is_told_but_no_secret_is() {
+    fn an_unresolved_placeholder_is_reported_without_leaking_secrets() {
         for (text, part) in [
             ("${ADMIN_TOKEN}", "`ADMIN_TOKEN` is not set"),
             ("x${A}${Y}", "`Y` is not set"),
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn what_spark_replaces_itself_stays() {
+    fn spark_placeholders_in_spark_settings_are_left_unresolved() {
         for path in ["spark.config.spark.a", "spark.launch.config.spark.a"] {
             for text in ["${env:HOME}/a", "${system:user.dir}", "${spark.app.id}"] {
                 assert_eq!(resolve(path, text).as_deref(), Ok(text));
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn placeholders_cannot_blow_up() {
+    fn exponential_placeholder_expansion_is_rejected() {
         let mut placeholders = Placeholders::default();
         for first in [String::new(), "x".repeat(1_000)] {
             placeholders.add_file_value("a0", &Value::Text(first));

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_bind_as_the_contract_says() {
+    fn only_well_formed_environment_variable_names_map_to_keys() {
         for (name, path) in [
             ("LIBRA_SESSION_MAXSESSIONS", "libra.session.max-sessions"),
             ("LIBRA_NODE_DATADIR", "libra.node.data-dir"),
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn every_key_has_one_variable() {
+    fn every_key_has_an_unambiguous_environment_variable() {
         for key in KEYS.iter() {
             let tail = key.path.strip_prefix("libra.").unwrap_or(key.path);
             let name = format!("LIBRA_{}", tail.replace(['.', '-'], "_").to_uppercase());
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn typos_find_their_key() {
+    fn a_misspelled_key_suggests_the_nearest_key() {
         for (typo, meant) in [
             ("libra.session.mod", "libra.session.mode"),
             ("libra.sesion.mode", "libra.session.mode"),

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn servers_of_the_contract_are_taken() {
+    fn valid_spark_connect_urls_are_accepted() {
         for good in [
             "sc://127.0.0.1:15002",
             "sc://spark",
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused() {
+    fn invalid_spark_connect_urls_are_rejected() {
         for bad in [
             "",
             "127.0.0.1:15002",

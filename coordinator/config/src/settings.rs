@@ -184,6 +184,7 @@ impl Config {
             session: Session::default(),
             scheduler: Scheduler::default(),
             results: Results::default(),
+            tables: Tables::default(),
             history: History::default(),
             batches: Batches::default(),
             limits: Limits::default(),

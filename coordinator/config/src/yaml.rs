@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_maps_and_nothing() {
+    fn lists_maps_nulls_and_aliases_are_flattened_to_values() {
         let list = |items: &[&str]| Value::List(items.iter().map(|s| (*s).to_owned()).collect());
         assert_eq!(flat("k: [1, x, 4.10]")[0].1, list(&["1", "x", "4.10"]));
         assert_eq!(flat("k:\n- 007\n- b\n")[0].1, list(&["007", "b"]));
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_configuration_is_refused() {
+    fn malformed_or_unsupported_yaml_is_rejected() {
         for bad in [
             "just words",
             "- a\n- b",
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn aliases_cannot_blow_up() {
+    fn alias_bombs_and_deep_nesting_are_rejected() {
         let mut bomb = "a0: &a0 [x, x, x, x, x, x, x, x, x]\n".to_owned();
         for i in 1..12 {
             let below = i - 1;

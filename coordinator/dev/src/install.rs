@@ -211,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pips_progress_is_read() {
+    fn pip_progress_lines_are_parsed_into_megabytes() {
         assert_eq!(
             progress("\n  Progress 12345678 of 455910862"),
             Some((12, 455))

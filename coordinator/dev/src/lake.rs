@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_jar_with_another_checksum_is_taken_neither_from_the_repository_nor_from_the_cache() {
+    fn a_downloaded_or_cached_jar_with_a_wrong_checksum_is_rejected() {
         let directory = TempDir::new().unwrap();
         let error = || script_error(directory.path(), "4.1.4", &["--table-format=iceberg"]);
         let missing = error();
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn a_spark_with_one_format_does_not_get_the_other() {
+    fn a_spark_configured_for_iceberg_rejects_delta() {
         let directory = TempDir::new().unwrap();
         let conf = directory.path().join("4.1.4/conf");
         fs::create_dir_all(&conf).unwrap();
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn the_formats_extension_is_added_once_to_those_of_the_user() {
+    fn the_table_format_extension_is_appended_once_to_user_extensions() {
         for (given, wanted) in [("a.B", "a.B,c.D"), ("", "c.D"), ("a.B, c.D", "a.B, c.D")] {
             let mut conf = [(EXTENSIONS_KEY.to_owned(), given.to_owned())];
             add_extension(&mut conf, "spark.a 1\n\nspark.sql.extensions c.D\n");
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn a_data_directory_keeps_its_format_and_warehouse() {
+    fn a_data_directory_rejects_a_different_format_or_warehouse() {
         let directory = TempDir::new().unwrap();
         let check = |arguments: &[&str]| {
             check_data_directory(directory.path(), &describe(&parsed(arguments).unwrap()))
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_home_has_no_jars_of_the_last_start_and_leaves_pyspark_alone() {
+    fn relinking_spark_home_removes_added_jars_and_keeps_the_originals() {
         let directory = TempDir::new().unwrap();
         let (original, home) = (directory.path().join("pyspark"), directory.path().join("home"));
         for part in ["bin", "jars"] {

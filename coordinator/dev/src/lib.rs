@@ -418,7 +418,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_can_be_pasted_whatever_its_name() {
+    fn paths_with_special_characters_are_shell_quoted() {
         for (path, word) in [
             ("/a/b-1.x", "/a/b-1.x"),
             ("/my code/libra", "'/my code/libra'"),

@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn java_prints_its_version_in_many_ways() {
+    fn the_java_major_version_is_parsed_from_old_and_new_formats() {
         for (text, version) in [
             (
                 "openjdk version \"17.0.15\" 2025-04-15\nOpenJDK Runtime",

@@ -257,7 +257,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn options_become_settings_that_win_over_set() {
+    fn dedicated_options_override_values_given_with_set() {
         let options = parsed(&[
             "--port",
             "0",
@@ -280,7 +280,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_wrong_option_is_named_with_what_is_allowed() {
+    fn an_invalid_option_is_rejected_with_a_specific_message() {
         for (arguments, message) in [
             (&["--nodes", "0"][..], "--nodes 0: allowed: 1 to 9"),
             (&["--nodes", "10"], "--nodes 10: allowed: 1 to 9"),

@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_taken_port_is_replaced() {
+    fn a_port_in_use_is_replaced_by_a_free_port() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let wanted = listener.local_addr().unwrap().port();
         let mut ports = Ports::default();

@@ -151,7 +151,7 @@ mod tests {
     use crate::ports::Ports;
 
     #[test]
-    fn a_server_whose_port_is_taken_after_its_selection_starts_on_another_port() {
+    fn a_server_retries_on_another_port_after_a_bind_conflict() {
         const LISTEN: &str = "import signal, socket, sys; s = socket.create_server(('127.0.0.1', int(sys.argv[1]))); signal.pause()";
         let directory = tempfile::TempDir::new().unwrap();
         std::fs::write(lock_file(directory.path()), "").unwrap();
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_ends_starts_again_after_longer_and_longer_pauses() {
+    fn an_exited_server_is_restarted_with_increasing_backoff() {
         let directory = tempfile::TempDir::new().unwrap();
         std::fs::write(lock_file(directory.path()), "").unwrap();
         let mut command = Command::new("/bin/sh");

@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn the_users_conf_wins_except_where_the_server_listens() {
+    fn user_conf_overrides_defaults_except_the_bind_address() {
         let classes = "spark.connect.grpc.interceptor.classes";
         let settings = with(&[
             ("spark.master", "local[7]"),
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn spark_gets_a_task_slot_for_the_reservation() {
+    fn local_spark_gets_an_extra_task_slot_for_the_reservation() {
         let conf = conf(&with(&[]), Path::new("/data/spark"), 1, 2, None);
         let cores: usize = conf["spark.default.parallelism"].parse().unwrap();
         assert_eq!(conf["spark.master"], format!("local[{}]", cores + 1));

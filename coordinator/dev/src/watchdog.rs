@@ -189,14 +189,14 @@ mod tests {
     }
 
     #[test]
-    fn a_signal_is_reported_as_one() {
+    fn exit_code_137_is_reported_as_signal_9() {
         let exited = |code: i32| describe(ExitStatus::from_raw(code << 8));
         assert_eq!(exited(137), "signal: 9");
         assert_eq!(exited(1), "exit status: 1");
     }
 
     #[test]
-    fn output_and_status_come_through() {
+    fn the_output_and_exit_status_of_the_child_are_captured() {
         let directory = TempDir::new().unwrap();
         let mut watched = shell(&directory, "echo out; echo err >&2; exit 7");
         let mut status = None;
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn the_whole_process_group_ends_with_the_starter() {
+    fn dropping_the_watchdog_handle_kills_the_whole_process_group() {
         let directory = TempDir::new().unwrap();
         let pids = directory.path().join("pids");
         // Starts a child process that ignores SIGTERM, and a grandchild.

@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_is_corrected_by_half_of_the_call() {
+    fn clock_skew_is_corrected_by_half_the_round_trip_time() {
         for (sent, received, node, ahead_ms, max_error_ms) in [
             (1_000, 1_000, 1_000, 0, 1),
             (1_000, 1_100, 1_050, 0, 51),

@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_mode_is_changed_by_no_command() {
+    fn the_suggested_settings_command_omits_the_session_mode() {
         let differing = [("session.mode", "ISOLATED"), ("scheduler.slots", "20")];
         assert_eq!(
             settings_set_command(differing.into_iter()).as_deref(),

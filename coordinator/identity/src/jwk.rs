@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_of_an_unknown_kind_leaves_the_others_in_force() {
+    fn an_unsupported_key_is_skipped_and_the_other_keys_are_loaded() {
         let [mut curve, ed] = known();
         curve["use"] = json!("sig");
         for unknown in [
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_for_encryption_are_none() {
+    fn encryption_keys_are_ignored() {
         let [encrypts, ed] = known();
         let set = json!({ "keys": [encrypts, ed] }).to_string();
         let read = PublicKeys::read(&set).unwrap();
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_set_of_keys_is_an_error() {
+    fn a_malformed_key_set_is_rejected() {
         for text in ["", "[]", "{}", r#"{"keys": {}}"#] {
             assert!(PublicKeys::read(text).is_err(), "{text}");
         }

@@ -266,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_counts_unless_the_provider_says_that_it_may_be_anothers() {
+    fn an_email_claim_is_accepted_unless_marked_unverified() {
         let provider = Provider::new(Jwt {
             user_claim: "email".to_owned(),
             ..Jwt::default()
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_key_that_was_withdrawn_counts_no_more() {
+    async fn a_token_signed_with_a_withdrawn_key_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("keys.json");
         let secret = Ed25519KeyPair::generate_pkcs8(&SystemRandom::new()).unwrap();

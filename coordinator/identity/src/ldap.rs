@@ -212,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_has_the_name_in_its_dn() {
+    fn the_group_name_is_the_unescaped_cn_of_its_dn() {
         for (dn, name) in [
             ("CN=Sales,OU=groups", Some("Sales")),
             (r"cn=a\,b\2Cc\C3\BC,ou=groups", Some("a,b,cü")),

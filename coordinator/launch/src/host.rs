@@ -328,7 +328,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_driver_from_before_a_restart_has_a_short_log_and_can_be_killed() {
+    async fn after_a_node_restart_a_driver_has_its_log_truncated_and_can_be_killed() {
         let directory = tempfile::tempdir().unwrap();
         let mut config = Config::default();
         config.node.data_dir = directory.path().to_owned();

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_batch_is_not_dead_while_its_program_outlives_the_driver() {
+    async fn termination_is_not_confirmed_while_a_program_outlives_its_driver() {
         let directory = tempfile::tempdir().unwrap();
         let mut config = libra_config::Config::default();
         config.node.data_dir = directory.path().to_owned();

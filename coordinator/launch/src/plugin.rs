@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_jar_is_found_whatever_its_directory_is_called() {
+    fn special_characters_in_a_jar_path_are_percent_encoded() {
         for (built, url) in [
             ("/srv/my data/x.jar", "file:/srv/my%20data/x.jar"),
             ("/a,b#c%20/ü.jar", "file:/a%2Cb%23c%2520/%C3%BC.jar"),

@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_machine_or_container_is_neither_seen_nor_rebooted() {
+    fn machine_ids_distinguish_a_reboot_from_another_host_or_container() {
         let [boot, namespace, host] = ["b", "n", "h"].map(str::to_owned);
         let here = Machine {
             boot,

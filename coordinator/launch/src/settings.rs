@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn defaults_are_read_as_spark_reads_them() {
+    fn spark_defaults_are_parsed_with_space_equals_and_colon_separators() {
         let conf = parse("# spark.x 1\nspark.a  -Db=c d\n spark.b = e:f\nspark.c:1").unwrap();
         assert_eq!(
             properties(&conf),
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_survive_the_file() {
+    fn special_characters_are_escaped_in_the_properties_file() {
         let conf = Conf::from([
             ("spark.a".to_owned(), " b=c:d\\e\nf ü".to_owned()),
             ("spark.odd key=".to_owned(), String::new()),

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_reason_is_the_line_that_says_most() {
+    fn the_failure_reason_is_the_most_specific_log_line() {
         for (log, expected) in [
             ("", ""),
             (

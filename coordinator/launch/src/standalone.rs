@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn each_master_has_a_submission_server() {
+    fn each_master_address_maps_to_a_rest_submission_url() {
         let server = |host: &str, port: u16| format!("http://{host}:{port}/v1/submissions");
         let two = servers(&launch("spark://a:7077,b:7078", &[]));
         assert_eq!(two, [server("a", 6066), server("b", 6066)]);
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_of_a_master_are_understood() {
+    fn master_responses_map_to_driver_states() {
         let of = |json: &str| serde_json::from_str::<Answer>(json).unwrap();
         let gone = |text: &str| DriverState::Gone(text.to_owned());
         let ended = |text: &str| DriverState::Ended(text.to_owned());

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_exact_grants_of_a_refusal_count() {
+    fn a_denial_message_matches_only_the_exact_grants_it_lists() {
         let message = "to run: GRANT SELECT ON a.b.cd TO bob; GRANT PATH ON 's3a://in' TO `Ann`; GRANT CODE TO bob";
         for (privilege, object, to, expected) in [
             ("SELECT", "a.b.cd", "bob", true),

@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_has_the_exact_texts_and_the_named_groups() {
+    fn the_local_copy_preserves_ranger_documents_and_their_group_names() {
         let roles =
             r#"{"roleVersion": 2, "rangerRoles": [{"name": "r", "groups": [{"name": "hr"}]}]}"#;
         let policies = policies().to_string();
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_no_copy() {
+    fn invalid_ranger_documents_are_rejected() {
         for part in [Part::Policies, Part::Roles, Part::Tags] {
             for text in ["", "{}", "[]", "<html>Login</html>"] {
                 assert!(check(part, "hive", text).is_err(), "{part:?} {text}");

@@ -418,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_is_only_known_as_a_group_means_the_group() {
+    fn a_grantee_known_only_as_a_group_resolves_to_the_group() {
         for (to, meant, warning) in [
             ("analysts", "group analysts", ""),
             ("GROUP analysts", "group analysts", ""),
@@ -440,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn a_revoke_that_takes_nothing_away_names_what_still_gives_the_privilege() {
+    fn an_ineffective_revoke_fails_and_names_the_source_of_the_privilege() {
         for (granted, revoked, named) in [
             (
                 "SELECT ON SCHEMA s TO group analysts",
@@ -502,7 +502,7 @@ mod tests {
     }
 
     #[test]
-    fn a_revoke_that_takes_a_grant_away_succeeds_and_says_what_stays() {
+    fn a_successful_revoke_warns_about_remaining_grants() {
         let (own, of_group) = (
             asked("SELECT ON s.t TO alice"),
             asked("SELECT ON s.t TO analysts"),
@@ -518,7 +518,7 @@ mod tests {
     }
 
     #[test]
-    fn a_narrower_grant_does_not_keep_a_revoked_privilege() {
+    fn a_revoke_reports_a_remaining_narrower_grant_as_partial() {
         for (wide, narrow) in [
             ("SELECT ON SCHEMA s TO bob", "SELECT ON s.v TO everyone"),
             (

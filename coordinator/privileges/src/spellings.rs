@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_guess_has_a_warning() {
+    fn a_guessed_catalog_or_letter_case_produces_a_warning() {
         for (written, is_catalog_a_guess, name, warns) in [
             ("HR.Pay", false, "spark_catalog.hr.pay", false),
             ("hr.pay", true, "spark_catalog.hr.pay", true),
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_revocation_names_each_stored_spelling() {
+    fn a_revoke_covers_each_stored_spelling_of_the_name() {
         let both = [on("c.hr.pay"), on("c.hr.PAY")];
         for granted in [&both[..1], &both[1..], &both[..]] {
             let canonical = AskedGrant::of_statement(on("c.hr.pay"), &[], false).unwrap();

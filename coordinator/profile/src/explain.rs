@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_under_a_policy_has_its_steps_and_says_why_it_has_no_numbers() {
+    fn a_redacted_plan_lists_its_steps_and_explains_the_missing_metrics() {
         let mut plan = join();
         for operator in plan.as_array_mut().unwrap() {
             *operator = with(
@@ -436,7 +436,7 @@ mod tests {
 
     /// The plug-in's tests read the same file.
     #[test]
-    fn the_report_is_as_in_the_examples() {
+    fn the_profile_report_matches_the_example_file() {
         let path = concat!(
             env!("CARGO_MANIFEST_DIR"),
             "/../../proto/plugin/profile.json"
@@ -472,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sentence_says_where_the_time_went_and_why() {
+    fn the_summary_names_the_slowest_step_and_its_cause() {
         let uneven = json!({
             "tasks": 200,
             "longestTask": {"timeMs": 40_000, "rows": 9_000_000, "bytes": 90_000_000},
@@ -547,7 +547,7 @@ mod tests {
     }
 
     #[test]
-    fn a_join_with_many_matches_is_named() {
+    fn a_join_that_multiplies_rows_gets_a_remark() {
         let mut plan = join();
         plan[4]["rows"] = json!(400_000_000);
         let profile = profile(10_000, &plan, &[stage(3, 9_000)]);
@@ -558,7 +558,7 @@ mod tests {
     }
 
     #[test]
-    fn operators_are_in_words() {
+    fn spark_operators_are_described_in_plain_words() {
         let cases = [
             ("Scan csv ", "", "reading rows"),
             ("Filter", " (price#3 > 5)", "filtering"),

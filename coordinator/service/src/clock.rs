@@ -89,7 +89,7 @@ mod tests {
 
     /// Columns: description, the registry's time (ms), seconds since the start, expected time (ms).
     #[test]
-    fn time_goes_on_behind_a_registry_that_is_ahead_and_a_little_slower() {
+    fn the_clock_advances_slightly_slower_from_a_registry_time_in_the_future() {
         let rows = [
             ("ahead of all", 600_000, 0, 600_000),
             ("nothing was committed since", 600_000, 16, 615_000),
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn uptime_goes_on_as_time_does() {
+    fn uptime_advances_with_elapsed_time() {
         let (began, uptime) = (Instant::now(), uptime_ms());
         assert!(uptime > 0);
         while began.elapsed() < Duration::from_millis(20) {
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wall_clock_that_is_not_behind_is_what_counts() {
+    fn the_clock_uses_the_later_of_wall_time_and_registry_time() {
         let clock = CommandClock::default();
         let before = now_ms();
         assert!(clock.now_ms(before / 2) >= before);

@@ -82,7 +82,7 @@ fn reason(answer: Result<(), RenewError>) -> String {
 }
 
 #[tokio::test]
-async fn a_full_disk_keeps_no_lease() {
+async fn lease_renewal_fails_when_the_disk_is_full() {
     let single = SingleNode::start(u64::MAX).await;
     let deadline = Instant::now() + LIMIT;
     while !single.node.handle().is_disk_full() {
@@ -98,7 +98,7 @@ async fn a_full_disk_keeps_no_lease() {
 }
 
 #[tokio::test]
-async fn only_a_registered_node_that_stays_comes_back() {
+async fn an_unregistered_or_leaving_node_cannot_rejoin() {
     let single = SingleNode::start(0).await;
     let (lease, identity) = (&single.lease, &single.identity);
     let first = identity.boot_id();
@@ -127,7 +127,7 @@ async fn only_a_registered_node_that_stays_comes_back() {
 }
 
 #[tokio::test]
-async fn what_the_leader_told_is_known_where_nobody_counts() {
+async fn a_node_stores_the_unreachable_servers_reported_by_the_leader() {
     let single = SingleNode::start(0).await;
     let leases = NodeLeases::new(single.node.handle());
     assert_eq!(leases.unreachable(), []);

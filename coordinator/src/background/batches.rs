@@ -318,7 +318,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn useless_files_and_the_oldest_beyond_the_limit_are_deleted() {
+    fn unneeded_files_and_the_oldest_files_over_the_limit_are_deleted() {
         let file = |batch: u64, minutes: u64, length: u64| StoredBatchFile {
             key: BatchFileKey::Log(BatchId(batch), 1),
             length,

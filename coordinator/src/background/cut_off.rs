@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_is_lost_once_it_has_been_out_of_reach_for_long() {
+    fn a_server_is_lost_only_after_a_long_continuous_outage() {
         let mut outages = Outages::default();
         let start = Instant::now();
         let down = |names: &[&str]| names.iter().map(|n| (*n).to_owned()).collect();

@@ -123,7 +123,7 @@ mod tests {
     use super::BackgroundTasks;
 
     #[tokio::test]
-    async fn a_task_that_returns_is_noticed() {
+    async fn an_exited_background_task_is_reported_by_name() {
         let mut tasks = BackgroundTasks::default();
         tasks.spawn("works", std::future::pending());
         tasks.spawn("returns", async {});

@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_round_comes_soon_only_after_one_in_which_all_went_well_and_more_is_left() {
+    fn the_pause_is_short_only_after_a_full_round_without_failures() {
         let pause = |replicated, failed| {
             let round = Round {
                 found: MAX_REPAIRS,
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_round_looks_at_everything_once_and_the_next_goes_on_behind_it() {
+    fn a_scan_resumes_at_its_last_position_and_wraps_around_once() {
         let mut scan = Scan::new();
         let next = |job: u64| Some(JobId(job));
         scan.begin_round();
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn another_target_is_tried_after_a_failure_and_it_is_forgiven() {
+    fn a_failed_target_is_avoided_until_its_failures_decay() {
         let mut scan = Scan::new();
         let target = |scan: &Scan, of: &[u64]| scan.choose_target(&found(of)).map(|node| node.0);
         assert_eq!(target(&scan, &[]), None);

@@ -562,7 +562,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_statements_that_leave_their_session_unchanged_are_left_behind() {
+    fn a_move_leaves_behind_only_statements_that_do_not_change_the_session() {
         let sql = |code: &str| StatementRecord {
             code: code.to_owned(),
             ..StatementRecord::default()

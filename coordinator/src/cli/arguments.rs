@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_declaration_is_sound() {
+    fn the_cli_definition_passes_the_clap_assertions() {
         Cli::command().debug_assert();
     }
 }

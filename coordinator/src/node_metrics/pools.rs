@@ -93,7 +93,7 @@ mod tests {
     use libra_config::default_pools;
 
     #[test]
-    fn the_guides_pools_on_ten_slots() {
+    fn the_default_pools_split_ten_slots_into_the_documented_shares() {
         let mut registry = Registry::default();
         let settings = Settings {
             slots: 10,

@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_stores_classes_are_prometheus_buckets() {
+    fn fsync_times_are_exported_as_a_prometheus_histogram() {
         let times = SyncTimes {
             count: 7,
             total: Duration::from_millis(1_500),

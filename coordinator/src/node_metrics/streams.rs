@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn users_who_invent_names_of_streams_get_a_limited_number_of_labels() {
+    fn stream_name_labels_are_limited_per_user_and_in_total() {
         let mut labels = Labels::default();
         let mut granted = |user: &str, names: std::ops::Range<u32>, now_ms| {
             labels.forget_unused(now_ms);

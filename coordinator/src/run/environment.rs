@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_name_is_not_replaced_by_the_address_it_resolves_to() {
+    async fn an_advertised_host_name_is_not_resolved_to_an_ip_address() {
         let (public, port) = bound("localhost:0", None).await;
         assert_eq!(public.to_string(), format!("localhost:{port}"));
         let (public, _) = bound("127.0.0.1:0", Some("libra.example:1")).await;
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_goes_by_the_address_that_its_peers_have_for_it() {
+    async fn a_node_advertises_its_peer_list_address_if_equivalent() {
         for (listed, public, same) in [
             ("localhost:1", "localhost:1", true),
             ("LocalHost.:1", "localhost:1", true),

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_registry_that_refuses_at_once_is_not_asked_all_the_time() {
+    async fn failed_drain_proposals_are_retried_with_a_pause() {
         let (drained, attempts) =
             drained(|_| Proposed::Unknown("the disk is full".to_owned())).await;
         assert_eq!(drained, None);
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_start_that_is_not_yet_registered_is_waited_for() {
+    async fn a_drain_is_retried_on_stale_boot_but_not_on_unknown_node() {
         let applied = || Proposed::Applied(Box::default());
         let (result, attempts) = drained(|turn| match turn {
             3 => applied(),

@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_one_flat_object_with_the_fields_of_its_spans() {
+    fn a_log_line_is_flat_json_with_its_span_fields() {
         let lines = lines(|| {
             let outer = tracing::info_span!("request", request_id = "r-1", job_id = "job-1");
             let _outer = outer.enter();
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn no_field_takes_the_place_of_the_lines_own() {
+    fn event_fields_do_not_overwrite_reserved_log_fields() {
         let lines = lines(|| tracing::warn!(node = 9, level = "x", message_ = true, "up"));
         assert_eq!(lines[0]["node"], 7);
         assert_eq!(lines[0]["level"], "WARN");

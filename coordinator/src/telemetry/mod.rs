@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_default_filter_is_the_configurations() {
+    fn the_default_log_filter_is_info_with_quieter_libraries() {
         let log = Config::default().log;
         let mut shown: Vec<_> = filter(&log)
             .to_string()

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_crash_is_followed_by_another_start() {
+    fn exits_are_classified_as_planned_or_crashed() {
         for code in [0, 2, 70] {
             let outcome = Outcome::of(Some(code), None, true, false);
             assert_eq!(outcome, Outcome::Planned(code as u8));
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn five_crashes_within_a_minute_end_the_watchdog() {
+    fn the_watchdog_exits_after_five_crashes_within_a_minute() {
         let mut crashes = Crashes::default();
         let mut at = |seconds| crashes.next(Outcome::Crashed(137), Duration::from_secs(seconds));
         let restart = |ms| Next::Restart(Duration::from_millis(ms));

@@ -14,7 +14,7 @@ const EPOCH: Epoch = Epoch(3);
 
 /// Splits and decodes an Arrow IPC stream, and shortens it to 3 rows.
 pub fn arrow(bytes: &[u8]) {
-    if let Ok(split) = ipc::split(&Bytes::replica_from_slice(bytes)) {
+    if let Ok(split) = ipc::split(&Bytes::copy_from_slice(bytes)) {
         let _ = ipc::schema(&split);
         let _ = ipc::decode(&split);
         let _ = ipc::cut(&split, 3);

@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn signs_are_kept_until_cleared_and_changes_are_told_once() {
+    fn a_status_is_kept_until_cleared_and_each_change_notifies_once() {
         let live = LiveStatuses::default();
         let mut changed = live.subscribe();
         let job = JobId(1);
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn the_board_is_bounded() {
+    fn the_number_of_live_statuses_is_bounded() {
         let live = LiveStatuses::default();
         for job in 0..=MAX_STATEMENTS as u64 {
             live.progress(JobId(job), 1, 2);
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_say_is_shown_and_not_told_on() {
+    fn statuses_from_peers_are_visible_but_not_forwarded() {
         let live = LiveStatuses::default();
         let (mut changed, mut own) = (live.subscribe(), live.subscribe_own());
         let apply = |whole, updates: &[(u64, Option<LiveStatus>)]| {
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_statement_that_moves_shows_the_signs_of_where_it_runs() {
+    fn a_moved_statement_shows_the_status_from_its_current_node() {
         let live = LiveStatuses::default();
         let job = JobId(1);
         live.progress(job, 1, 9);

@@ -336,7 +336,7 @@ fn bad_headers() -> Vec<Case> {
 }
 
 #[tokio::test]
-async fn every_bad_input_is_refused_with_its_reason_and_leaves_no_trace() {
+async fn invalid_requests_are_rejected_with_a_reason_and_change_no_state() {
     let node = TestNode::isolated().await;
     // Create the session `default` and the statement `job-1`, so that each case has only one mistake.
     node.client.submit("a").await;

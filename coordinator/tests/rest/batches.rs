@@ -224,7 +224,7 @@ async fn a_program_runs_once_though_two_drivers_start() {
 
 /// A batch ends if its driver seems to be silent for long.
 #[tokio::test]
-async fn strangers_cannot_make_a_driver_look_silent() {
+async fn reports_with_a_wrong_secret_or_driver_do_not_affect_liveness() {
     let node = TestNode::shared().await;
     let id = start_batch(&node).await;
     let last_report = || node.service.last_batch_report(id.parse().unwrap());
@@ -241,7 +241,7 @@ async fn strangers_cannot_make_a_driver_look_silent() {
 }
 
 #[tokio::test]
-async fn a_cancel_ends_a_batch_whose_log_no_node_takes() {
+async fn a_cancel_ends_a_batch_that_waits_for_log_replication() {
     let node = TestNode::shared().await;
     let id = start_batch(&node).await;
     put_log(&node, &id, 0, "first\n").await;
@@ -264,7 +264,7 @@ async fn a_cancel_ends_a_batch_whose_log_no_node_takes() {
 }
 
 #[tokio::test]
-async fn a_repeated_request_gets_the_same_batch() {
+async fn the_same_idempotency_key_returns_the_same_batch() {
     let node = TestNode::shared().await;
     let key = [("idempotency-key", "k-1")];
     let send = async |body: &str| node.client.post_with(BATCHES, body, &key).await;
@@ -290,7 +290,7 @@ async fn a_repeated_request_gets_the_same_batch() {
 }
 
 #[tokio::test]
-async fn a_cancel_reaches_the_driver_and_a_failure_says_why() {
+async fn a_batch_ends_as_cancelled_or_failed_when_its_driver_reports_the_exit() {
     let node = TestNode::shared().await;
     let ids = [start_batch(&node).await, start_batch(&node).await];
     let running = json!({ "driver": "d", "phase": "running" });
@@ -335,7 +335,7 @@ async fn a_cancel_reaches_the_driver_and_a_failure_says_why() {
 }
 
 #[tokio::test]
-async fn refusals_name_the_field_its_value_and_what_is_allowed() {
+async fn an_invalid_batch_is_rejected_with_field_value_and_allowed_values() {
     let node = TestNode::shared().await;
     for (body, field, value, allowed) in [
         (json!({ "file": "" }), "file", "", "uploaded file"),
@@ -445,7 +445,7 @@ async fn grant_code_to_bob(admin: &Client) {
 }
 
 #[tokio::test]
-async fn only_who_may_run_code_can_submit_programs() {
+async fn submitting_a_batch_requires_the_code_privilege_with_authorization_on() {
     let node = TestNode::with_users().await;
     let bob = node.user("bob").await;
     let reader = node.user_with_role("bob", "reader").await;
@@ -467,7 +467,7 @@ async fn only_who_may_run_code_can_submit_programs() {
 }
 
 #[tokio::test]
-async fn a_program_beside_the_coordinator_needs_code_while_authorization_is_off() {
+async fn a_program_on_the_coordinator_host_needs_a_code_grant_with_authorization_off() {
     for master in ["yarn", "k8s://https://127.0.0.1:1"] {
         let mut config = guarded();
         config.batches.master = Some(master.to_owned());

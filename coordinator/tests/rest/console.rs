@@ -32,7 +32,7 @@ pub(crate) async fn send(
 }
 
 #[tokio::test]
-async fn all_pages_are_there_for_browsers_only() {
+async fn console_pages_are_served_only_to_browsers() {
     let node = TestNode::shared().await;
     node.client.submit("SELECT 1").await;
     for path in [
@@ -112,7 +112,7 @@ async fn only_assets_with_the_current_hash_are_cached() {
 }
 
 #[tokio::test]
-async fn errors_are_pages_for_browsers_and_problems_for_programs() {
+async fn errors_are_html_in_the_console_and_problem_json_in_the_api() {
     let node = TestNode::shared().await;
     for (path, status, said) in [
         ("/nothing", 404, "there is nothing at this path"),
@@ -136,7 +136,7 @@ async fn errors_are_pages_for_browsers_and_problems_for_programs() {
 }
 
 #[tokio::test]
-async fn a_failed_statement_shows_its_error_in_lists_and_its_result_can_be_downloaded() {
+async fn the_console_lists_statement_errors_and_offers_result_downloads() {
     let node = TestNode::shared().await;
     let client = &node.client;
     let hostile = "SELECT '<script>alert(1)</script>' FROM nowhere";
@@ -188,7 +188,7 @@ async fn a_failed_statement_shows_its_error_in_lists_and_its_result_can_be_downl
 }
 
 #[tokio::test]
-async fn the_overview_shows_system_failures_but_no_mistakes_of_users() {
+async fn the_overview_shows_system_failures_but_not_user_errors() {
     let node = TestNode::shared().await;
     let client = &node.client;
     node.fail(client.submit("SELECT * FROM nowhere").await)
@@ -220,7 +220,7 @@ async fn the_overview_shows_system_failures_but_no_mistakes_of_users() {
 }
 
 #[tokio::test]
-async fn a_statements_page_begins_with_its_text_and_its_rows_or_error() {
+async fn the_statement_page_starts_with_the_sql_and_its_result_or_error() {
     let node = TestNode::shared().await;
     let (failed, succeeded) = (
         node.client.submit("SELECT x").await,
@@ -246,7 +246,7 @@ async fn a_statements_page_begins_with_its_text_and_its_rows_or_error() {
 }
 
 #[tokio::test]
-async fn a_waiting_statement_says_what_it_waits_for() {
+async fn the_page_of_a_queued_statement_shows_the_wait_reason() {
     let node = TestNode::shared().await;
     for _ in 0..4 {
         node.client.submit("SELECT 1").await;
@@ -264,7 +264,7 @@ async fn a_waiting_statement_says_what_it_waits_for() {
 }
 
 #[tokio::test]
-async fn pools_and_settings_are_changed_by_forms_of_this_site_only() {
+async fn forms_change_pools_and_settings_unless_sent_cross_site() {
     let node = TestNode::shared().await;
     let client = &node.client;
     let pool = "weight=5&minShare=1&maxRunning=&schedulingMode=FIFO&state=paused\
@@ -303,7 +303,7 @@ async fn pools_and_settings_are_changed_by_forms_of_this_site_only() {
 }
 
 #[tokio::test]
-async fn a_form_changes_only_what_was_edited() {
+async fn a_form_changes_only_the_edited_fields() {
     let node = TestNode::shared().await;
     let client = &node.client;
     page(client, "/pools?change=default")
@@ -328,7 +328,7 @@ async fn a_form_changes_only_what_was_edited() {
 }
 
 #[tokio::test]
-async fn a_pool_is_made_and_removed_on_its_page() {
+async fn the_pools_page_creates_and_removes_a_pool() {
     let node = TestNode::shared().await;
     let client = &node.client;
     let fields =
@@ -355,7 +355,7 @@ async fn a_pool_is_made_and_removed_on_its_page() {
 }
 
 #[tokio::test]
-async fn a_token_is_made_on_its_page_and_shown_once() {
+async fn a_token_created_in_the_console_is_shown_only_once() {
     let node = TestNode::shared().await;
     let made = send(
         &node.client,
@@ -378,7 +378,7 @@ async fn a_token_is_made_on_its_page_and_shown_once() {
 }
 
 #[tokio::test]
-async fn every_setting_says_what_it_means_takes_and_is_by_default() {
+async fn the_settings_page_shows_description_default_and_allowed_values() {
     let node = TestNode::shared().await;
     let page = page(&node.client, "/settings").await;
     let slots = page
@@ -407,7 +407,7 @@ async fn every_setting_says_what_it_means_takes_and_is_by_default() {
 }
 
 #[tokio::test]
-async fn everybody_sees_what_the_api_would_show_them() {
+async fn console_pages_show_only_data_that_the_role_may_see() {
     let node = TestNode::with_users().await;
     let stranger = node.client.with_token(String::new());
     stranger
@@ -476,7 +476,7 @@ async fn the_live_stream_reports_changes() {
 }
 
 #[tokio::test]
-async fn the_editor_hears_that_spark_did_not_answer() {
+async fn the_editor_name_lookup_returns_504_when_spark_does_not_respond() {
     let node = TestNode::shared().await;
     let names = node.client.get("/sql/names?session=default&in=[]").await;
     names.assert_problem(504, "deadline-exceeded");
@@ -484,7 +484,7 @@ async fn the_editor_hears_that_spark_did_not_answer() {
 }
 
 #[tokio::test]
-async fn the_overview_counts_the_same_statements_in_its_tile_and_below() {
+async fn the_overview_tile_and_list_stay_consistent_under_concurrent_submits() {
     let node = TestNode::shared().await;
 
     let work = async {

@@ -60,7 +60,7 @@ async fn routes_support_allow_head_and_options() {
 }
 
 #[tokio::test]
-async fn request_ids_are_taken_over_or_made() {
+async fn a_request_id_is_echoed_if_valid_and_otherwise_generated() {
     let node = TestNode::shared().await;
     let client = &node.client;
     let taken = client

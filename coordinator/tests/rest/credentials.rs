@@ -83,7 +83,7 @@ const OTHER_HEADERS: [&str; 8] = [
 ];
 
 #[tokio::test]
-async fn a_public_node_requires_tokens_even_if_its_cluster_has_run_without() {
+async fn a_public_node_requires_tokens_even_after_anonymous_use() {
     let mut config = Config::default();
     let http = "10.0.0.1:8080".parse().unwrap();
     config.node.listen.insert(Port::Http, http);
@@ -106,7 +106,7 @@ async fn a_public_node_requires_tokens_even_if_its_cluster_has_run_without() {
 }
 
 #[tokio::test]
-async fn the_bootstrap_token_counts_only_after_its_commit() {
+async fn the_bootstrap_token_is_accepted_only_after_it_is_committed() {
     let mut config = Config::default();
     let http = "10.0.0.1:8080".parse().unwrap();
     config.node.listen.insert(Port::Http, http);
@@ -168,7 +168,7 @@ async fn until_refused(client: &Client, path: &str) {
 }
 
 #[tokio::test]
-async fn an_expired_token_reaches_only_its_statements_for_a_grace_period() {
+async fn an_expired_token_can_access_only_its_statements_during_the_grace_period() {
     let mut config = guarded();
     config.security.expired_grace = Duration::from_secs(4);
     let node = TestNode::with(config).await;
@@ -220,7 +220,7 @@ async fn revoking_a_token_ends_its_streams_polls_and_statements() {
 }
 
 #[tokio::test]
-async fn guesses_of_other_peoples_jobs_show_in_the_audit_and_a_flood_does_not_fill_it() {
+async fn denied_job_lookups_are_audited_and_unauthenticated_floods_are_capped() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("audit.log");
     let mut config = guarded();
@@ -255,7 +255,7 @@ async fn guesses_of_other_peoples_jobs_show_in_the_audit_and_a_flood_does_not_fi
 
 /// `LIBRA_TEST_REPEATS` sets the number of credentials that are tried.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_changed_credential_lets_nobody_in() {
+async fn a_tampered_credential_is_rejected() {
     let issuer = Issuer::new("k");
     let node = TestNode::with(issuer.config()).await;
     let revoked = node.user("revoked").await;

@@ -25,7 +25,7 @@ async fn share_per_user(admin: &Client) {
 }
 
 #[tokio::test]
-async fn each_user_has_a_default_of_their_own_on_every_path() {
+async fn with_per_user_sharing_each_user_has_a_separate_default_session() {
     let node = TestNode::start_as(Mode::Shared, HttpOptions::default(), guarded()).await;
     let admin = node.user_with_role("root", "admin").await;
     let (ann, bob) = (node.user("ann").await, node.user("bob").await);
@@ -81,7 +81,7 @@ async fn each_user_has_a_default_of_their_own_on_every_path() {
 }
 
 #[tokio::test]
-async fn after_a_change_a_user_with_state_is_told_and_a_key_finds_its_statement() {
+async fn a_sharing_change_reports_a_session_reset_and_keeps_idempotency_keys() {
     let node = TestNode::with(guarded()).await;
     let admin = node.user_with_role("root", "admin").await;
     let ann = node.user("ann").await;
@@ -107,7 +107,7 @@ async fn after_a_change_a_user_with_state_is_told_and_a_key_finds_its_statement(
 }
 
 #[tokio::test]
-async fn with_a_server_per_user_all_sessions_of_a_user_run_there_and_no_others() {
+async fn with_server_per_user_only_sessions_of_the_same_user_share_a_server() {
     let mut config = guarded();
     config.spark.launch.master = Some("local[1]".to_owned());
     let node = TestNode::start_as(Mode::Shared, HttpOptions::default(), config).await;

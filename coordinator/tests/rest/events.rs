@@ -91,7 +91,7 @@ impl Stream {
 }
 
 #[tokio::test]
-async fn a_statement_is_followed_to_its_end() {
+async fn the_event_stream_reports_state_and_progress_until_the_statement_ends() {
     let node = TestNode::shared().await;
     node.client.submit("SELECT 1").await;
     let mut stream = Stream::open(&node, 1, None).await;

@@ -24,7 +24,7 @@ async fn node() -> TestNode {
 }
 
 #[tokio::test]
-async fn a_statement_is_found_after_its_result_has_gone() {
+async fn a_statement_stays_in_the_history_after_its_result_expires() {
     let node = node().await;
     let found = node
         .client
@@ -52,7 +52,7 @@ async fn a_statement_is_found_after_its_result_has_gone() {
 }
 
 #[tokio::test]
-async fn lists_go_on_from_the_registry_into_the_history() {
+async fn statement_lists_merge_the_registry_and_the_history() {
     let node = node().await;
     for (query, expected) in [
         ("", &["job-3", "job-2", "job-1"][..]),
@@ -77,7 +77,7 @@ async fn lists_go_on_from_the_registry_into_the_history() {
 }
 
 #[tokio::test]
-async fn a_list_shows_one_moment_whatever_ends_meanwhile() {
+async fn a_list_is_a_consistent_snapshot_while_statements_finish() {
     let node = node().await;
     let later = u64::MAX >> 2;
     // As if both statements had ended after the registry was read for the list, and job-4 was also submitted after

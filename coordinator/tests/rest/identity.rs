@@ -20,7 +20,7 @@ async fn me(node: &TestNode, token: &str) -> Answer {
 }
 
 #[tokio::test]
-async fn a_token_for_a_user_of_libra_itself_opens_nothing() {
+async fn a_token_for_a_reserved_user_name_is_rejected_with_401() {
     let issuer = Issuer::new("k");
     let node = TestNode::with(issuer.config()).await;
     for name in ["admin", "bootstrap", "anonymous", "libra"] {
@@ -49,7 +49,7 @@ async fn a_token_for_a_user_of_libra_itself_opens_nothing() {
 }
 
 #[tokio::test]
-async fn a_key_rotation_admits_new_tokens_and_ends_old_ones() {
+async fn after_key_rotation_new_tokens_are_accepted_and_old_tokens_rejected() {
     let (old, new) = (Issuer::new("old"), Issuer::new("new"));
     let mut config = old.config();
     config.security.authentication = Some(vec![Authentication::Jwt]);
@@ -72,7 +72,7 @@ async fn a_key_rotation_admits_new_tokens_and_ends_old_ones() {
 
 /// Browsers silently drop cookies of more than 4 KiB.
 #[tokio::test]
-async fn people_log_in_with_a_token_that_is_too_long_for_a_cookie() {
+async fn login_exchanges_an_oversized_jwt_for_a_short_cookie() {
     let issuer = Issuer::new("k");
     let groups: Vec<_> = (0..1_000).map(|n| format!("group-{n:04}")).collect();
     let long = issuer.token(json!({ "sub": "alice", "groups": groups }));
@@ -103,7 +103,7 @@ async fn people_log_in_with_a_token_that_is_too_long_for_a_cookie() {
 }
 
 #[tokio::test]
-async fn two_administrators_who_revoke_each_others_token_leave_one() {
+async fn concurrent_revocations_keep_the_last_administrator_token() {
     let node = TestNode::with(guarded()).await;
     let ann = node.user_with_role("ann", "admin").await;
     let ben = node.user_with_role("ben", "admin").await;
@@ -117,7 +117,7 @@ async fn two_administrators_who_revoke_each_others_token_leave_one() {
 }
 
 #[tokio::test]
-async fn an_old_page_does_not_act_as_whoever_has_logged_in_since() {
+async fn a_page_opened_by_a_previous_user_is_rejected_with_409() {
     let node = TestNode::with(guarded()).await;
     let cookie = node.user("bob").await.cookie();
     let submit = async |page_user: &str| {
@@ -148,7 +148,7 @@ async fn an_old_page_does_not_act_as_whoever_has_logged_in_since() {
 }
 
 #[tokio::test]
-async fn a_user_of_the_provider_gets_groups_of_libra_and_can_be_disabled() {
+async fn a_jwt_user_can_join_local_groups_and_be_disabled() {
     let issuer = Issuer::new("k");
     let node = TestNode::with(issuer.config()).await;
     let jwt = issuer.token(json!({ "sub": "ann", "groups": ["staff"] }));

@@ -8,7 +8,7 @@ use crate::rest::node::{TestNode, operator};
 const SESSIONS: &str = "/api/v1/sessions";
 
 #[tokio::test]
-async fn sessions_are_made_listed_and_closed() {
+async fn sessions_are_created_listed_and_closed() {
     let node = TestNode::isolated().await;
     let client = &node.client;
     let body = json!({
@@ -77,7 +77,7 @@ async fn sessions_are_made_listed_and_closed() {
 }
 
 #[tokio::test]
-async fn a_submit_right_after_a_delete_opens_the_session_anew() {
+async fn a_submit_right_after_a_delete_reopens_the_session() {
     let node = TestNode::isolated().await;
 
     node.client.query_in("a").await.assert_status(202);
@@ -116,7 +116,7 @@ async fn a_closing_session_does_not_count_against_the_limit() {
 }
 
 #[tokio::test]
-async fn a_submit_makes_and_reopens_its_session() {
+async fn a_submit_creates_or_reopens_its_session() {
     let node = TestNode::isolated().await;
     let client = &node.client;
     let uri = "/api/v1/sessions/user-alice/statements?wait=0";
@@ -154,7 +154,7 @@ async fn a_submit_makes_and_reopens_its_session() {
 }
 
 #[tokio::test]
-async fn the_same_key_makes_one_session() {
+async fn the_same_idempotency_key_returns_the_same_session() {
     let node = TestNode::isolated().await;
     let key = [("idempotency-key", "k")];
     let first = node
@@ -174,7 +174,7 @@ async fn the_same_key_makes_one_session() {
 }
 
 #[tokio::test]
-async fn the_first_server_that_is_added_does_not_replace_those_of_the_file() {
+async fn adding_the_first_server_keeps_the_configured_servers() {
     let node = TestNode::isolated().await;
     let caller = operator();
     let request = |connection: &str| libra_proto::admin::AddServerRequest {

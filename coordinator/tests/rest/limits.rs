@@ -14,7 +14,7 @@ use crate::rest::client::{Client, SUBMIT, request};
 use crate::rest::node::TestNode;
 
 #[tokio::test]
-async fn queue_and_texts_are_bounded() {
+async fn submits_over_the_queue_or_sql_size_limits_are_rejected() {
     let node = TestNode::shared().await;
     for _ in 0..5 {
         node.client.submit("SELECT 1").await;
@@ -39,7 +39,7 @@ async fn queue_and_texts_are_bounded() {
 }
 
 #[tokio::test]
-async fn a_statement_as_long_as_allowed_is_accepted_however_its_body_is_escaped() {
+async fn json_escapes_do_not_count_against_the_statement_size_limit() {
     let mut config = Config::default();
     config.limits.code_bytes = 1_000;
     config.limits.body_bytes = 1_100;
@@ -71,7 +71,7 @@ async fn a_statement_as_long_as_allowed_is_accepted_however_its_body_is_escaped(
 }
 
 #[tokio::test]
-async fn a_body_without_a_content_type_is_taken_if_it_is_json() {
+async fn a_json_body_without_a_content_type_is_accepted() {
     let node = TestNode::shared().await;
     let untyped = request(Method::POST, SUBMIT, &[], r#"{"code":"SELECT 1"}"#);
     node.client.send(untyped).await.assert_status(202);
@@ -83,7 +83,7 @@ async fn a_body_without_a_content_type_is_taken_if_it_is_json() {
 }
 
 #[tokio::test]
-async fn bodies_headers_uris_and_streams_are_bounded() {
+async fn requests_over_the_size_or_concurrency_limits_are_rejected() {
     let options = HttpOptions {
         header_bytes: 1_000,
         ..HttpOptions::default()
@@ -138,7 +138,7 @@ async fn bodies_headers_uris_and_streams_are_bounded() {
 }
 
 #[tokio::test]
-async fn a_request_has_a_deadline() {
+async fn a_request_past_its_deadline_returns_504() {
     let options = HttpOptions {
         request_deadline: Duration::from_millis(200),
         ..HttpOptions::default()
@@ -154,7 +154,7 @@ async fn a_request_has_a_deadline() {
 }
 
 #[tokio::test]
-async fn a_draining_node_takes_nothing_new_and_wakes_who_waits() {
+async fn a_draining_node_rejects_submits_and_ends_long_polls() {
     let node = TestNode::shared().await;
     node.client.submit("SELECT 1").await;
     let begin = Instant::now();
@@ -181,7 +181,7 @@ async fn a_draining_node_takes_nothing_new_and_wakes_who_waits() {
 }
 
 #[tokio::test]
-async fn without_a_leader_503_but_stale_reads_work() {
+async fn without_a_leader_requests_return_503_but_stale_reads_succeed() {
     let node = TestNode::shared().await;
     let client = node.client.clone();
     client.submit("SELECT 1").await;

@@ -37,7 +37,7 @@ async fn send_form(node: &TestNode, uri: &str, headers: &[(&str, &str)], form: &
 }
 
 #[tokio::test]
-async fn a_cookie_counts_like_a_token_for_pages_of_this_server_only() {
+async fn a_cookie_authenticates_writes_only_from_the_same_origin() {
     let node = TestNode::with(guarded()).await;
     let cookie = node.user("alice").await.cookie();
     let bob = format!("Bearer {}", node.user("bob").await.token);
@@ -87,7 +87,7 @@ async fn a_cookie_counts_like_a_token_for_pages_of_this_server_only() {
 }
 
 #[tokio::test]
-async fn the_login_leads_only_to_pages_of_this_server() {
+async fn login_redirects_only_to_local_paths() {
     let node = TestNode::with(guarded()).await;
     let cookie = node.user("alice").await.cookie();
     let cookie = ("cookie", cookie.as_str());
@@ -115,7 +115,7 @@ async fn the_login_leads_only_to_pages_of_this_server() {
 }
 
 #[tokio::test]
-async fn only_pages_lead_to_the_login() {
+async fn only_browser_page_requests_redirect_to_the_login() {
     let node = TestNode::with(guarded()).await;
     let html = [("accept", "text/html,*/*;q=0.8")];
     let page = visit(&node, "/actuator/metrics?stale=true", &html).await;
@@ -132,7 +132,7 @@ async fn only_pages_lead_to_the_login() {
 }
 
 #[tokio::test]
-async fn a_failed_login_says_nothing_about_why() {
+async fn a_failed_login_does_not_reveal_the_reason() {
     let node = TestNode::with(guarded()).await;
     let alice = node.user("alice").await;
     node.revoke(&alice).await.unwrap();
@@ -243,7 +243,7 @@ impl PendingLogin {
 }
 
 #[tokio::test]
-async fn single_sign_on_makes_a_token_that_the_logout_revokes() {
+async fn single_sign_on_issues_a_token_that_logout_revokes() {
     let provider = Provider::start().await;
     let directory = tempfile::tempdir().unwrap();
     let audit = directory.path().join("audit.log");
@@ -290,7 +290,7 @@ async fn single_sign_on_makes_a_token_that_the_logout_revokes() {
 }
 
 #[tokio::test]
-async fn single_sign_on_refuses_what_belongs_to_another_login() {
+async fn single_sign_on_rejects_a_mismatched_state_code_or_claim() {
     let provider = Provider::start().await;
     let node = TestNode::with(provider.config()).await;
     let (begun, other) = (

@@ -37,7 +37,7 @@ async fn error_of(client: &Client, tool: &str, arguments: Value) -> String {
 }
 
 #[tokio::test]
-async fn both_generations_of_the_protocol_are_spoken() {
+async fn stateful_and_stateless_protocol_versions_are_supported() {
     let node = TestNode::shared().await;
     let client = &node.client;
     for (wanted, agreed) in [
@@ -96,7 +96,7 @@ async fn both_generations_of_the_protocol_are_spoken() {
 }
 
 #[tokio::test]
-async fn a_wrong_call_is_an_answer_that_says_what_is_allowed() {
+async fn an_invalid_tool_call_returns_an_explanatory_tool_error() {
     let node = TestNode::shared().await;
     let client = node.client.clone();
     client.submit("SELECT 'not of an agent'").await;
@@ -145,7 +145,7 @@ async fn a_wrong_call_is_an_answer_that_says_what_is_allowed() {
 }
 
 #[tokio::test]
-async fn the_setting_selects_the_tools() {
+async fn the_mcp_mode_determines_the_listed_tools() {
     for (mcp, count) in [
         (McpMode::Off, None),
         (McpMode::Read, Some(5)),
@@ -165,7 +165,7 @@ async fn the_setting_selects_the_tools() {
 }
 
 #[tokio::test]
-async fn a_closed_connection_cancels_nothing_and_only_the_owner_resumes() {
+async fn a_call_survives_a_disconnect_and_only_its_owner_can_resume_it() {
     let node = TestNode::shared().await;
     let call = json!({"jsonrpc": "2.0", "id": 5, "method": "tools/call", "params": {"name": "query", "arguments": {"sql": "SELECT 1"}}});
     let headers = [
@@ -203,7 +203,7 @@ async fn a_closed_connection_cancels_nothing_and_only_the_owner_resumes() {
 }
 
 #[tokio::test]
-async fn a_token_for_the_endpoint_counts_only_there() {
+async fn a_token_with_the_mcp_audience_is_valid_only_for_mcp() {
     let issuer = Issuer::new("k");
     let mut config = issuer.config();
     config.http.hosts = vec!["libra.example".to_owned()];

@@ -26,6 +26,7 @@ mod node;
 mod parameters;
 mod pools;
 mod profile;
+mod renamed;
 mod results;
 mod privileges;
 mod secrets;

@@ -6,7 +6,7 @@ use crate::rest::client::SUBMIT;
 use crate::rest::node::TestNode;
 
 #[tokio::test]
-async fn parameters_are_kept_with_their_statement() {
+async fn parameters_are_stored_with_their_statement() {
     let node = TestNode::shared().await;
     let parameters = json!([1, { "type": "DATE", "value": "2026-01-01" }]);
     let body = json!({ "code": "SELECT ?, ?", "parameters": parameters });
@@ -18,7 +18,7 @@ async fn parameters_are_kept_with_their_statement() {
 }
 
 #[tokio::test]
-async fn a_double_keeps_its_last_digit() {
+async fn a_double_parameter_keeps_full_precision() {
     let node = TestNode::shared().await;
     // As text, because this test parses JSON with the same library as the server.
     let parameters = r#""parameters":[1000000.0000000001]"#;
@@ -30,7 +30,7 @@ async fn a_double_keeps_its_last_digit() {
 }
 
 #[tokio::test]
-async fn no_form_of_parameter_shows_a_password() {
+async fn passwords_are_redacted_in_every_parameter_form() {
     let node = TestNode::shared().await;
     let url = "https://ann:hunter2@host/a";
     for value in [json!(url), json!({ "type": "STRING", "value": url })] {
@@ -50,7 +50,7 @@ async fn no_form_of_parameter_shows_a_password() {
 }
 
 #[tokio::test]
-async fn a_parameter_that_spark_cannot_take_is_named() {
+async fn an_invalid_parameter_is_rejected_with_its_name() {
     let node = TestNode::shared().await;
     let body =
         json!({ "code": "SELECT :a", "parameters": { "a": { "type": "DATE", "value": "soon" } } });

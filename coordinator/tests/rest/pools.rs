@@ -10,7 +10,7 @@ use crate::rest::node::{TestNode, guarded, operator};
 const POOL: &str = "/api/v1/pools/interactive";
 
 #[tokio::test]
-async fn limits_and_members_of_a_pool_are_changed() {
+async fn pool_updates_change_limits_and_keep_omitted_members() {
     let node = TestNode::shared().await;
     let client = &node.client;
     let body = json!({ "maxRunSeconds": 60, "maxReadBytes": 1_000, "users": ["ann"], "defaultForGroups": ["etl"] });
@@ -43,7 +43,7 @@ async fn pools_of(user: &Client) -> (bool, Value) {
 }
 
 #[tokio::test]
-async fn members_that_are_set_for_a_pool_count_before_those_of_the_file() {
+async fn pool_members_set_by_api_override_the_config_file() {
     let mut config = guarded();
     let ann = Members {
         users: vec!["ann".to_owned()],
@@ -92,7 +92,7 @@ async fn members_that_are_set_for_a_pool_count_before_those_of_the_file() {
 }
 
 #[tokio::test]
-async fn a_second_attempt_gets_only_the_groups_and_pools_that_its_user_still_has() {
+async fn a_retry_gets_only_the_groups_and_pools_its_user_still_has() {
     let node = TestNode::with_users().await;
     let (admin, ann) = (
         node.user_with_role("root", "admin").await,

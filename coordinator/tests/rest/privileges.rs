@@ -76,7 +76,7 @@ async fn privileges_are_granted_listed_and_revoked() {
 }
 
 #[tokio::test]
-async fn users_grant_and_see_what_they_own() {
+async fn users_grant_only_on_owned_objects_and_list_only_related_grants() {
     let node = TestNode::with(guarded()).await;
     let admin = node.user_with_role("root", "admin").await;
     let reader = node.user_with_role("ann", "reader").await;

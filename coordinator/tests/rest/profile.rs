@@ -7,7 +7,7 @@ use crate::rest::node::TestNode;
 const SENTENCE: &str = "Most of the time (8.0 s of 8.0 s) went into joining `a<b>` on `k`.";
 
 #[tokio::test]
-async fn a_kept_profile_needs_no_spark() {
+async fn a_stored_profile_is_served_without_spark() {
     let node = TestNode::shared().await;
     let step = json!({
         "depth": 1, "timeMs": 8_000, "stageIds": [3], "remarks": ["It ran as a single task."],
@@ -36,7 +36,7 @@ async fn a_kept_profile_needs_no_spark() {
 }
 
 #[tokio::test]
-async fn a_missing_profile_has_a_reason() {
+async fn a_missing_profile_returns_404_with_the_reason() {
     let node = TestNode::shared().await;
     let all = "/api/v1/statements";
     node.client

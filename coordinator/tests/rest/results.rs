@@ -21,7 +21,7 @@ async fn with_result() -> TestNode {
 }
 
 #[tokio::test]
-async fn pages_of_json() {
+async fn json_results_are_paged_by_offset_and_limit() {
     let node = with_result().await;
     let client = &node.client;
     let all = client.get(RESULT).await;
@@ -52,7 +52,7 @@ async fn pages_of_json() {
 }
 
 #[tokio::test]
-async fn csv_has_a_header_line_and_tells_null_from_empty() {
+async fn csv_has_a_header_and_distinguishes_null_from_empty() {
     let node = with_result().await;
     let csv = [("accept", "text/csv")];
     let all = node.client.get_with(RESULT, &csv).await;
@@ -67,7 +67,7 @@ async fn csv_has_a_header_line_and_tells_null_from_empty() {
 }
 
 #[tokio::test]
-async fn json_comes_in_lines_too() {
+async fn ndjson_results_have_a_schema_line_followed_by_rows() {
     let node = with_result().await;
     let path = format!("{RESULT}?offset=1&limit=1");
     let accept = [("accept", "application/x-ndjson")];
@@ -81,7 +81,7 @@ async fn json_comes_in_lines_too() {
 }
 
 #[tokio::test]
-async fn arrow_is_one_stream() {
+async fn arrow_results_are_one_stream_of_the_original_batches() {
     let node = with_result().await;
     let accept = [("accept", ARROW)];
     let answer = node.client.get_with(RESULT, &accept).await;
@@ -101,7 +101,7 @@ async fn arrow_is_one_stream() {
 }
 
 #[tokio::test]
-async fn a_statement_without_a_table_has_an_empty_result_in_every_form() {
+async fn a_ddl_statement_has_an_empty_result_in_every_format() {
     let node = TestNode::shared().await;
     node.client.submit("CREATE TABLE t (a INT)").await;
     node.succeed_without_rows(1).await;
@@ -118,7 +118,7 @@ async fn a_statement_without_a_table_has_an_empty_result_in_every_form() {
 }
 
 #[tokio::test]
-async fn json_and_csv_are_compressed_when_asked_arrow_never() {
+async fn gzip_applies_to_json_and_csv_but_not_arrow() {
     let node = TestNode::shared().await;
     node.client.submit("SELECT 1").await;
     let ids: Vec<i64> = (0..500).collect();

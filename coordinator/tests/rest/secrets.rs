@@ -7,7 +7,7 @@ use crate::rest::node::TestNode;
 const SECRET: &str = "hunter2";
 
 #[tokio::test]
-async fn secrets_in_statements_are_in_no_answer_and_in_no_list() {
+async fn secrets_in_sql_are_hidden_from_responses_and_search() {
     let node = TestNode::shared().await;
     let statements = [
         format!("SET spark.hadoop.fs.s3a.secret.key={SECRET}"),

@@ -108,7 +108,7 @@ async fn open_ann(node: &TestNode, remembers_operations: bool) -> String {
 }
 
 #[tokio::test]
-async fn put_replaces_all_settings_but_keeps_the_secrets_that_get_has_hidden() {
+async fn put_replaces_all_settings_but_preserves_redacted_secrets() {
     let config = json!({ "spark.a.password": "hunter2", "spark.url": "https://ann:hunter2@a/" });
     let node =
         node_with(&json!({ "max": 2, "idleMinutes": 0.5, "config": config }).to_string()).await;
@@ -146,7 +146,7 @@ async fn put_replaces_all_settings_but_keeps_the_secrets_that_get_has_hidden() {
 }
 
 #[tokio::test]
-async fn a_refusal_names_field_and_value() {
+async fn an_invalid_group_setting_is_rejected_with_field_and_value() {
     let node = node_with("{}").await;
     for (body, field, value) in [
         (r#"{"max": 0}"#, "max", "0"),
@@ -172,7 +172,7 @@ async fn a_refusal_names_field_and_value() {
 }
 
 #[tokio::test]
-async fn changes_at_the_same_time_do_not_undo_each_other() {
+async fn concurrent_group_updates_lose_no_changes() {
     let node = node_with("{}").await;
     let (caller, name) = (operator(), "bi".parse().unwrap());
     let changes = ["spark.a", "spark.b", "spark.c"]
@@ -191,7 +191,7 @@ async fn changes_at_the_same_time_do_not_undo_each_other() {
 }
 
 #[tokio::test]
-async fn the_default_group_changes_its_kind_and_returns_to_the_settings_of_the_file() {
+async fn deleting_the_default_group_restores_its_configured_kind() {
     let node = node_with("{}").await;
     let (client, path) = (&node.client, "/api/v1/server-groups/default");
     for (body, kind) in [
@@ -206,7 +206,7 @@ async fn the_default_group_changes_its_kind_and_returns_to_the_settings_of_the_f
 }
 
 #[tokio::test]
-async fn a_pool_names_a_group_that_exists_and_keeps_it_from_being_removed() {
+async fn a_group_referenced_by_a_pool_must_exist_and_cannot_be_deleted() {
     let node = node_with("{}").await;
     let client = &node.client;
     let mut body =
@@ -244,7 +244,7 @@ async fn a_pool_names_a_group_that_exists_and_keeps_it_from_being_removed() {
 }
 
 #[tokio::test]
-async fn a_group_shows_how_a_suspended_session_gets_its_server() {
+async fn a_group_reports_launch_progress_for_a_suspended_session() {
     let node = node_with("{}").await;
     let client = &node.client;
     client.patch(POOL, r#"{"serverGroup": "bi"}"#).await;
@@ -309,7 +309,7 @@ async fn a_group_shows_how_a_suspended_session_gets_its_server() {
 }
 
 #[tokio::test]
-async fn a_group_needs_a_catalog_and_on_standalone_a_size() {
+async fn a_group_requires_a_catalog_and_on_standalone_max_cores() {
     let mut config = launching();
     config.spark.launch.master = Some("spark://127.0.0.1:1".to_owned());
     config.spark.catalog.metastore = None;
@@ -348,7 +348,7 @@ async fn each_group_has_its_own_shared_default_session() {
 }
 
 #[tokio::test]
-async fn a_group_says_when_a_server_reports_a_catalog_of_its_own() {
+async fn a_group_reports_a_server_without_the_shared_catalog() {
     let node = node_with("{}").await;
     let (server, caller) = (launch(&node).await, operator());
     for (reported, lacks) in [(None, false), (Some("sales"), false), (Some(""), true)] {
@@ -362,7 +362,7 @@ async fn a_group_says_when_a_server_reports_a_catalog_of_its_own() {
 }
 
 #[tokio::test]
-async fn a_group_says_when_a_server_forgets_operation_ids() {
+async fn a_group_reports_a_server_that_forgets_operation_ids() {
     for forgets in [false, true] {
         let node = node_with("{}").await;
         open_ann(&node, !forgets).await;

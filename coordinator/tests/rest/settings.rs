@@ -15,7 +15,7 @@ async fn value(node: &TestNode, name: &str) -> Value {
 }
 
 #[tokio::test]
-async fn a_changed_setting_counts_at_once() {
+async fn a_changed_setting_takes_effect_immediately() {
     let node = TestNode::isolated().await;
     let long = json!({ "code": "x".repeat(1_001) });
     node.client
@@ -39,7 +39,7 @@ async fn a_changed_setting_counts_at_once() {
 }
 
 #[tokio::test]
-async fn all_wrong_settings_are_named_and_none_is_changed() {
+async fn an_invalid_patch_reports_all_errors_and_changes_no_setting() {
     let node = TestNode::isolated().await;
     let body = r#"{"scheduler.slots": 0, "results.max-rows": 5, "node.http": "h:1",
         "nothing": 1, "scheduler.max-queued": [1], "results.replicas": true}"#;

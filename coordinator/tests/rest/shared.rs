@@ -68,7 +68,7 @@ async fn a_statement_shows_its_state_from_submit_to_result() {
 }
 
 #[tokio::test]
-async fn a_submit_waits_for_the_end_but_no_longer_than_asked() {
+async fn a_submit_blocks_until_completion_or_the_wait_timeout() {
     let node = TestNode::shared().await;
     let client = &node.client;
     let body = r#"{"code":"SELECT 1"}"#;
@@ -103,7 +103,7 @@ async fn a_submit_waits_for_the_end_but_no_longer_than_asked() {
 }
 
 #[tokio::test]
-async fn cancel_is_an_intent_and_ended_statements_stay_as_they_are() {
+async fn cancel_is_idempotent_and_asynchronous_for_running_statements() {
     let node = TestNode::shared().await;
     let client = &node.client;
     for _ in 0..3 {
@@ -139,7 +139,7 @@ async fn cancel_is_an_intent_and_ended_statements_stay_as_they_are() {
 }
 
 #[tokio::test]
-async fn lists_go_from_the_newest_and_filter() {
+async fn statement_lists_are_filtered_and_paged_newest_first() {
     let node = TestNode::shared().await;
     let client = &node.client;
     for _ in 0..4 {
@@ -195,7 +195,7 @@ async fn lists_go_from_the_newest_and_filter() {
 }
 
 #[tokio::test]
-async fn the_same_key_gives_the_same_statement() {
+async fn the_same_idempotency_key_returns_the_same_statement() {
     let node = TestNode::shared().await;
     let client = &node.client;
     let uri = "/api/v1/sessions/default/statements";
@@ -236,7 +236,7 @@ async fn the_same_key_gives_the_same_statement() {
 }
 
 #[tokio::test]
-async fn shared_mode_has_only_the_session_default() {
+async fn shared_mode_has_only_the_default_session() {
     let node = TestNode::shared().await;
     let client = &node.client;
     client
@@ -265,7 +265,7 @@ async fn shared_mode_has_only_the_session_default() {
 }
 
 #[tokio::test]
-async fn a_reset_is_told_once_in_a_header() {
+async fn a_session_reset_is_reported_once_in_a_header() {
     let node = TestNode::shared().await;
     node.reset_session("default").await;
 
@@ -283,7 +283,7 @@ async fn a_reset_is_told_once_in_a_header() {
 }
 
 #[tokio::test]
-async fn pools_are_listed_set_and_deleted() {
+async fn pools_are_listed_created_and_deleted() {
     let node = TestNode::shared().await;
     let client = &node.client;
     client.submit("a").await;
@@ -337,7 +337,7 @@ async fn only_one_of_concurrent_puts_creates_the_pool() {
 }
 
 #[tokio::test]
-async fn the_cluster_is_shown_locally() {
+async fn cluster_status_is_served_as_a_local_stale_read() {
     let node = TestNode::shared().await;
     let answer = node.client.get("/api/v1/cluster").await;
     assert_eq!(answer.header("libra-stale"), "true");

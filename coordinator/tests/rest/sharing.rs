@@ -16,7 +16,7 @@ async fn run_as(node: &TestNode, user: &str, code: &str) -> Answer {
 }
 
 #[tokio::test]
-async fn after_a_restart_of_spark_no_insert_lands_in_another_schema() {
+async fn after_a_session_reset_the_first_insert_of_each_user_fails() {
     let node = TestNode::shared().await;
     run_as(&node, "ana", "USE sa").await;
     run_as(&node, "ben", "INSERT INTO t SELECT 1").await;
@@ -37,7 +37,7 @@ async fn after_a_restart_of_spark_no_insert_lands_in_another_schema() {
 }
 
 #[tokio::test]
-async fn two_users_have_sessions_of_one_name() {
+async fn two_users_get_separate_sessions_under_the_same_name() {
     let node = TestNode::start_as(Mode::Isolated, HttpOptions::default(), guarded()).await;
     let mut seen = BTreeSet::new();
     for name in ["alice", "bob"] {
@@ -71,7 +71,7 @@ async fn two_users_have_sessions_of_one_name() {
 }
 
 #[tokio::test]
-async fn a_closed_session_is_created_anew_with_the_new_settings() {
+async fn a_closed_session_is_recreated_with_the_new_settings() {
     let node = TestNode::isolated().await;
     let create = |partitions: &str| {
         json!({ "sessionId": "etl", "conf": { "spark.sql.shuffle.partitions": partitions } })
@@ -116,7 +116,7 @@ async fn a_closed_session_is_created_anew_with_the_new_settings() {
 }
 
 #[tokio::test]
-async fn a_program_has_a_spark_session_of_its_own_in_shared_mode() {
+async fn each_client_session_header_gets_its_own_session_in_shared_mode() {
     let node = TestNode::shared().await;
     let client = &node.client;
     let mut sessions = BTreeSet::new();
@@ -145,7 +145,7 @@ async fn a_program_has_a_spark_session_of_its_own_in_shared_mode() {
 }
 
 #[tokio::test]
-async fn three_administrators_change_one_pool_at_once() {
+async fn concurrent_pool_patches_lose_no_changes() {
     let node = TestNode::shared().await;
     let client = &node.client;
     let path = "/api/v1/pools/interactive";

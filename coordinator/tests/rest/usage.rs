@@ -31,7 +31,7 @@ async fn end(node: &TestNode, jobs: u64) {
 }
 
 #[tokio::test]
-async fn usage_is_summed_up_as_json_and_csv() {
+async fn usage_is_aggregated_as_json_and_csv() {
     let node = TestNode::shared().await;
     for (user, tag) in [("ann", "nightly"), ("bob", "a,b")] {
         let body = json!({ "code": "SELECT 1", "user": user, "tags": [tag, "all"] }).to_string();

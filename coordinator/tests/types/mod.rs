@@ -128,7 +128,7 @@ fn types(reader: &ResultReader) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn real_every_type_has_its_name_and_its_form() {
+async fn real_every_spark_type_has_the_expected_name_and_json_value() {
     let mut bench = Bench::new(UNLIMITED).await;
     let mut wrong = Vec::new();
     for (sql, kind, expected) in [PLAIN, TEMPORAL, NESTED].concat() {
@@ -145,7 +145,7 @@ async fn real_every_type_has_its_name_and_its_form() {
 
 /// The schema must name each type as Spark's `DESCRIBE` does.
 #[tokio::test]
-async fn real_types_are_named_as_describe_names_them() {
+async fn real_type_names_match_the_output_of_describe() {
     let all = [PLAIN, TEMPORAL, NESTED].concat();
     let columns: Vec<_> = all.iter().map(|it| format!("{} AS c", it.0)).collect();
     let expected = all.iter().map(|it| serde_json::json!(["c", it.1, null]));
@@ -186,7 +186,7 @@ async fn real_char_and_varchar_columns_show_their_declared_type() {
 }
 
 #[tokio::test]
-async fn real_odd_results() {
+async fn real_edge_case_results_have_the_expected_columns_and_rows() {
     let mut bench = Bench::new(UNLIMITED).await;
     for (sql, names, rows) in [
         ("SELECT 1 AS a, 2 AS a", vec!["a", "a"], "[[1,2]]"),
@@ -219,7 +219,7 @@ async fn real_odd_results() {
 
 /// Reads many batches, with each compression codec of Spark and with both widths of string offsets.
 #[tokio::test]
-async fn real_many_batches_of_every_encoding() {
+async fn real_multi_batch_results_decode_with_every_compression_codec() {
     let mut bench = Bench::new(UNLIMITED).await;
     let sql = "SELECT id, if(id % 7 = 0, null, concat('s', id)) AS s, map(id, cast(id AS decimal(20,3))) AS m, \
                if(id % 5 = 0, null, parse_json(concat('[', id, ']'))) AS v FROM range(0, 5000, 1, 3)";
@@ -246,7 +246,7 @@ async fn real_many_batches_of_every_encoding() {
 }
 
 #[tokio::test]
-async fn real_a_limit_cuts_exactly_there() {
+async fn real_a_result_is_truncated_exactly_at_the_row_limit() {
     let limits = Limits {
         max_rows: 2_345,
         max_bytes: u64::MAX,

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_names_its_place_and_what_is_allowed() {
+    fn the_error_for_an_invalid_parameter_names_its_field() {
         for (parameters, field) in [
             (json!("x"), "parameters"),
             (json!([1, [2]]), "parameters[1]"),

@@ -230,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_may_be_written_as_other_programs_write_it() {
+    fn timestamps_are_parsed_in_several_common_formats() {
         let expected = LiteralType::Timestamp(3_600_000_000);
         for text in [
             "1970-01-01T01:00:00Z",
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_duration_is_refused() {
+    fn a_malformed_interval_is_rejected() {
         for text in [
             "", "P", "PT", "1D", "P1", "P1H", "PT1D", "P1.5D", "PTS", "PT1.xS",
         ] {

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn names_go_there_and_back() {
+fn safety_check_names_round_trip() {
     for safety in Safety::ALL {
         assert_eq!(Safety::from_name(safety.name()), Some(safety));
     }
@@ -9,7 +9,7 @@ fn names_go_there_and_back() {
 }
 
 #[test]
-fn lists_are_read_and_what_is_unknown_is_refused() {
+fn a_comma_separated_list_parses_only_if_every_name_is_known() {
     use Safety::{EpochCheck, SlotReferee};
     let cases: [(&str, Option<&[Safety]>); 8] = [
         ("", Some(&[])),
@@ -30,7 +30,7 @@ fn lists_are_read_and_what_is_unknown_is_refused() {
 }
 
 #[test]
-fn a_refusal_names_what_is_allowed() {
+fn the_error_for_an_unknown_name_lists_the_valid_names() {
     let refusal = parse("epoch-check,everything").unwrap_err().to_string();
     assert!(
         refusal.contains("SAFETY_OFF names `everything`"),
@@ -42,7 +42,7 @@ fn a_refusal_names_what_is_allowed() {
 }
 
 #[test]
-fn each_switch_takes_one_safety_off() {
+fn turning_off_one_safety_check_leaves_the_others_unchanged() {
     for (taken, safety) in Safety::ALL.into_iter().enumerate() {
         for (place, other) in Safety::ALL.into_iter().enumerate() {
             assert_eq!(is_off(other), place < taken, "{other:?} before {safety:?}");

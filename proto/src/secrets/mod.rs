@@ -253,7 +253,7 @@ mod tests {
 
     /// `X1` is the secret. The last text is what Spark makes of it.
     #[test]
-    fn a_secret_is_hidden_where_spark_repeats_it() {
+    fn a_secret_is_redacted_in_sparks_errors_and_column_names() {
         let url = "jdbc:postgresql://db/x?user=u&password=X1";
         for (code, parameters, repeated) in [
             ("SELECT length(?)", json!([url]), &*format!("length({url})")),

@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn the_pattern_of_the_configuration_counts_too() {
+    fn a_configured_pattern_marks_additional_names_as_secret() {
         assert!(!is_secret("spark.my.pin"));
         add_pattern("(?i)pin$");
         assert!(is_secret("spark.my.PIN") && is_secret("spark.my.password"));

@@ -278,7 +278,7 @@ mod tests {
 
     /// In each text, `X1` is a secret, and nothing else is.
     #[test]
-    fn secrets_are_hidden_wherever_they_stand() {
+    fn secrets_are_redacted_in_sql_urls_json_and_arguments() {
         for text in [
             "SET spark.hadoop.fs.s3a.secret.key=X1",
             "set spark.x.password = X1 X1; SELECT 1",
@@ -352,13 +352,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_panics(text in "(password|token|SET|OPTIONS|://|thin|[-a.:;=@/'\"`\\\\$()? \né1]){0,30}") {
+        fn arbitrary_text_does_not_panic_the_redactor(text in "(password|token|SET|OPTIONS|://|thin|[-a.:;=@/'\"`\\\\$()? \né1]){0,30}") {
             let _ = redact(&text);
         }
     }
 
     #[test]
-    fn long_texts_take_no_longer_than_they_should() {
+    fn long_texts_are_redacted_in_less_than_quadratic_time() {
         for part in [
             "a://b:c/",
             "options (",

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_not_in_a_redacted_statement() {
+    fn literal_values_are_replaced_with_placeholders() {
         for (code, expected) in [
             (
                 "SELECT * FROM t WHERE name = 'Ann' AND id > 42",

@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_session_keeps_is_known_by_the_text() {
+    fn statements_that_may_change_session_state_are_detected() {
         for sql in [
             "USE sa",
             "/* in */ use schema sa",
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn the_text_tells_whether_a_statement_can_write() {
+    fn statements_that_can_write_are_detected() {
         for (sql, expected) in [
             ("SELECT 1", false),
             ("/* INSERT */ SET a=b", false),
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_run_twice_is_known_by_the_text() {
+    fn read_only_statements_are_detected() {
         for (sql, expected) in [
             ("SELECT 1", true),
             ("(VALUES 1)", true),

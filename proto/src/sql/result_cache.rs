@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn comments_do_not_count_but_hints_and_strings_do() {
+    fn the_query_hash_ignores_comments_but_not_hints_or_strings() {
         let hash = |sql| query_hash(sql, &Value::Null);
         let plain = hash("SELECT a, '-- b' FROM t");
         for sql in [
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_setup_reads_no_rows_and_no_clock() {
+    fn connection_setup_excludes_statements_that_read_tables_or_the_clock() {
         for sql in [
             "USE `a`.`b`",
             "set a.b = 1",

@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn statements_are_cut_at_semicolons_only() {
+    fn a_script_is_split_only_at_top_level_semicolons() {
         let cases: &[(&str, &[&str], Option<&str>)] = &[
             ("", &[], None),
             (" ;; ; ", &[], None),
@@ -284,7 +284,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_panics_and_nothing_is_lost(text in "[-ar$:+/*;'\"`\\\\ \r\nBEGINDé]{0,60}") {
+        fn splitting_arbitrary_text_neither_panics_nor_adds_bytes(text in "[-ar$:+/*;'\"`\\\\ \r\nBEGINDé]{0,60}") {
             let kept: usize = split(&text).all().iter().map(String::len).sum();
             prop_assert!(kept <= text.len());
         }

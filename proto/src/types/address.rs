@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused() {
+    fn a_malformed_address_is_rejected() {
         for bad in [
             "",
             ":",
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn any_host_is_known() {
+    fn wildcard_addresses_are_recognized() {
         assert!("0.0.0.0:1".parse::<Address>().unwrap().is_any_host());
         assert!("[::]:1".parse::<Address>().unwrap().is_any_host());
         assert!(!"127.0.0.1:1".parse::<Address>().unwrap().is_any_host());

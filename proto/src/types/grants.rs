@@ -414,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn grants_read_as_in_sql() {
+    fn grants_are_parsed_from_sql_style_names_and_validated() {
         for (privilege, object, to, expected) in [
             (
                 "select",
@@ -477,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn full_names_begin_with_the_catalog_and_are_written_as_they_are_read() {
+    fn grants_with_fully_qualified_names_round_trip() {
         for (privilege, object, to, expected) in [
             ("OWN", "ice", "user:bob", "OWN ON CATALOG ice TO bob"),
             (
@@ -516,7 +516,7 @@ mod tests {
     }
 
     #[test]
-    fn twins_in_case_or_kind_are_different_objects() {
+    fn objects_that_differ_only_in_case_or_kind_are_distinct() {
         let on = |object| grant(&format!("SELECT ON {object} TO bob"));
         for (granted, needed, covers) in [
             ("c.hr.Pay", "c.hr.`Pay`", true),
@@ -544,7 +544,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_covers_what_is_below() {
+    fn a_grant_covers_child_objects_and_subdirectories() {
         let needed = grant("SELECT ON sales.orders TO bob");
         for (text, covers) in [
             ("SELECT ON sales.orders TO bob", true),

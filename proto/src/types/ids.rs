@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn session_ids_are_plain_labels() {
+    fn session_ids_allow_only_up_to_128_safe_characters() {
         let longest = "a".repeat(128);
         for good in [
             "default",
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn pool_names_are_printable() {
+    fn pool_names_must_be_printable_ascii_without_slashes_or_outer_spaces() {
         for (name, valid) in [
             ("default", true),
             ("high-priority", true),

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_that_sets_a_key_is_found_and_one_that_mentions_it_is_not() {
+    fn setting_a_job_property_is_detected_but_mentioning_it_is_not() {
         for sql in [
             "SET spark.job.tags=mine",
             "set\n  `spark.job.tags` = `mine`",
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn the_plugin_for_spark_refuses_the_same_keys() {
+    fn the_spark_plugin_lists_the_same_job_properties() {
         let source = concat!(
             include_str!(
                 "../../../coordinator/spark-plugin/src/main/java/org/libra/spark/ConnectInterceptor.java"

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_of_streams_is_cut_to_its_limits() {
+    fn a_progress_report_is_truncated_to_100_streams_and_200_character_names() {
         let stream = StreamProgress {
             name: "ä".repeat(1_000),
             ..StreamProgress::default()

@@ -170,7 +170,7 @@ mod tests {
     ];
 
     #[test]
-    fn statements_never_go_back() {
+    fn statement_states_only_transition_forward() {
         let rank = |s: StatementState| match s {
             StatementState::Unspecified | StatementState::Queued => 0,
             StatementState::Running => 1,

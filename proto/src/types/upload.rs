@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reference_names_a_file_and_perhaps_its_content() {
+    fn an_upload_reference_parses_to_a_file_name_and_an_optional_hash() {
         let hash = "ab".repeat(32);
         for (text, name, path) in [
             ("libra:job.py".to_owned(), "job.py", "job.py"),

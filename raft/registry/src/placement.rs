@@ -26,7 +26,7 @@ mod tests {
     }
 
     #[test]
-    fn the_emptiest_node_takes_it_and_ties_go_by_id() {
+    fn placement_picks_the_least_loaded_node_then_the_lowest_id() {
         type Case<'a> = (&'a [(u64, usize)], &'a [u64], Option<u64>);
         let cases: [Case; 8] = [
             (&[], &[], None),
@@ -47,7 +47,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn sessions_spread_evenly_whatever_was_there(
+        fn new_sessions_spread_evenly_from_any_initial_load(
             before in proptest::collection::btree_map(1..9_u64, 0..20_usize, 1..6),
             sessions in 1..60_usize,
         ) {

@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn who_holds_what_was_written_stays_after_a_move() {
+    fn a_node_with_a_replica_stays_listed_after_the_session_moves() {
         let up = [1, 2, 3];
         let moved = |to, wanted, before: &[u64]| choose(&candidates(0, to, &up, wanted), before);
         assert_eq!(moved(2, 2, &[9, 3]), [2, 3], "the dead owner goes");
@@ -147,7 +147,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_list_is_led_by_the_owner_and_as_long_as_it_can_be(
+        fn a_replica_list_starts_with_the_owner_and_has_enough_distinct_nodes(
             (job, owner, wanted) in (0..50_u64, 1..8_u64, 0..5_usize),
             (up, draining, before) in (nodes(), nodes(), proptest::collection::vec(1..8_u64, 0..4)),
         ) {

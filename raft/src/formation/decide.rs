@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_first_forms_a_group_and_only_when_all_are_empty() {
+    fn only_the_first_node_bootstraps_and_only_when_all_peers_are_empty() {
         let members = (1..=3).map(|id| (id, peer(id))).collect();
         let step = decide(&this_node(1), &all_empty(1));
         assert_eq!(step, Step::Initialise { members });
@@ -194,14 +194,14 @@ mod tests {
     }
 
     #[test]
-    fn a_group_of_other_peers_is_not_formed() {
+    fn differing_peer_lists_prevent_the_bootstrap() {
         let mut answers = all_empty(1);
         answers.answer(3).peers_hash = 8;
         waits_for(1, &answers, "node 3 is configured with different peers");
     }
 
     #[test]
-    fn a_group_that_is_there_is_joined() {
+    fn a_new_node_joins_an_existing_group() {
         for silent in [None, Some(3)] {
             let mut answers = all_empty(1);
             answers.answer(2).initialised = true;
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_final() {
+    fn a_rejection_by_one_peer_prevents_joining() {
         let mut answers = all_empty(1);
         answers.answer(2).initialised = true;
         answers.answer(3).refused = "other cluster".to_owned();

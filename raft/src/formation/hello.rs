@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_are_told_why() {
+    fn a_hello_with_a_conflicting_identity_is_rejected_with_a_reason() {
         let me = myself();
         let good = wire::HelloRequest {
             cluster_name: "c".to_owned(),
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_member_tells_how_the_group_is() {
+    fn only_hello_responses_from_group_members_are_trusted() {
         let peer = |id: u64, store: &str| {
             let peer = Peer {
                 address: format!("a:{id}"),
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn other_peers_have_another_hash() {
+    fn different_peer_lists_have_different_hashes() {
         let hash = |peers: &[(u64, &str)]| {
             let mut options = Options::new("c", NodeId(1), "d");
             let peer = |(id, address): &(u64, &str)| (NodeId(*id), (*address).to_owned());

@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn what_was_heard_is_forgotten_in_time() {
+    async fn leader_contact_expires_after_the_given_interval() {
         let contact = LeaderContact::default();
         let second = Duration::from_secs(1);
         assert!(!contact.is_recent(second));

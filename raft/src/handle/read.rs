@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_comes_during_a_request_is_in_the_next() {
+    async fn reads_arriving_during_a_read_index_request_share_the_next_request() {
         let (queue, callers) = ReadQueue::new();
         let (begun, mut requests) = mpsc::channel(8);
         let serving = tokio::spawn(serve(callers, TestSource(begun)));

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_have_their_turn() {
+    fn the_next_leader_is_chosen_round_robin_among_eligible_voters() {
         let eligible_voters = BTreeSet::from([1, 3, 7]);
         for (tried, expected) in [(1, 3), (2, 3), (3, 7), (7, 1), (9, 1)] {
             assert_eq!(

@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_waits_for_the_answer_to_the_one_before() {
+    fn an_append_request_waits_for_the_previous_response() {
         let (requests, gate) = small_requests(ConnectionKind::Log);
         let mut requests = Box::pin(requests);
         let mut next = || requests.next().now_or_never();

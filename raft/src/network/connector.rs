@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_is_no_address_is_refused() {
+    async fn a_malformed_address_is_rejected() {
         let timeout = Duration::from_secs(1);
         assert!(endpoint("127.0.0.1:1", timeout).is_ok());
         for address in ["", "a b", "host:port:port"] {

@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_for_this_very_node_is_taken() {
+    fn a_message_for_another_cluster_node_or_store_is_rejected() {
         let peers = peers();
         let right = peers.envelope(2, "store-2".to_owned());
         assert_eq!(peers.misdirected(Some(&right)), None);
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn channels_are_kept_while_somebody_is_there() {
+    async fn channels_are_cached_until_the_peer_leaves_the_membership() {
         let peers = peers();
         let member = Peer {
             address: "127.0.0.1:3".to_owned(),

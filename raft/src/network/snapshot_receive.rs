@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_received_goes_unless_it_is_whole() {
+    fn a_snapshot_with_a_wrong_length_or_hash_is_deleted() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("r.tmp");
         let end = |bytes, hash| wire::SnapshotEnd { bytes, hash };

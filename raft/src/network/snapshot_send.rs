@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_file_comes_in_parts_and_whole() {
+    fn a_large_snapshot_is_sent_completely_in_chunks() {
         use wire::snapshot_part::Part;
         let content: Vec<u8> = (0..CHUNK_BYTES * 2 + 5).map(|n| (n % 251) as u8).collect();
         let (sender, mut receiver) = mpsc::channel(MAX_CHUNKS_AHEAD);
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn reading_ends_when_nobody_wants_more() {
+    fn reading_stops_when_the_receiver_is_dropped() {
         let (sender, receiver) = mpsc::channel(MAX_CHUNKS_AHEAD);
         drop(receiver);
         let endless = io::repeat(1);

@@ -166,7 +166,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn appends_read_back(
+        fn append_requests_round_trip(
             vote in votes(),
             prev_log_id in log_ids(),
             leader_commit in log_ids(),
@@ -188,7 +188,7 @@ mod tests {
         }
 
         #[test]
-        fn answers_read_back(vote in votes(), id in log_ids(), granted in any::<bool>()) {
+        fn append_responses_and_vote_messages_round_trip(vote in votes(), id in log_ids(), granted in any::<bool>()) {
             let conflict = id.map(|id| Err(StreamAppendError::Conflict(id)));
             let results = [Some(Ok(id)), conflict, Some(Err(StreamAppendError::HigherVote(vote)))];
             for result in results.into_iter().flatten() {
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_that_do_not_follow_each_other_are_refused() {
+    fn an_append_with_non_consecutive_entries_is_rejected() {
         let entry = Entry::new_blank(log_id(1, 7));
         let request = wire::AppendRequest {
             vote: Some(vote_to_disk(&vote(1, 1, true))),

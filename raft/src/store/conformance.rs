@@ -61,12 +61,12 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, (Store, TempDir)> for OnMe
 }
 
 #[test]
-fn openraft_suite_on_sled() {
+fn the_sled_backend_passes_the_openraft_storage_suite() {
     runtime().block_on(async { Suite::test_all(OnSled).await.unwrap() });
 }
 
 #[test]
-fn openraft_suite_in_memory() {
+fn the_memory_backend_passes_the_openraft_storage_suite() {
     runtime().block_on(async { Suite::test_all(OnMemory).await.unwrap() });
 }
 
@@ -115,7 +115,7 @@ async fn a_truncated_log_opens_again() {
 }
 
 #[tokio::test]
-async fn purged_entries_are_gone_before_they_are_deleted() {
+async fn purged_entries_are_hidden_at_once_and_deleted_by_close() {
     let dir = tempfile::tempdir().unwrap();
     let memory = Arc::new(MemoryBackend::default());
     let (store, _) = open_on(
@@ -153,7 +153,7 @@ fn entry_bytes() -> u64 {
 /// A killed process may have written data without a sync. If the next start finds that data, a later power cut must not
 /// lose it.
 #[tokio::test]
-async fn what_is_found_at_the_start_is_durable() {
+async fn unsynced_entries_found_at_startup_are_made_durable() {
     let dir = tempfile::tempdir().unwrap();
     let memory = Arc::new(MemoryBackend::default());
     let opened = || {

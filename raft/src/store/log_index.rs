@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hole_is_refused() {
+    fn an_entry_that_leaves_an_index_gap_is_rejected() {
         let mut index = filled(3..6);
         let slot = Slot {
             term: 1,
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn truncation_and_purge_meet_in_the_middle() {
+    fn truncate_removes_a_suffix_and_purge_removes_a_prefix() {
         let mut index = filled(0..10);
         assert_eq!(index.truncate_from(8), vec![(9, 1), (8, 1)]);
         assert_eq!(index.purge(log_id(1, 2)).len(), 3);
@@ -216,14 +216,14 @@ mod tests {
     }
 
     #[test]
-    fn a_purge_beyond_the_end_moves_the_log_on() {
+    fn a_purge_beyond_the_last_entry_advances_the_next_index() {
         let mut index = filled(0..3);
         assert_eq!(index.purge(log_id(4, 20)).len(), 3);
         assert_eq!((index.last(), index.next()), (Some(log_id(4, 20)), 21));
     }
 
     #[test]
-    fn the_newest_entries_are_those_at_the_end() {
+    fn the_entry_cache_holds_a_bounded_tail_of_the_log() {
         let mut index = LogIndex::default();
         let add = |index: &mut LogIndex, at: u64, bytes| {
             let (term, chunks) = (1, 1);
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_head_is_never_empty() {
+    fn a_byte_limited_range_contains_at_least_one_entry() {
         let index = filled(0..10);
         assert_eq!(index.head(2..9, 1), 2..3);
         assert_eq!(index.head(2..9, 35), 2..5);

@@ -176,7 +176,7 @@ mod tests {
     const LIMIT: Duration = Duration::from_secs(10);
 
     #[test]
-    fn it_reads_back_what_was_noted() {
+    fn the_marker_persists_the_vote_and_the_log_floor() {
         let dir = tempfile::tempdir().unwrap();
         assert!(Marker::read(dir.path()).unwrap().is_none());
         let marker = Marker::create(dir.path(), "c", NodeId(3)).unwrap();
@@ -209,7 +209,7 @@ mod tests {
 
     /// In this test, the disk is a named pipe: a write hangs until the pipe is opened for reading, then fails.
     #[test]
-    fn it_is_read_while_the_disk_hangs() {
+    fn reading_the_marker_does_not_block_on_a_hung_write() {
         let dir = tempfile::tempdir().unwrap();
         let marker = Arc::new(Marker::create(dir.path(), "c", NodeId(3)).unwrap());
         let before = marker.content();

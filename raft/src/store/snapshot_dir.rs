@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_two_are_kept() {
+    fn only_the_two_newest_snapshots_are_kept() {
         let temp = tempfile::tempdir().unwrap();
         let (dir, _) = SnapshotDir::open(temp.path(), "c", None).unwrap();
         assert_eq!(dir.purgeable(), None);
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_newest_falls_back_if_the_log_covers_the_gap() {
+    fn a_corrupt_snapshot_falls_back_to_the_previous_if_the_log_covers_the_gap() {
         let temp = tempfile::tempdir().unwrap();
         let (dir, _) = SnapshotDir::open(temp.path(), "c", None).unwrap();
         snapshot_at(&dir, 10);
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_begins_without_its_snapshot_is_refused() {
+    fn a_purged_log_without_a_snapshot_is_rejected() {
         let temp = tempfile::tempdir().unwrap();
         let error = SnapshotDir::open(temp.path(), "c", Some(log_id(1, 15))).unwrap_err();
         assert!(error.to_string().contains("found none"), "{error}");

@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn it_reads_back() {
+    fn a_snapshot_file_round_trips() {
         let (_dir, path, meta) = written();
         let (found, registry) = read(&path, "c").unwrap();
         assert_eq!(found, meta);
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_byte_and_every_cut_is_noticed() {
+    fn any_flipped_byte_or_truncation_is_detected() {
         let (_dir, path, _) = written();
         let whole = std::fs::read(&path).unwrap();
         for place in 0..whole.len() {
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_format_and_another_cluster_are_told() {
+    fn a_snapshot_of_a_newer_format_or_another_cluster_is_rejected() {
         let (_dir, path, _) = written();
         assert!(matches!(
             read(&path, "d"),

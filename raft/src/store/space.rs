@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_reserve_comes_and_goes() {
+    fn the_reserve_file_is_deleted_when_the_disk_is_full() {
         let dir = tempfile::tempdir().unwrap();
         let policy = |min_free_bytes| DiskPolicy {
             min_free_bytes,

@@ -126,14 +126,14 @@ mod tests {
     }
 
     #[test]
-    fn before_the_first_there_is_nothing_to_say() {
+    fn statistics_are_empty_before_the_first_sync() {
         let times = SyncRecorder::default().read();
         assert_eq!((times.count, times.newest), (0, None));
         assert!(times.at_most.iter().all(|(_, syncs)| *syncs == 0));
     }
 
     #[test]
-    fn classes_add_up_and_the_slowest_are_only_counted() {
+    fn histogram_buckets_are_cumulative_and_outliers_count_in_the_total() {
         let clock = SyncRecorder::default();
         for time in [us(100), us(1_000), us(1_001), us(60_000_000)] {
             clock.record(time);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_newest_are_kept() {
+    fn percentiles_cover_only_the_latest_1024_syncs() {
         let clock = SyncRecorder::default();
         clock.record(us(9_000_000));
         for time in 1..=1024 {

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_are_told_apart() {
+    fn a_missing_newer_or_corrupt_version_file_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let write = |text: &str| fs::write(dir.path().join(FILE), text).unwrap();
         assert!(matches!(

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::cluster::support::{Cut, Group, large_text, named, pools, put_pool, read_pools};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_takes_a_command_everyone_can_read_it() {
+async fn a_command_proposed_on_any_node_is_readable_on_every_node() {
     let group = Group::patient(3).await;
     for number in 0..30 {
         let writer = number % 3 + 1;
@@ -43,7 +43,7 @@ async fn whoever_takes_a_command_everyone_can_read_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_at_once_on_every_node() {
+async fn concurrent_proposals_on_all_nodes_are_applied_everywhere() {
     let group = Group::patient(3).await;
     let writers = (0..60).map(|number| {
         let handle = group.handle(number % 3 + 1);
@@ -80,7 +80,7 @@ async fn the_largest_commands_reach_every_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_without_a_quorum_refuses_in_time_and_serves_again() {
+async fn a_partitioned_node_fails_requests_in_bounded_time_and_recovers_after_healing() {
     let mut group = Group::new(3);
     group.adjust = |options| options.propose_timeout = Duration::from_secs(2);
     group.start_all().await;
@@ -122,7 +122,7 @@ async fn a_node_without_a_quorum_refuses_in_time_and_serves_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn status_tells_who_is_in_the_group() {
+async fn the_status_lists_the_leader_and_all_members() {
     let group = Group::patient(3).await;
     let leader = group.leader().await;
     let status = group.handle(leader).status();

@@ -90,17 +90,17 @@ async fn catch_up_on_a_slow_link(mut group: Group) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_log_crosses_a_slow_link() {
+async fn a_follower_catches_up_from_the_log_over_a_slow_link() {
     catch_up_on_a_slow_link(Group::formed(3).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_crosses_a_slow_link() {
+async fn a_follower_catches_up_from_a_snapshot_over_a_slow_link() {
     catch_up_on_a_slow_link(snapshotting().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wiped_node_is_a_new_member() {
+async fn a_wiped_node_rejoins_as_a_new_member() {
     for (mut group, ids) in [
         (Group::formed(3).await, 1..=1),
         (snapshotting().await, 1..=2),
@@ -131,7 +131,7 @@ async fn a_wiped_node_is_a_new_member() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wiped_node_votes_for_nobody() {
+async fn a_wiped_node_does_not_vote_until_it_is_readmitted() {
     let mut group = Group::formed(3).await;
     propose_all(&group.handle(3), 0..10).await;
     // One of three nodes is down and one is empty. The third must not get a quorum from the empty one.

@@ -8,7 +8,7 @@ use libra_proto::types::NodeId;
 use crate::cluster::support::{Cut, Group, Load, put_pool, read_pools};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_killed_leader_loses_nothing_that_was_acknowledged() {
+async fn acknowledged_commands_survive_killing_the_leader() {
     let mut group = Group::formed(3).await;
     for _ in 0..2 {
         let killed = group.leader().await;
@@ -67,7 +67,7 @@ async fn a_leader_that_is_known_to_be_dead_is_replaced_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn divided_votes_are_followed_by_another_election_soon() {
+async fn a_split_vote_is_quickly_followed_by_another_election() {
     let (group, killed, others) = group_without_its_leader().await;
     let died = Instant::now();
     // They cannot reach each other, so each votes for itself.
@@ -82,7 +82,7 @@ async fn divided_votes_are_followed_by_another_election_soon() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_lives_gives_way_if_it_is_called_dead() {
+async fn falsely_reporting_the_leader_dead_loses_no_acknowledged_command() {
     let group = Group::formed(3).await;
     let handles = [1, 2, 3].map(|id| group.handle(id));
     let load = Load::start(&handles);

@@ -7,7 +7,7 @@ use libra_raft::{FormError, Formation};
 use crate::cluster::support::{Cut, Group, LIMIT, named, put_pool, read_pools, until};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn starts_in_any_order_form_one_group() {
+async fn nodes_started_in_any_order_form_one_group() {
     for (order, pause_ms) in [
         ([1, 2, 3], 200),
         ([1, 3, 2], 20),
@@ -35,7 +35,7 @@ async fn starts_in_any_order_form_one_group() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_is_formed_while_one_is_missing() {
+async fn no_group_forms_until_every_peer_has_started() {
     let mut group = Group::new(3);
     group.start(1).await;
     group.start(3).await;
@@ -53,7 +53,7 @@ async fn nothing_is_formed_while_one_is_missing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_cannot_be_reached_at_first_is_in_it_too() {
+async fn the_group_forms_once_an_unreachable_node_becomes_reachable() {
     let mut group = Group::new(3);
     group.net.isolate(1, Cut::BlackHole);
     for id in [1, 2, 3] {
@@ -70,7 +70,7 @@ async fn a_node_that_cannot_be_reached_at_first_is_in_it_too() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restart_forms_nothing_anew() {
+async fn a_full_restart_keeps_the_existing_membership_and_data() {
     let mut group = Group::formed(3).await;
     group.handle(2).propose(put_pool(1)).await.unwrap();
     let stores: Vec<_> = group.handle(1).status().members;
@@ -95,7 +95,7 @@ async fn a_restart_forms_nothing_anew() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_of_one_grows_when_it_is_given_peers() {
+async fn a_single_node_group_grows_when_restarted_with_peers() {
     let mut group = Group::new(3);
     let mut alone = group.options(1);
     alone.peers.clear();
@@ -120,7 +120,7 @@ async fn a_group_of_one_grows_when_it_is_given_peers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_groups_of_one_are_not_made_one() {
+async fn two_single_node_clusters_refuse_to_merge() {
     let mut group = Group::new(2);
     for id in [1, 2] {
         let mut alone = group.options(id);

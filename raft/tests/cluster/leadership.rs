@@ -8,7 +8,7 @@ use libra_raft::{Outcome, ProposeError};
 use crate::cluster::support::{Cut, Group, pools, put_pool, read_pools, until};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leadership_is_lost_with_the_quorum() {
+async fn a_leader_steps_down_when_it_loses_its_quorum() {
     for cut in [Cut::Refused, Cut::BlackHole] {
         let group = Group::formed(3).await;
         let old = group.leader().await;
@@ -45,7 +45,7 @@ async fn leadership_is_lost_with_the_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_command_of_the_leaders_role_counts_in_its_term_only() {
+async fn a_leader_command_is_accepted_only_on_the_leader_in_its_term() {
     let group = Group::patient(3).await;
     let leader = group.leader().await;
     let handle = group.handle(leader);
@@ -73,7 +73,7 @@ async fn a_command_of_the_leaders_role_counts_in_its_term_only() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_term_that_was_transferred_is_over() {
+async fn the_old_leader_rejects_leader_commands_after_a_leadership_transfer() {
     let group = Group::formed(3).await;
     let old = group.leader().await;
     let handle = group.handle(old);

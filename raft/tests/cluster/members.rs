@@ -8,7 +8,7 @@ use libra_raft::{ChangeError, FormError, Role};
 use crate::cluster::support::{Group, LIMIT, Load, address, named, pools, put_pool, read_pools};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fourth_comes_and_the_first_goes_under_load() {
+async fn adding_and_removing_a_member_under_load_fails_no_command() {
     let mut group = Group::formed(3).await;
     let load = Load::start(&[group.handle(2), group.handle(3)]);
     load.progress(10).await;
@@ -39,7 +39,7 @@ async fn a_fourth_comes_and_the_first_goes_under_load() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_change_may_be_asked_for_twice() {
+async fn membership_changes_are_idempotent() {
     let mut group = Group::patient(3).await;
     group.start(4).await;
     group.wait_formed([4]).await;

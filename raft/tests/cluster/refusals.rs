@@ -78,7 +78,7 @@ async fn refuses_a_duplicate_node_id_or_address() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn peers_that_are_configured_differently_form_nothing() {
+async fn nodes_with_different_peer_lists_form_no_group() {
     let mut group = Group::new(2);
     let mut options = group.options(1);
     options.peers.insert(NodeId(9), address(9));

@@ -10,7 +10,7 @@ use libra_raft::{FeedEvent, Outcome, ProposeError, ReadError, Role};
 use crate::support::{LIMIT, large_text, pools, propose_all, put_pool, start_new};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_first_start_forms_a_group_of_one() {
+async fn a_first_start_forms_a_single_node_group() {
     let (_dir, node, handle) = start_new(|_| {}).await;
     assert_eq!(handle.wait_leader(LIMIT).await, Some(NodeId(1)));
     let index = handle.read_index().await.unwrap();
@@ -27,7 +27,7 @@ async fn a_first_start_forms_a_group_of_one() {
 
 /// Reading the status while openraft publishes metrics must not deadlock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn its_status_can_be_asked_for_while_much_happens() {
+async fn reading_the_status_during_proposals_does_not_deadlock() {
     let (_dir, node, handle) = start_new(|_| {}).await;
     let done = Arc::new(AtomicBool::new(false));
     let askers: Vec<_> = (0..3)
@@ -50,7 +50,7 @@ async fn its_status_can_be_asked_for_while_much_happens() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_feed_tells_of_every_command_once() {
+async fn the_change_feed_reports_every_command_once() {
     let (_dir, node, handle) = start_new(|_| {}).await;
     handle.read_index().await.unwrap();
     let mut feed = handle.subscribe();
@@ -74,7 +74,7 @@ async fn a_feed_tells_of_every_command_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stopped_node_says_so() {
+async fn a_stopped_node_rejects_proposals_and_read_index_requests() {
     let (_dir, node, handle) = start_new(|_| {}).await;
     propose_all(&handle, 0..1).await;
     node.shutdown().await.unwrap();
@@ -107,7 +107,7 @@ async fn a_command_that_is_too_large_is_not_appended() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_longest_statement_is_taken() {
+async fn a_statement_of_the_maximum_size_is_accepted() {
     let (_dir, node, handle) = start_new(|_| {}).await;
     handle
         .propose(large_text(MAX_STATEMENT_BYTES))
@@ -117,7 +117,7 @@ async fn the_longest_statement_is_taken() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_refuses_and_the_node_lives() {
+async fn a_node_with_a_full_disk_rejects_proposals_and_keeps_running() {
     let (_dir, node, handle) = start_new(|it| it.disk.min_free_bytes = u64::MAX).await;
     handle.read_index().await.unwrap();
     let error = handle.propose(put_pool(1)).await.unwrap_err();

@@ -34,7 +34,7 @@ fn run_and_kill(dir: &Path, enough: usize) -> Vec<u64> {
     let mut child = Command::new(std::env::current_exe().unwrap())
         .args([
             "--exact",
-            "node::kill::nothing_acknowledged_is_lost",
+            "node::kill::acknowledged_commands_survive_a_process_kill",
             "--nocapture",
             "--test-threads=1",
         ])
@@ -67,7 +67,7 @@ fn run_and_kill(dir: &Path, enough: usize) -> Vec<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_acknowledged_is_lost() {
+async fn acknowledged_commands_survive_a_process_kill() {
     // The test starts itself as its child process.
     if let Ok(dir) = std::env::var(DIR) {
         return child(Path::new(&dir)).await;

@@ -75,7 +75,7 @@ async fn missing_after(wreck: Wreck) -> Result<usize, StartError> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_acknowledged_is_lost() {
+async fn acknowledged_commands_survive_a_power_cut() {
     for _ in 0..5 {
         let wreck = wreck(MemoryBackend::default()).await;
         assert_eq!(missing_after(wreck).await.unwrap(), 0);
@@ -85,7 +85,7 @@ async fn nothing_acknowledged_is_lost() {
 /// Checks the test itself: without real syncs, the loss must be noticed. The marker has a vote that the log
 /// lacks, so the start is refused.
 #[tokio::test(flavor = "multi_thread")]
-async fn without_sync_the_same_run_is_refused() {
+async fn data_loss_from_ignored_syncs_is_detected_at_startup() {
     let wreck = wreck(MemoryBackend::lying()).await;
     let error = missing_after(wreck).await.unwrap_err();
     assert!(matches!(error, StartError::Emptied { .. }), "{error}");

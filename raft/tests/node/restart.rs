@@ -46,7 +46,7 @@ async fn with_two_snapshots(dir: &Path) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn everything_is_there_again() {
+async fn a_restart_preserves_the_registry_and_the_store_id() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path()).await;
     propose_all(&node.handle(), 0..20).await;
@@ -84,7 +84,7 @@ async fn a_node_dropped_without_shutdown_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn snapshot_and_tail_make_the_registry() {
+async fn a_restart_rebuilds_the_registry_from_a_snapshot_and_the_log_tail() {
     let dir = tempfile::tempdir().unwrap();
     let count = with_two_snapshots(dir.path()).await;
     assert_eq!(snapshots(dir.path()).len(), 2);
@@ -100,7 +100,7 @@ async fn snapshot_and_tail_make_the_registry() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_newest_snapshot_is_made_up_for() {
+async fn a_node_recovers_when_its_newest_snapshot_is_corrupt() {
     let dir = tempfile::tempdir().unwrap();
     let count = with_two_snapshots(dir.path()).await;
     let newest = snapshots(dir.path()).pop().unwrap();
@@ -115,7 +115,7 @@ async fn a_damaged_newest_snapshot_is_made_up_for() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn damaged_snapshots_that_nothing_makes_up_for_are_refused() {
+async fn startup_fails_when_all_snapshots_are_corrupt() {
     let dir = tempfile::tempdir().unwrap();
     with_two_snapshots(dir.path()).await;
     for file in snapshots(dir.path()) {
@@ -127,7 +127,7 @@ async fn damaged_snapshots_that_nothing_makes_up_for_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bytes_of_log_make_a_snapshot_too_and_no_blobs() {
+async fn large_entries_trigger_a_snapshot_by_size_and_create_no_sled_blobs() {
     let (dir, node, handle) = start_new(|it| {
         it.snapshot = SnapshotPolicy {
             entries: u64::MAX,

@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn packets_are_held_for_as_long_as_asked_more_or_less() {
+    fn packet_delays_stay_within_the_configured_jitter() {
         let delay = Delay {
             queue: 1,
             millis: 50,

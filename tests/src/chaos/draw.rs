@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn two_faults_at_a_time_are_of_different_nodes() {
+    fn simultaneous_faults_hit_different_nodes() {
         let place = Place::Loopback("test".to_owned());
         let mut dice = Dice::new(1, 5);
         for turn in 0..50 {

@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_safety_has_a_case_that_finds_it_out() {
+    fn every_safety_check_has_a_case_that_detects_its_absence() {
         // The stub of `cluster` has no guarded writes. The simulation notices these two.
         let of_writes = [Safety::WriteGate, Safety::CommitBarrier];
         // `libra-chaos coordinator-cache --without-rules` notices these.

@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn good_and_bad_histories_are_told_apart() {
+    fn only_linearizable_histories_are_accepted() {
         let register = Model::Register;
         let cases: &[(&str, Model, &[Event], bool)] = &[
             ("nothing", register, &[], true),
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bound_ends_the_search_without_a_verdict() {
+    fn a_search_that_exceeds_its_bound_returns_unknown() {
         let mut events: Vec<Event> = (1..=12).map(|value| write(value, 1, 100)).collect();
         events.push(read(0, 200, 201));
         assert_eq!(
@@ -348,7 +348,7 @@ mod tests {
         /// Histories of a real register are linearizable. They no longer are when one read returns
         /// a value that was never written.
         #[test]
-        fn what_a_register_does_is_explained(
+        fn random_register_histories_are_linearizable_until_a_read_is_corrupted(
             calls in prop::collection::vec((any::<bool>(), 0..40u64, 0..40u64, any::<bool>()), 1..40),
             spoil in any::<prop::sample::Index>(),
         ) {

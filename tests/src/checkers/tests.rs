@@ -109,7 +109,7 @@ fn a_correct_run_has_no_violations() {
 }
 
 #[test]
-fn an_acknowledged_statement_that_is_not_there_is_lost() {
+fn detects_a_lost_acknowledged_statement() {
     let mut run = Run::well();
     run.evidence.finals.clear();
     assert_eq!(run.classes(), [Class::Lost, Class::Phantom]);
@@ -124,7 +124,7 @@ fn an_acknowledged_statement_that_is_not_there_is_lost() {
 }
 
 #[test]
-fn a_second_execution_is_seen_by_code_and_by_operation() {
+fn detects_a_duplicate_execution_by_code_and_by_operation_id() {
     let mut run = Run::well();
     run.execute();
     assert_eq!(
@@ -134,14 +134,14 @@ fn a_second_execution_is_seen_by_code_and_by_operation() {
 }
 
 #[test]
-fn succeeded_without_an_execution_is_a_wrong_end() {
+fn detects_a_success_without_an_execution() {
     let mut run = Run::well();
     run.evidence.executions = Executions::default();
     assert_eq!(run.classes(), [Class::WrongEnd]);
 }
 
 #[test]
-fn a_state_that_goes_back_is_seen_across_clients() {
+fn detects_a_state_regression_across_clients() {
     for back in [State::Running, State::Failed] {
         let mut run = Run::well();
         run.see(4, 5, Some(back));
@@ -150,7 +150,7 @@ fn a_state_that_goes_back_is_seen_across_clients() {
 }
 
 #[test]
-fn two_statements_of_one_key_are_seen() {
+fn detects_two_statements_with_one_idempotency_key() {
     let mut run = Run::well();
     run.submit(Answer::Ok("job-2".into()));
     let second = statement("job-2", &run.work.code, "op-2", "succeeded");
@@ -167,7 +167,7 @@ fn detects_a_statement_whose_submit_was_refused() {
 }
 
 #[test]
-fn bytes_that_change_and_rows_that_are_wrong_are_seen() {
+fn detects_changed_result_bytes_and_wrong_rows() {
     let mut run = Run::well();
     run.read(1, None);
     run.read(2, None);
@@ -179,7 +179,7 @@ fn bytes_that_change_and_rows_that_are_wrong_are_seen() {
 }
 
 #[test]
-fn a_cancel_that_nobody_acknowledged_is_a_wrong_end() {
+fn detects_a_cancelled_statement_without_an_acknowledged_cancel() {
     let mut run = Run::well();
     run.work.wants = ExpectedEnd::Stop;
     run.evidence.history = History::default();
@@ -203,7 +203,7 @@ fn lasting(text: &str, began: u64, ended: Option<u64>) -> Execution {
 }
 
 #[test]
-fn more_at_once_than_slots_are_too_many() {
+fn detects_more_concurrent_executions_than_slots() {
     let mut run = Run::well();
     let executions = [lasting("a", 0, Some(10)), lasting("b", 5, None)];
     run.evidence.executions.0.extend(executions);
@@ -213,7 +213,7 @@ fn more_at_once_than_slots_are_too_many() {
 }
 
 #[test]
-fn a_slot_that_is_gone_at_the_end_was_leaked() {
+fn detects_a_leaked_slot() {
     let mut run = Run::well();
     run.evidence.slots_whole = Some(Ok(()));
     assert_eq!(run.classes(), []);
@@ -222,7 +222,7 @@ fn a_slot_that_is_gone_at_the_end_was_leaked() {
 }
 
 #[test]
-fn an_end_that_a_dead_spark_explains_is_tolerated() {
+fn a_tolerated_error_class_allows_a_failure_and_one_rerun() {
     let mut run = Run::well();
     let mut failed = statement("job-1", &run.work.code, "op", "failed");
     failed.error = serde_json::from_value(serde_json::json!({
@@ -329,7 +329,7 @@ fn detects_calls_to_spark_under_an_old_epoch() {
 }
 
 #[test]
-fn epochs_rise_and_have_one_owner() {
+fn detects_a_decreasing_epoch_and_two_owners_in_one_epoch() {
     let of = |sights: &[OwnerSeen]| {
         let mut run = Run::well();
         run.evidence.history.owners = sights.to_vec();
@@ -350,7 +350,7 @@ fn newest(job: u64, began: u64, ended: u64) -> NewestSeen {
 }
 
 #[test]
-fn a_session_that_does_not_show_its_newest_statement_is_stale() {
+fn detects_a_stale_read_of_a_sessions_newest_statement() {
     let verdict = |reads: &[NewestSeen]| {
         let mut run = Run::well();
         run.evidence.history.newest = reads.to_vec();
@@ -363,7 +363,7 @@ fn a_session_that_does_not_show_its_newest_statement_is_stale() {
 }
 
 #[test]
-fn a_submit_without_an_answer_may_show_late_or_never() {
+fn an_unacknowledged_submit_may_become_visible_late_or_never() {
     let verdict = |found: bool, reads: &[NewestSeen]| {
         let mut run = Run::well();
         run.evidence.history.submits.clear();
@@ -381,7 +381,7 @@ fn a_submit_without_an_answer_may_show_late_or_never() {
 }
 
 #[test]
-fn a_register_is_read_as_it_was_written() {
+fn detects_a_register_read_of_a_stale_or_rejected_value() {
     let wrote = |value, began, ended, outcome| RegisterWrite {
         key: "k".to_owned(),
         value,
@@ -433,7 +433,7 @@ fn shared(first: u64) -> Evidence {
 }
 
 #[test]
-fn a_pool_that_gets_another_share_is_seen() {
+fn detects_a_pool_that_does_not_get_its_share() {
     let verdict = |first| pools::check(&shared(first)).verdict;
     assert_eq!(verdict(2), Verdict::Pass);
     assert_eq!(verdict(1), Verdict::Pass);
@@ -455,7 +455,7 @@ fn last(node: u64, index: u64, hash: u64) -> FinalNodeState {
 }
 
 #[test]
-fn nodes_that_differ_at_the_end_are_seen() {
+fn detects_nodes_with_different_final_states() {
     let verdict = |nodes: &[FinalNodeState]| {
         let mut run = Run::well();
         run.evidence.nodes = nodes.to_vec();
@@ -510,7 +510,7 @@ fn downtime_lasts_until_a_probe_after_the_fault_succeeds() {
 }
 
 #[test]
-fn too_little_is_unknown_and_no_service_is_a_violation() {
+fn too_few_samples_give_unknown_and_a_missing_recovery_is_a_violation() {
     let minimums = Minimums {
         injections: 2,
         served: 1,
@@ -567,7 +567,7 @@ fn detects_an_end_committed_by_a_former_owner() {
 }
 
 #[test]
-fn a_log_of_which_nothing_was_read_is_no_pass() {
+fn an_empty_log_gives_an_unknown_verdict() {
     let verdict = |run: &Run| {
         findings(&run.evidence, &Minimums::default())
             .remove(0)
@@ -623,7 +623,7 @@ fn written_rows_must_match_the_reported_state() {
 }
 
 #[test]
-fn a_write_that_nobody_stopped_has_to_succeed() {
+fn detects_an_uncancelled_write_that_does_not_succeed() {
     for state in ["cancelled", "failed"] {
         let mut run = Run::well();
         run.work.wants = ExpectedEnd::Written(25);

@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_broken_guarantee_outweighs_all_and_unknown_is_no_pass() {
+    fn violated_overrides_unknown_and_unknown_overrides_pass() {
         let unknown = || Verdict::Unknown("x".to_owned());
         assert_eq!(Verdict::Pass.and(&Verdict::Pass), Verdict::Pass);
         assert_eq!(Verdict::Pass.and(&unknown()), unknown());

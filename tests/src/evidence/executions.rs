@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn what_runs_at_once_is_counted_from_beginnings_and_ends() {
+    fn peak_concurrency_is_computed_from_start_and_end_times() {
         let most = |spans: &[(u64, Option<u64>)]| {
             let spans = spans.iter().map(|span| Execution {
                 span: Some(*span),

@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_download_is_checked_row_by_row() {
+    fn the_row_check_rejects_missing_extra_and_wrong_rows() {
         let rows = Rows {
             first: 5,
             count: 3,

@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_of_all_levels_count() {
+    fn disk_usage_includes_nested_directories() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(dir.path().join("a/b")).unwrap();
         std::fs::write(dir.path().join("a/one"), [0; 10]).unwrap();

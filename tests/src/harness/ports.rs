@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_tests_that_begin_at_the_same_block_share_no_port() {
+    fn two_allocators_never_return_the_same_port() {
         let mut tests = [Allocator::default(), Allocator::default()];
         let mut given = BTreeSet::new();
         for _ in 0..BLOCK_SIZE {
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_has_no_port_that_is_in_use() {
+    fn an_allocated_range_contains_no_port_in_use() {
         let mut allocator = Allocator::default();
         let first = allocator.take(3).unwrap();
         let _server = TcpListener::bind((Ipv4Addr::LOCALHOST, first + 1)).unwrap();
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_scenario_gets_more_ports_than_the_range_has() {
+    fn the_allocator_recycles_ports_when_its_range_is_exhausted() {
         let mut allocator = Allocator::default();
         for _ in 0..=PORTS.len() {
             allocator.take(1).unwrap();

@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn holds_bytes_in_each_direction() {
+    async fn a_blocked_link_delivers_its_bytes_only_after_it_heals() {
         let (links, port) = echo().await;
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))
             .await

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_condition_that_comes_true_is_found_and_one_that_does_not_is_named() {
+    async fn until_returns_on_success_and_names_the_condition_on_timeout() {
         let mut looks = 0;
         until("third look", Duration::from_secs(1), || {
             looks += 1;

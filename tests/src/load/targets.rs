@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_take_turns_and_begin_at_different_ones() {
+    fn targets_rotate_round_robin_from_the_given_offset() {
         let apis = [api(1), api(2), api(3)];
         let targets = Targets::all(&apis).beginning_at(2);
         let asked: Vec<_> = (0..4).map(|_| targets.next().base().to_owned()).collect();
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn all_clients_learn_of_others() {
+    fn replacing_the_targets_updates_existing_clients() {
         let targets = Targets::all(&[api(1)]);
         let client = targets.beginning_at(5);
         targets.replace(&[api(7)]);

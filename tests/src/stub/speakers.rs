@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn calls_of_one_speaker_in_a_row_are_one_turn() {
+    fn consecutive_calls_of_one_node_and_epoch_are_merged() {
         let speakers = Speakers::default();
         let says = |now, who| speakers.record_call(now, "s", "Interrupt", Some(who));
         says(1, "libra/1 node/1 epoch/7");

@@ -26,7 +26,7 @@ async fn long_real_failed_commits_on_local_files_and_hdfs_report_what_they_wrote
 
 /// The cancels come while Spark parses, plans or runs. The scenario `lake` has those at each step of a commit.
 #[tokio::test]
-async fn real_a_write_that_is_cancelled_early_has_no_rows() -> Result<()> {
+async fn real_the_rows_of_a_write_cancelled_early_match_its_reported_outcome() -> Result<()> {
     let (_, node) = coordinator().await?;
     let api = &node.api;
 

@@ -29,7 +29,7 @@ async fn explain(api: &Api, user: &str, query: String, rows: u64) -> Result<Prof
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_a_join_with_one_frequent_value_is_explained() -> Result<()> {
+async fn long_real_the_profile_reports_a_skewed_join() -> Result<()> {
     let (_, libra) = coordinator().await?;
     let (api, shop) = (&libra.api, format!("shop_{}", Marker::new()));
     run(api, &format!("CREATE SCHEMA {shop}")).await?;

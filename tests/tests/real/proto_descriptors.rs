@@ -101,7 +101,7 @@ fn describe(files: FileDescriptorSet) -> Result<BTreeMap<String, String>> {
 }
 
 #[test]
-fn real_our_subset_of_the_protocol_is_sparks_own() -> Result<()> {
+fn real_our_protobuf_subset_matches_the_descriptors_of_pyspark() -> Result<()> {
     let ours = describe(protox::compile(["spark/connect.proto"], [PROTO_DIR])?)?;
     let theirs = describe(pyspark_descriptors()?)?;
     assert!(ours.len() > 250, "ours was not read");

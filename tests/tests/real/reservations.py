@@ -34,7 +34,7 @@ def take_cores(sql):
     return statement
 
 
-def an_interactive_query_has_a_slot_and_a_core():
+def an_interactive_query_gets_a_reserved_slot_and_core_under_load():
     take_cores(sleeping(5))
     for _ in range(11):
         submit(sleeping(5), "low-priority")
@@ -60,7 +60,7 @@ def commands_need_no_core():
     assert json.loads(api.page("/sql/names?session=default&in=[%22spark_catalog%22,%22default%22]")) == [{"name": "orders", "type": "table"}]
 
 
-def a_statement_says_for_whom_it_waits():
+def a_waiting_statement_reports_the_statements_that_block_it():
     holder = take_cores(sleeping(2))["jobId"]
     waiter = submit("SELECT 1")
     job = waiter["jobId"]
@@ -92,7 +92,7 @@ def the_profile_adds_up_the_waits_of_all_stages():
     assert 2 * longest < profile["timeMs"] and "no free core" in profile["slowestStep"], profile
 
 
-def a_long_interactive_statement_goes_on_but_gives_the_reservation_back():
+def a_long_interactive_statement_yields_the_reserved_core_to_new_queries():
     holder = take_cores(sleeping(2))
     long = submit(sleeping(10_000, ms=500), "interactive")
     wait_until("13 s of work on the reservation", lambda: api.current(long).get("usage", {}).get("tasks", 0) >= 26)
@@ -111,7 +111,7 @@ def a_barrier_stage_that_needs_the_reservation_fails():
     fails(lambda: barrier(3), "needs 3 cores at once, but pool low-priority can use only 2")
 
 
-def preemption_spares_what_is_not_safe():
+def tasks_that_are_unsafe_to_retry_are_not_preempted():
     assert "after 0.5 s" in admin("pools", "set", "high-priority", "--preempt-after-seconds", "0.5")
     run(f"CACHE LAZY TABLE cached AS {sleeping(2, ms=3_000_000)}")
     spared = {
@@ -144,7 +144,7 @@ def a_task_is_preempted_at_most_three_times():
     assert "after" not in admin("pools", "set", "high-priority", "--preempt-after-seconds", "never")
 
 
-def doctor_says_that_reservations_shrink():
+def doctor_warns_when_reservations_are_capped():
     said = admin("doctor")
     assert "shrink" not in said and "reserved slots are reduced" not in said, said
     set_pool("high-priority", reservedSlots=9, reservedCores=2)
@@ -163,15 +163,15 @@ def each_on_idle_spark(*cases):
 
 LONG = [
     the_profile_adds_up_the_waits_of_all_stages,
-    a_long_interactive_statement_goes_on_but_gives_the_reservation_back,
+    a_long_interactive_statement_yields_the_reserved_core_to_new_queries,
     a_barrier_stage_that_needs_the_reservation_fails,
 ]
 SHORT = [
     commands_need_no_core,
-    a_statement_says_for_whom_it_waits,
-    preemption_spares_what_is_not_safe,
+    a_waiting_statement_reports_the_statements_that_block_it,
+    tasks_that_are_unsafe_to_retry_are_not_preempted,
     a_task_is_preempted_at_most_three_times,
-    doctor_says_that_reservations_shrink,
+    doctor_warns_when_reservations_are_capped,
 ]
 # The first case also warms Spark up.
-run_cases(each_on_idle_spark(an_interactive_query_has_a_slot_and_a_core, *(LONG if IS_LONG else SHORT)))
+run_cases(each_on_idle_spark(an_interactive_query_gets_a_reserved_slot_and_core_under_load, *(LONG if IS_LONG else SHORT)))

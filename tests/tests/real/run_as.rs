@@ -4,19 +4,19 @@ use anyhow::Result;
 use libra_tests::scenarios;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_hdfs_judges_each_user() -> Result<()> {
+async fn real_hdfs_enforces_the_permissions_of_each_user() -> Result<()> {
     scenarios::run("run-as --on local --only directories")
         .await?
         .passed()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_users_run_as_themselves_on_yarn_and_outlive_their_tokens() -> Result<()> {
+async fn long_real_impersonation_on_yarn_continues_after_tokens_expire() -> Result<()> {
     scenarios::run("run-as --on yarn").await?.passed()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_users_run_as_themselves_on_standalone_and_outlive_their_tokens() -> Result<()> {
+async fn long_real_impersonation_on_standalone_continues_after_tokens_expire() -> Result<()> {
     scenarios::run("run-as --on standalone --only drivers,renewal")
         .await?
         .passed()

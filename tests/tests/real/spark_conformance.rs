@@ -11,7 +11,7 @@ async fn real_spark_behaves_as_the_stub_does() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_spark_keeps_time_and_restarts_as_the_stub_does() {
+async fn long_real_spark_times_out_and_restarts_as_the_stub_does() {
     let mut builder = SparkServer::builder();
     for (key, value) in SHORT_CONFS {
         builder = builder.conf(key, value);

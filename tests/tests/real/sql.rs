@@ -96,7 +96,7 @@ async fn check(url: &str, script: &str, expected: &Value) -> Result<()> {
 }
 
 #[tokio::test]
-async fn real_a_script_is_cut_where_spark_ends_its_statements() -> Result<()> {
+async fn real_a_script_is_split_at_the_same_statement_boundaries_as_in_spark() -> Result<()> {
     let (_, node) = coordinator().await?;
     let url = node.api.base();
     let checks = cases().into_iter().map(|(script, expected)| async move {
@@ -110,7 +110,7 @@ async fn real_a_script_is_cut_where_spark_ends_its_statements() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_values_for_markers_reach_spark_with_their_type() -> Result<()> {
+async fn real_statement_parameters_reach_spark_with_their_types() -> Result<()> {
     let (_, node) = coordinator().await?;
     let typed = |kind: &str, value: &str| json!({ "type": kind, "value": value });
     // Spark keeps the scale of a decimal, and makes its precision as small as the value allows.

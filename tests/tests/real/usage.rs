@@ -31,7 +31,7 @@ fn statement(n: usize, directory: &Path) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_the_core_time_of_two_users_is_what_spark_says() -> Result<()> {
+async fn real_the_core_time_of_two_users_matches_sparks_metrics() -> Result<()> {
     let (spark, libra) = coordinator().await?;
     let pool = &format!("usage-{}", Marker::new());
     put_pool(&libra.api, pool, "weight", 1).await?;

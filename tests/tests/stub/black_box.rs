@@ -55,7 +55,7 @@ fn prints_help_and_version_and_names_bad_settings() -> Result<()> {
 
 /// For chaos tests, `SAFETY_OFF` switches safety checks off. The log names them, and unknown names are refused.
 #[tokio::test]
-async fn logs_disabled_safeties_and_rejects_unknown_ones() -> Result<()> {
+async fn logs_disabled_safety_checks_and_rejects_unknown_names() -> Result<()> {
     let refusal = run("serve", &[("SAFETY_OFF", "epoch-check,everything")], 2)?;
     assert_contains(&refusal, &["`everything`", "slot-referee"]);
     let safeties = "slot-referee,epoch-check";
@@ -68,7 +68,7 @@ async fn logs_disabled_safeties_and_rejects_unknown_ones() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_health_command_says_what_the_actuator_says() -> Result<()> {
+async fn the_health_command_reports_the_status_of_each_probe() -> Result<()> {
     let coordinator = Libra::on(NOWHERE).start().await?;
     let url = coordinator.api.base();
     let ask = |probe: &str, code| run(&format!("health --url {url} --probe {probe}"), &[], code);

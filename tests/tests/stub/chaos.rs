@@ -91,7 +91,7 @@ fn long_real_crashes_and_kills_lose_nothing_and_run_nothing_twice() -> Result<()
 }
 
 #[test]
-fn long_the_checkers_detect_safeties_that_are_off() -> Result<()> {
+fn long_the_checkers_detect_disabled_safety_checks() -> Result<()> {
     run("prove", "prove --only read-index,slot-referee").map(drop)
 }
 

@@ -185,7 +185,7 @@ async fn three_nodes_serve_with_prefixed_logs_and_end_with_libra_dev() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_port_that_is_taken_is_replaced_and_with_logins_it_says_how_to_log_in() -> Result<()> {
+async fn dev_replaces_a_taken_port_and_prints_working_login_commands() -> Result<()> {
     let (stub, directory) = (stub().await?, tempfile::tempdir()?);
     let port = free_ports(NODES)?;
     let _taken = std::net::TcpListener::bind(("127.0.0.1", port))?;
@@ -224,7 +224,7 @@ async fn a_port_that_is_taken_is_replaced_and_with_logins_it_says_how_to_log_in(
 }
 
 #[tokio::test]
-async fn long_real_elastic_servers_come_and_go_and_a_plain_start_has_their_tables() -> Result<()> {
+async fn long_real_elastic_dev_scales_to_zero_and_its_tables_survive_a_plain_restart() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let (port, spark) = (free_port()?.to_string(), free_port()?.to_string());
     let grpc = format!("libra.node.grpc=127.0.0.1:{}", free_port()?);

@@ -14,7 +14,7 @@ const STATEMENTS: usize = 15;
 const MAX_UNAUTHENTICATED: usize = 100;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_user_who_floods_a_node_disturbs_nobody_else() -> Result<()> {
+async fn a_user_who_floods_a_node_does_not_block_other_users() -> Result<()> {
     let stub = stub().await?;
     let node = Libra::on(stub.connection_string())
         .set("libra.security.authentication", "token")

@@ -44,7 +44,7 @@ async fn message(livy: &Client, request: &str, status: u16) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sql_sessions_answer_as_livy_does() -> Result<()> {
+async fn sql_sessions_are_compatible_with_livy() -> Result<()> {
     let (_stub, node) = one_node(&[]).await?;
     let livy = livy_of(&node)?;
     ensure!(livy.get("/version").await?["version"] == "0.9.0-incubating");
@@ -159,7 +159,7 @@ async fn sessions_are_listed_and_found_by_name(node: &Libra) -> Result<()> {
 
 /// Each statement comes through another coordinator, and the owner of the session dies meanwhile.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn statements_of_a_session_run_in_order_whatever_fails() -> Result<()> {
+async fn statements_of_a_session_run_in_order_despite_errors_and_a_failover() -> Result<()> {
     let stub = stub().await?;
     let mut cluster: Cluster = three_nodes(&stub).start().await?;
     let livy = livy_of(cluster.node(1)?)?;
@@ -242,7 +242,7 @@ async fn a_failover_delays_requests_but_fails_none() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn batches_answer_as_livy_does() -> Result<()> {
+async fn batches_are_compatible_with_livy() -> Result<()> {
     let (stub, master) = (stub().await?, StubMaster::start().await?);
     let node = master.configure(Libra::on(stub.connection_string()));
     let node = node.start().await?;

@@ -55,7 +55,7 @@ async fn start_nginx(libra: &Libra, dir: &Path) -> Result<(Api, GroupProcess)> {
 
 /// The statement hangs and reports no progress, so a proxy that buffers would pass on no event.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn behind_nginx_events_come_at_once() -> Result<()> {
+async fn nginx_does_not_buffer_events() -> Result<()> {
     let stub = stub().await?;
     stub.configure(json!({"progress_interval_ms": 600_000}))
         .await?;
@@ -91,7 +91,7 @@ async fn an_idle_connection_is_used_again(libra: &Api) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_waits_end_before_a_proxy_gives_up_and_idle_connections_stay() -> Result<()> {
+async fn long_polls_return_before_proxy_timeouts_and_idle_connections_stay_open() -> Result<()> {
     let stub = stub().await?;
     let libra = Libra::on(stub.connection_string()).set("libra.http.hosts", "libra");
     let libra = libra.start().await?;

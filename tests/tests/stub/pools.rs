@@ -86,7 +86,7 @@ async fn the_allocation_file_seeds_pools_and_warnings_are_logged_once() -> Resul
 }
 
 #[tokio::test]
-async fn mistakes_in_the_file_stop_the_start_with_line_and_reason() -> Result<()> {
+async fn an_invalid_allocation_file_fails_the_startup_with_line_and_reason() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let file = directory.path().join("fairscheduler.xml");
     std::fs::write(
@@ -179,7 +179,7 @@ async fn a_deleted_pool_leaves_no_metrics() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_result_that_is_cut_frees_its_slot() -> Result<()> {
+async fn a_truncated_result_frees_its_slot() -> Result<()> {
     let (_spark, libra) = one_node(&[
         ("libra.scheduler.slots", "1"),
         ("libra.results.max-rows", "10"),
@@ -241,7 +241,7 @@ async fn check_shares(api: &Api, shares: [usize; 3]) -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_guides_shares_survive_a_restart_and_follow_a_new_weight() -> Result<()> {
+async fn pool_shares_survive_a_restart_and_follow_a_weight_change() -> Result<()> {
     let (_spark, mut libra) = one_node(&[("libra.scheduler.slots", "10")]).await?;
     check_shares(&libra.api, [5, 3, 2]).await?;
     libra.kill()?;

@@ -82,7 +82,7 @@ fn resident_mb(libra: &Libra) -> Result<f64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn readers_that_stop_cost_a_few_batches_each_and_are_cut_off() -> Result<()> {
+async fn stalled_readers_use_bounded_memory_and_are_disconnected() -> Result<()> {
     let (_stub, libra) = one_node(&[("libra.limits.stalled-reader-seconds", "10")]).await?;
     let job = libra
         .api
@@ -120,7 +120,7 @@ async fn readers_that_stop_cost_a_few_batches_each_and_are_cut_off() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn polls_that_vanish_and_event_streams_that_nobody_reads_end() -> Result<()> {
+async fn abandoned_polls_and_unread_event_streams_are_released() -> Result<()> {
     let (_stub, libra) = one_node(&[]).await?;
     let hanging = Submit::sql("/* stub: hang */ SELECT 1");
     let job = libra.api.submit("default", &hanging).await?.job_id;

@@ -260,7 +260,7 @@ fn run(command: &mut Command) -> Result<()> {
 }
 
 #[test]
-fn an_api_may_grow_but_lose_nothing_and_require_no_more() {
+fn the_api_check_allows_additions_and_rejects_breaking_changes() {
     let old = json!({
         "paths": {"/a": {"post": {"summary": "Runs", "parameters": [], "requestBody": {"$ref": "#/A"}}}},
         "A": {"required": ["code"], "properties": {"code": {"type": "string"}, "description": {"type": "string"}}},

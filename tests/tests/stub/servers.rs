@@ -53,7 +53,7 @@ async fn until_running(api: &Api, session: &str, count: u64) -> Result<()> {
 }
 
 #[tokio::test]
-async fn new_sessions_go_where_least_is_running_and_spark_is_up() -> Result<()> {
+async fn new_sessions_are_placed_on_the_least_loaded_live_server() -> Result<()> {
     let (stubs, [first, second]) = two_stubs(Settings::default()).await?;
     let libra = start_isolated(&[&first, &second]).await?;
     let api = &libra.api;
@@ -185,7 +185,7 @@ async fn the_shared_session_leaves_a_drained_server_when_it_is_idle() -> Result<
 }
 
 #[tokio::test]
-async fn sessions_leave_drained_servers_with_their_state_also_if_the_server_is_down() -> Result<()>
+async fn draining_moves_small_sessions_at_once_and_resets_large_ones_if_the_server_stops() -> Result<()>
 {
     let settings = Settings {
         plug_in: true,
@@ -273,7 +273,7 @@ async fn sessions_leave_a_drained_server_two_at_a_time_and_spread() -> Result<()
 }
 
 #[tokio::test]
-async fn a_client_that_never_pauses_leaves_a_drained_server_of_spark_4_1() -> Result<()> {
+async fn a_busy_session_moves_off_a_drained_spark_4_1_server() -> Result<()> {
     drain_under_a_busy_client(Settings {
         profile: Profile::Spark41,
         spark_version: "4.1.0".into(),
@@ -283,7 +283,7 @@ async fn a_client_that_never_pauses_leaves_a_drained_server_of_spark_4_1() -> Re
 }
 
 #[tokio::test]
-async fn a_client_that_never_pauses_leaves_a_drained_server_that_forgets_operation_ids()
+async fn a_busy_session_moves_off_a_drained_server_that_forgets_operation_ids()
 -> Result<()> {
     drain_under_a_busy_client(Settings {
         operation_memory_ms: 60_000,
@@ -325,7 +325,7 @@ async fn drain_under_a_busy_client(settings: Settings) -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_spark_whose_context_has_stopped_is_down_and_statements_are_told() -> Result<()> {
+async fn a_stopped_spark_context_marks_the_server_down_and_rejects_statements() -> Result<()> {
     let (stub, libra) = one_node(&[]).await?;
     let server = stub.connection_string();
     let api = &libra.api;
@@ -352,7 +352,7 @@ async fn a_spark_whose_context_has_stopped_is_down_and_statements_are_told() -> 
 }
 
 #[tokio::test]
-async fn a_pool_with_max_running_1_runs_one_statement_on_two_spark_servers() -> Result<()> {
+async fn a_pools_max_running_limit_applies_across_spark_servers() -> Result<()> {
     let (_stubs, [first, second]) = two_stubs(Settings::default()).await?;
     let libra = start_isolated(&[&first, &second]).await?;
     let api = &libra.api;

@@ -14,7 +14,7 @@ async fn the_stub_behaves_as_spark_does() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_stub_keeps_time_as_spark_does() {
+async fn the_stub_times_out_as_spark_does() {
     let stub = StubSpark::start(short_settings()).await.unwrap();
     let target = Target::stub(stub);
     run(&target, &[Needs::ShortTimeouts]).await.unwrap();
@@ -22,7 +22,7 @@ async fn the_stub_keeps_time_as_spark_does() {
 
 /// The suite must be able to fail: it must reject servers that behave differently.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn servers_that_forget_or_run_twice_are_found_out() {
+async fn the_suite_rejects_servers_that_forget_or_run_twice() {
     let servers = [
         (Profile::Spark40, "a poisoned id never runs: "),
         (

@@ -25,7 +25,7 @@ fn sql_command(url: &str, format: &str, code: &str) -> Result<Command> {
 }
 
 #[tokio::test]
-async fn a_cut_result_gives_a_warning_and_stops_a_script() -> Result<()> {
+async fn a_truncated_result_prints_a_warning_and_stops_a_script() -> Result<()> {
     let (_spark, coordinator) = one_node(&[("libra.results.max-rows", "10")]).await?;
     let url = coordinator.api.base();
     let cut = "/* stub: rows=100 batch_rows=5 */ SELECT 1";
@@ -177,7 +177,7 @@ async fn impatient_proxy(coordinator: &Libra) -> Result<(String, Arc<AtomicUsize
 }
 
 #[tokio::test]
-async fn a_silent_download_that_is_cut_goes_on_without_a_gap() -> Result<()> {
+async fn a_download_resumes_without_a_gap_after_a_proxy_idle_timeout() -> Result<()> {
     let (_spark, coordinator) = one_node(&[]).await?;
     let output = async |url: &str, format: &str, delay_ms: u32| {
         let code = format!("/* stub: rows=3 batch_rows=1 batch_delay_ms={delay_ms} */ SELECT 1");
@@ -201,7 +201,7 @@ async fn a_silent_download_that_is_cut_goes_on_without_a_gap() -> Result<()> {
 }
 
 #[tokio::test]
-async fn statements_and_addresses_are_taken_as_people_type_them() -> Result<()> {
+async fn common_forms_of_urls_and_statement_arguments_are_accepted() -> Result<()> {
     let (_spark, coordinator) = one_node(&[]).await?;
     let url = coordinator.api.base();
     let bare = url.strip_prefix("http://").context("no http")?;
@@ -221,7 +221,7 @@ async fn statements_and_addresses_are_taken_as_people_type_them() -> Result<()> 
 }
 
 #[tokio::test]
-async fn output_that_is_not_written_is_no_success() -> Result<()> {
+async fn a_query_exits_with_1_if_its_output_cannot_be_written() -> Result<()> {
     let (_spark, coordinator) = one_node(&[]).await?;
     let binary = libra_binary()?;
     for format in ["csv", "json", "arrow", "table"] {
@@ -242,7 +242,7 @@ async fn output_that_is_not_written_is_no_success() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_prompt_helps_and_continues_and_ctrl_c_returns_to_it() -> Result<()> {
+async fn the_prompt_supports_help_multiline_input_and_ctrl_c() -> Result<()> {
     let (_spark, coordinator) = one_node(&[]).await?;
     let url = ["sql", "--url", coordinator.api.base()];
     let home = tempfile::tempdir()?;

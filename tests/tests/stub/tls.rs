@@ -298,7 +298,7 @@ async fn both_nodes_log_a_certificate_with_the_wrong_host_name() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rest_can_show_a_certificate_that_is_not_of_the_nodes_ca() -> Result<()> {
+async fn rest_and_node_certificates_can_have_different_cas() -> Result<()> {
     let (stub, public, nodes) = (
         stub().await?,
         Certificates::new(&[]).await?,

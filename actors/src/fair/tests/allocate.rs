@@ -51,7 +51,7 @@ fn after(pools: &[(PoolShare, u32)], assigned: &[JobId]) -> Vec<u32> {
 }
 
 #[test]
-fn the_guides_example() {
+fn the_guide_example_splits_ten_slots_into_5_3_and_2() {
     // 10 slots; low-priority (weight 1, minShare 1), interactive (2, 2), high-priority (3, 4).
     // In the order of their names, which breaks ties.
     let (high, interactive, low) = (share(3, 4), share(2, 2), share(1, 1));
@@ -69,7 +69,7 @@ fn the_guides_example() {
 }
 
 #[test]
-fn sparks_comparator_by_table() {
+fn pools_are_ordered_as_by_the_spark_fair_comparator() {
     type Case = (&'static str, [(PoolShare, u32); 2], u64);
     let cases: [Case; 8] = [
         (
@@ -130,7 +130,7 @@ fn ratios_do_not_overflow() {
 }
 
 #[test]
-fn fifo_goes_by_acceptance_whatever_the_weights() {
+fn fifo_assigns_slots_in_submission_order_and_ignores_weights() {
     let pools = [
         pool(share(1, 0), 0, [2, 5]),
         pool(share(100, 10), 0, [1, 3, 4]),
@@ -140,7 +140,7 @@ fn fifo_goes_by_acceptance_whatever_the_weights() {
 }
 
 #[test]
-fn fifo_between_pools_counts_the_oldest_that_waits_in_each() {
+fn fifo_orders_pools_by_their_oldest_waiting_statement() {
     let out_of_order = Contender {
         candidates: vec![Candidate {
             job: JobId(9),
@@ -193,7 +193,7 @@ fn any_order() -> impl Strategy<Value = SchedulingOrder> {
 
 proptest! {
     #[test]
-    fn work_conserving_within_every_limit_and_in_each_pools_order(
+    fn allocation_is_work_conserving_and_respects_pool_limits_and_order(
         order in any_order(), free in 0_u32..24, pools in any_pools(),
     ) {
         let assigned = assignments(order, free, &pools);
@@ -207,7 +207,7 @@ proptest! {
     }
 
     #[test]
-    fn a_total_order_gives_one_answer(free in 0_u32..24, pools in any_pools()) {
+    fn assigning_slots_singly_or_together_gives_the_same_order(free in 0_u32..24, pools in any_pools()) {
         // Slot by slot or all at once is the same.
         let at_once = assignments(SchedulingOrder::Fair, free, &pools);
         let mut pools = pools;
@@ -223,7 +223,7 @@ proptest! {
     }
 
     #[test]
-    fn min_shares_are_met_while_those_with_demand_fit(
+    fn min_shares_are_met_if_their_sum_fits_the_slots(
         slots in 1_u32..24, pools in prop::collection::vec(any_share(), 1..6),
     ) {
         let owed = |t: &PoolShare| t.min_share.min(t.room(0));
@@ -234,7 +234,7 @@ proptest! {
     }
 
     #[test]
-    fn beyond_the_slots_min_shares_shrink_alike(
+    fn oversubscribed_min_shares_shrink_proportionally(
         slots in 1_u32..12, min in prop::collection::vec(1_u32..9, 2..6),
     ) {
         prop_assume!(min.iter().sum::<u32>() >= slots);
@@ -249,7 +249,7 @@ proptest! {
     }
 
     #[test]
-    fn the_split_by_weight_is_right_within_one_slot(
+    fn slots_are_split_by_weight_within_one_slot(
         slots in 1_u32..40, weights in prop::collection::vec(1_u32..8, 2..6),
     ) {
         let pools: Vec<PoolShare> = weights.iter().map(|weight| share(*weight, 0)).collect();
@@ -263,7 +263,7 @@ proptest! {
     }
 
     #[test]
-    fn nobody_below_the_share_starves(
+    fn every_pool_converges_to_its_share_as_statements_end(
         slots in 1_u32..16,
         pools in prop::collection::vec(any_share(), 2..6),
         ends in prop::collection::vec(0_usize..1000, 300),

@@ -35,7 +35,7 @@ fn head(queue: &mut Queue, order: SchedulingOrder, max: u32) -> Vec<u64> {
 }
 
 #[test]
-fn fifo_is_by_acceptance() {
+fn fifo_orders_statements_by_submission() {
     let mut queue = queue(&[
         (3, "ann", "s", WAITING),
         (1, "ann", "s", WAITING),
@@ -46,7 +46,7 @@ fn fifo_is_by_acceptance() {
 }
 
 #[test]
-fn fair_is_even_between_users_then_sessions_then_by_acceptance() {
+fn fair_order_balances_users_first_and_then_sessions() {
     let mut queue = queue(&[
         (1, "ann", "s", WAITING),
         (2, "ann", "s", WAITING),
@@ -73,7 +73,7 @@ fn fair_is_even_between_users_then_sessions_then_by_acceptance() {
 }
 
 #[test]
-fn fair_counts_what_is_held() {
+fn fair_order_prefers_the_user_with_fewer_running_statements() {
     let mut queue = queue(&[
         (1, "ann", "s", EntryState::Holding),
         (2, "ann", "s", WAITING),
@@ -85,7 +85,7 @@ fn fair_counts_what_is_held() {
 }
 
 #[test]
-fn a_pool_of_one_slot_goes_round_between_users() {
+fn a_pool_with_one_slot_serves_users_round_robin() {
     let mut queue = queue(&[
         (1, "ann", "s", WAITING),
         (2, "ann", "s", WAITING),
@@ -110,7 +110,7 @@ fn a_pool_of_one_slot_goes_round_between_users() {
 }
 
 #[test]
-fn sessions_that_are_not_open_are_passed_over() {
+fn statements_are_skipped_while_their_session_is_not_open() {
     let mut queue = queue(&[
         (1, "ann", "s", SHUT),
         (2, "ann", "s", SHUT),
@@ -128,7 +128,7 @@ fn sessions_that_are_not_open_are_passed_over() {
 }
 
 #[test]
-fn what_is_forgotten_is_gone() {
+fn removing_all_statements_empties_the_queue() {
     let mut queue = queue(&[
         (1, "ann", "s", WAITING),
         (2, "ann", "s", EntryState::Holding),
@@ -141,7 +141,7 @@ fn what_is_forgotten_is_gone() {
 }
 
 #[test]
-fn lanes_in_which_nothing_is_are_not_kept_for_ever() {
+fn empty_lanes_of_past_users_are_evicted() {
     let mut queue = Queue::default();
     for job in 0..10_000 {
         queue.put(&QueueEntry {
@@ -161,7 +161,7 @@ fn any_update() -> impl Strategy<Value = (u64, u8)> {
 proptest! {
     /// After any updates, the queue is equal to one that is built from the last state of each statement.
     #[test]
-    fn only_the_last_word_counts(updates in prop::collection::vec(any_update(), 0..120)) {
+    fn an_incrementally_updated_queue_equals_a_rebuilt_queue(updates in prop::collection::vec(any_update(), 0..120)) {
         let mut queue = Queue::default();
         let mut last = BTreeMap::new();
         for (job, what) in &updates {

@@ -80,7 +80,7 @@ fn not_found(recovery: RecoveryState) -> (Machine, Action) {
 }
 
 #[test]
-fn a_statement_that_was_just_sent_is_left_alone_until_spark_has_started_it() {
+fn reattach_to_a_just_sent_statement_waits_for_spark_to_start_it() {
     let mut machine = machine(RECOVERED);
     let after = |running_for_ms| Now {
         monotonic_ms: 0,
@@ -99,7 +99,7 @@ fn a_statement_that_was_just_sent_is_left_alone_until_spark_has_started_it() {
 }
 
 #[test]
-fn a_fresh_statement_is_sent_at_once_and_ends_with_its_result() {
+fn a_fresh_statement_is_sent_immediately_and_succeeds_on_completion() {
     let mut machine = machine(FRESH);
     assert_eq!(machine.on(Event::Begin, at(0)), Action::Execute);
     assert_eq!(machine.on(Event::Attached, at(1)), Action::Read);
@@ -109,7 +109,7 @@ fn a_fresh_statement_is_sent_at_once_and_ends_with_its_result() {
 }
 
 #[test]
-fn a_cancel_that_comes_while_spark_is_asked_is_honoured() {
+fn a_cancel_during_a_status_request_cancels_the_statement() {
     let (mut machine, action) = not_found(RECOVERED);
     assert_eq!(action, Action::AskStatus);
     machine.set_intents(CANCEL);
@@ -121,7 +121,7 @@ fn a_cancel_that_comes_while_spark_is_asked_is_honoured() {
 }
 
 #[test]
-fn nothing_is_sent_again_once_a_response_was_seen() {
+fn a_statement_is_not_resent_after_any_response() {
     let (mut machine, _) = not_found(RecoveryState {
         seen: true,
         ..RECOVERED
@@ -133,7 +133,7 @@ fn nothing_is_sent_again_once_a_response_was_seen() {
 }
 
 #[test]
-fn nothing_is_sent_again_to_a_server_without_memory() {
+fn a_statement_is_not_resent_to_a_server_that_forgets_operations() {
     let (_, action) = not_found(RecoveryState {
         remembers_operations: false,
         ..RECOVERED
@@ -142,7 +142,7 @@ fn nothing_is_sent_again_to_a_server_without_memory() {
 }
 
 #[test]
-fn a_forgotten_write_is_unknown_even_if_it_was_cancelled() {
+fn an_abandoned_write_has_an_unknown_outcome_even_if_cancelled() {
     let unknown = "LIBRA_OUTCOME_UNKNOWN";
     for (failure, only_reads, intents, expected) in [
         (Failure::Abandoned, false, Intents::default(), unknown),
@@ -167,7 +167,7 @@ fn a_forgotten_write_is_unknown_even_if_it_was_cancelled() {
 }
 
 #[test]
-fn an_id_in_use_is_attached_to() {
+fn an_already_existing_operation_id_leads_to_a_reattach() {
     let (mut machine, _) = not_found(RECOVERED);
     assert_eq!(
         machine.on(Event::Status(KnownStatus::Unknown), at(2)),
@@ -185,7 +185,7 @@ fn an_id_in_use_is_attached_to() {
 }
 
 #[test]
-fn a_cancelled_statement_that_never_arrived_is_poisoned_first() {
+fn cancelling_a_statement_unknown_to_spark_poisons_its_id_first() {
     let mut machine = machine(RECOVERED);
     machine.set_intents(CANCEL);
     assert_eq!(machine.on(Event::Begin, at(0)), Action::Reattach);
@@ -243,7 +243,7 @@ fn a_result_that_completed_wins_over_a_cancel() {
 }
 
 #[test]
-fn cancelled_without_intent_is_interrupted() {
+fn an_unrequested_cancellation_is_reported_as_interrupted() {
     let mut machine = begun(FRESH);
     let action = machine.on(
         Event::Failed(Failure::Canceled(Stopped::BeforeAnyEffect)),
@@ -253,7 +253,7 @@ fn cancelled_without_intent_is_interrupted() {
 }
 
 #[test]
-fn a_stopped_write_ends_as_far_as_it_had_come() {
+fn a_stopped_write_ends_as_cancelled_only_if_it_had_no_effect() {
     for (stopped, expected) in [
         (Stopped::BeforeAnyEffect, ""),
         (Stopped::Unclear, "LIBRA_OUTCOME_UNKNOWN"),
@@ -269,7 +269,7 @@ fn a_stopped_write_ends_as_far_as_it_had_come() {
 }
 
 #[test]
-fn a_stop_that_spark_does_not_answer_ends_a_sent_statement_unknown_and_keeps_its_slot() {
+fn an_unanswered_cancel_of_a_write_has_an_unknown_outcome_and_keeps_the_slot() {
     let mut sent = begun(FRESH);
     sent.set_intents(CANCEL);
     let action = sent.on(Event::StopUnanswered, at(1));
@@ -291,7 +291,7 @@ fn a_stop_that_spark_does_not_answer_ends_a_sent_statement_unknown_and_keeps_its
 }
 
 #[test]
-fn three_seconds_of_refusals_end_a_sent_statement_unknown_and_keep_its_slot() {
+fn connections_refused_for_3s_give_an_unknown_outcome_and_keep_the_slot() {
     let mut machine = begun(FRESH);
     machine.on(Event::Attached, at(10));
     let reset = Event::Failed(Failure::Unreachable("reset".into()));
@@ -306,7 +306,7 @@ fn three_seconds_of_refusals_end_a_sent_statement_unknown_and_keep_its_slot() {
 }
 
 #[test]
-fn a_break_in_the_refusals_starts_the_three_seconds_anew() {
+fn a_timeout_resets_the_connection_refused_timer() {
     let mut machine = begun(RECOVERED);
     machine.on(Event::Failed(Failure::Refused), at(0));
     machine.on(
@@ -318,7 +318,7 @@ fn a_break_in_the_refusals_starts_the_three_seconds_anew() {
 }
 
 #[test]
-fn a_statement_that_was_never_sent_waits_for_spark() {
+fn an_unsent_statement_is_retried_for_four_minutes_and_then_fails() {
     let mut machine = machine(FRESH);
     for now in (0..240_000).step_by(1_000) {
         let action = machine.on(
@@ -339,7 +339,7 @@ fn a_statement_that_was_never_sent_waits_for_spark() {
 }
 
 #[test]
-fn a_black_hole_is_no_death_for_four_minutes() {
+fn timeouts_are_retried_for_four_minutes_before_the_outcome_is_unknown() {
     let mut machine = begun(RECOVERED);
     for now in [0, 60_000, 239_999] {
         let action = machine.on(
@@ -356,7 +356,7 @@ fn a_black_hole_is_no_death_for_four_minutes() {
 }
 
 #[test]
-fn disconnected_is_not_reattached_before_the_epoch_is_confirmed() {
+fn a_disconnected_stream_is_reattached_only_after_the_epoch_is_confirmed() {
     let mut machine = begun(RECOVERED);
     machine.on(Event::Attached, at(1));
     assert_eq!(
@@ -372,7 +372,7 @@ fn disconnected_is_not_reattached_before_the_epoch_is_confirmed() {
 
 /// A crash can leave a poisoned id behind. Then Spark has responses of the poison, not of the statement.
 #[test]
-fn a_lost_position_of_a_cancelled_query_ends_it_cancelled() {
+fn a_cancelled_query_with_a_lost_stream_position_ends_as_cancelled() {
     let mut machine = machine(RecoveryState {
         only_reads: true,
         seen: true,
@@ -386,7 +386,7 @@ fn a_lost_position_of_a_cancelled_query_ends_it_cancelled() {
 
 /// Spark still has the missing responses, and another node may have space for them.
 #[test]
-fn what_cannot_be_stored_here_is_left_as_it_is_in_spark_and_what_is_damaged_is_not() {
+fn a_full_disk_leaves_the_operation_running_but_a_damaged_result_stops_it() {
     for cancel in [false, true] {
         let mut machine = machine(RECOVERED);
         machine.set_intents(Intents {
@@ -407,7 +407,7 @@ fn what_cannot_be_stored_here_is_left_as_it_is_in_spark_and_what_is_damaged_is_n
 }
 
 #[test]
-fn refused_credentials_end_a_new_statement_at_once() {
+fn rejected_credentials_fail_a_fresh_statement_immediately() {
     let mut machine = begun(FRESH);
     let rejected = Failure::Rejected("no such token".into());
     let action = machine.on(Event::Failed(rejected), at(1));
@@ -436,7 +436,7 @@ fn tried_for(failure: &Failure, responses: usize, attempt_ms: u64) -> u64 {
 }
 
 #[test]
-fn a_stopped_spark_context_ends_a_statement_at_once_and_is_named() {
+fn a_stopped_spark_context_fails_the_statement_and_is_named_in_the_error() {
     let reads = RecoveryState {
         only_reads: true,
         ..FRESH
@@ -455,7 +455,7 @@ fn a_stopped_spark_context_ends_a_statement_at_once_and_is_named() {
 }
 
 #[test]
-fn the_same_answer_each_time_ends_a_statement_soon() {
+fn a_repeated_failure_without_progress_ends_retries_after_20_seconds() {
     let rejected = Failure::Rejected("no such token".into());
     let unexplained = Failure::Unexplained("boom".into());
     let reset = Failure::Unreachable("reset".into());
@@ -471,7 +471,7 @@ fn the_same_answer_each_time_ends_a_statement_soon() {
 }
 
 #[test]
-fn a_java_error_ends_a_statement_that_runs_no_more() {
+fn a_repeated_java_error_fails_a_statement_that_is_no_longer_running() {
     let java_error = || Event::Failed(Failure::JavaError("Unknown error".into()));
     for (only_reads, status, class) in [
         (false, KnownStatus::Failed, "INTERNAL_ERROR"),
@@ -500,7 +500,7 @@ fn a_java_error_ends_a_statement_that_runs_no_more() {
 }
 
 #[test]
-fn a_lost_connection_is_waited_for() {
+fn a_lost_connection_is_retried_for_four_minutes_or_while_responses_arrive() {
     let reset = Failure::Unreachable("reset".into());
     assert_eq!(tried_for(&reset, 0, 2_000), 240_000);
     // This is like a proxy that closes streams after a minute without data.
@@ -519,7 +519,7 @@ fn a_lost_connection_is_waited_for() {
 }
 
 #[test]
-fn a_session_changed_in_answer_to_the_first_send_means_never_sent() {
+fn a_session_lost_on_the_first_send_marks_the_statement_as_never_sent() {
     let lost = Failure::SessionLost("SESSION_CHANGED".into());
     let mut fresh = begun(FRESH);
     let action = fresh.on(Event::Failed(lost.clone()), at(1));
@@ -591,7 +591,7 @@ proptest! {
     /// A statement is never sent again after a response, after the time limit, or to a server that would run it
     /// twice.
     #[test]
-    fn never_sent_again_when_that_could_run_it_twice(
+    fn a_statement_is_never_resent_if_it_could_run_twice(
         fresh: bool,
         remembers: bool,
         cancel: bool,
@@ -633,7 +633,7 @@ proptest! {
 /// Each row: a description, the events on a node that has just taken over the session, the time that the
 /// statement has been running, and the last action.
 #[test]
-fn a_statement_that_has_moved_is_found_or_sent_with_its_id_or_given_up() {
+fn a_new_owner_reattaches_resends_or_fails_a_statement_by_its_spark_status() {
     let young = Now {
         monotonic_ms: 5,
         running_for_ms: 239_999,
@@ -692,7 +692,7 @@ fn a_statement_that_has_moved_is_found_or_sent_with_its_id_or_given_up() {
 }
 
 #[test]
-fn an_owner_that_nobody_knows_is_asked_for_again_after_a_pause() {
+fn an_inconclusive_ownership_check_is_retried_after_a_delay() {
     let mut machine = begun(FRESH);
     machine.on(Event::Attached, at(1));
     machine.on(Event::Failed(Failure::Disconnected), at(2));

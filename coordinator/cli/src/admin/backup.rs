@@ -391,7 +391,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_whole_file_says_what_it_is_and_any_other_that_it_is_none() {
+    fn the_check_accepts_an_intact_backup_and_rejects_a_damaged_backup() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("b");
         let check = || check(&path, &path);
@@ -422,7 +422,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_file_that_is_there_stays_unless_it_is_to_be_replaced() {
+    fn an_existing_file_is_overwritten_only_on_request() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("b");
         let write = |text: &str, replace| {
@@ -446,7 +446,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_name_without_a_directory_is_in_this_one() {
+    fn a_bare_file_name_resolves_to_the_current_directory() {
         assert_eq!(directory_of(Path::new("b")), Path::new("."));
     }
 }

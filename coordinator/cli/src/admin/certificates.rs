@@ -325,7 +325,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_has_an_id_and_hosts() {
+    fn a_node_argument_requires_an_id_and_valid_hosts() {
         let parsed = node("2=a.example,10.0.0.2,::1").unwrap();
         assert_eq!((parsed.id, parsed.hosts.len()), (2, 3));
         for bad in ["", "a.example", "0=a", "x=a", "1=", "1=a b", "1=a:9090"] {
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_the_ca_can_be_repeated_and_ends() {
+    fn both_steps_of_a_ca_rotation_are_idempotent() {
         let dir = tempfile::tempdir().unwrap();
         let create = |new_ca, end_old_ca| {
             let arguments = CreateArguments {

@@ -381,7 +381,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_are_asked_for_until_there_are_enough() {
+    fn the_page_size_is_the_remaining_limit_capped_at_1000() {
         for (limit, have, expected) in [
             (100, 0, Some(100)),
             (100, 100, None),

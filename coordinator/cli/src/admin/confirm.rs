@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_clear_yes_is_one() {
+    fn only_y_or_yes_confirms() {
         for (answer, yes) in [
             ("y\n", true),
             ("YES\n", true),
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn the_question_says_what_it_means() {
+    fn the_prompt_shows_the_consequence_before_the_question() {
         assert_eq!(
             question("close session x", "2 running statements are cancelled."),
             "2 running statements are cancelled.\nClose session x? [y/N] "

@@ -483,7 +483,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_begin_where_it_is_said() {
+    fn the_start_position_is_parsed_from_oldest_now_or_an_index() {
         let after = |index, ordinal| Begin::After(Position { index, ordinal });
         for (text, expected) in [
             ("oldest", Some(Begin::Oldest(true))),

@@ -103,14 +103,14 @@ fn calls_of_the_service() -> BTreeSet<String> {
 }
 
 #[test]
-fn the_table_names_every_call_once() {
+fn the_test_table_lists_every_admin_rpc_once() {
     let named: BTreeSet<String> = CALLS.iter().map(|(call, _)| (*call).to_owned()).collect();
     assert_eq!(named.len(), CALLS.len());
     assert_eq!(named, calls_of_the_service());
 }
 
 #[tokio::test]
-async fn every_command_makes_its_call() {
+async fn every_admin_command_calls_its_rpc() {
     let (endpoint, recorded) = server().await;
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("backup");

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_fields_are_told_each_with_what_is_allowed() {
+    fn each_invalid_field_is_listed_with_its_allowed_values() {
         let mut details = with_reason("INVALID_REQUEST");
         details
             .add_bad_request_violation("node_id", "`0` is not allowed; allowed: a number from 1");
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_message_says_is_not_said_twice() {
+    fn a_field_violation_already_in_the_message_is_not_repeated() {
         let mut details = ErrorDetails::new();
         details.add_bad_request_violation("weight", "`0` is not allowed");
         for message in [
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reason_has_its_own_next_step_and_else_the_code_has_one() {
+    fn the_next_step_comes_from_error_details_or_the_status_code() {
         for (code, details, part) in [
             (
                 Code::FailedPrecondition,
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_that_is_told_moves_a_cursor() {
+    fn terminal_escapes_are_removed_from_error_messages() {
         let explained = explained_error(Code::Internal, "a\u{1b}[2Jb", ErrorDetails::new());
         assert_eq!(explained.reason, "a [2Jb");
     }

@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn options_become_the_texts_of_their_fields() {
+    fn command_line_options_are_converted_to_field_value_strings() {
         let line = "set --min-share 0 --max-running 0 --preempt-after-seconds never --users a,b --users c --groups=";
         let expected = json!({"minShare": "0", "maxRunning": "", "preemptAfterSeconds": "", "users": "a,b,c", "groups": ""});
         assert_eq!(parse::<PoolRecord>(line), Some(expected));

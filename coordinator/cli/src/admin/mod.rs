@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn endpoints_come_one_by_one_or_with_commas() {
+    fn endpoints_can_be_repeated_or_comma_separated() {
         let of = |line| -> Vec<String> {
             let arguments = parsed(line).unwrap().connection.endpoint;
             arguments.iter().map(ToString::to_string).collect()
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn watch_takes_seconds_or_nothing() {
+    fn watch_takes_an_optional_interval_that_defaults_to_two_seconds() {
         let of = |line| {
             let AdminCommand::Status(arguments) = parsed(line).unwrap().command else {
                 panic!("it is status");

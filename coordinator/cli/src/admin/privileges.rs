@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missing_privileges_are_commands_to_paste() {
+    fn missing_privileges_are_printed_as_shell_quoted_grant_commands() {
         let grant = |privilege: &str, on: &str, to: &str| Grant {
             privilege: privilege.to_owned(),
             object: on.to_owned(),
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn the_object_is_left_out_for_code() {
+    fn the_code_privilege_needs_no_object_argument() {
         #[derive(Debug, clap::Parser)]
         struct Parsed {
             #[command(flatten)]

@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_values_come_in_pairs() {
+    fn arguments_are_parsed_as_name_value_pairs() {
         let changes = pairs(&["a=1", "b", "2"].map(str::to_owned)).unwrap();
         let read: Vec<_> = changes
             .iter()
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_setting_is_known_by_every_way_to_write_it() {
+    fn a_setting_name_matches_in_kebab_camel_and_snake_case() {
         for name in [
             "session.max-sessions",
             "libra.session.maxSessions",

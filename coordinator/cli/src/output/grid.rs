@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn on_a_pipe_nothing_is_cut() {
+    fn piped_output_is_not_truncated() {
         let expected = "\
 SESSION  RUNNING  CODE
 default       12  SELECT 1 [2J
@@ -280,7 +280,7 @@ default       12  SELECT 1 [2J
     }
 
     #[test]
-    fn on_a_narrow_terminal_only_text_is_cut() {
+    fn a_narrow_terminal_truncates_only_text_columns() {
         let expected = "\
 SESSION  RUNNING  CODE
 default       12  SELECT 1 [2J
@@ -289,7 +289,7 @@ default       12  SELECT 1 [2J
     }
 
     #[test]
-    fn optional_columns_go_where_there_is_no_room_for_all() {
+    fn a_narrow_terminal_drops_optional_columns() {
         let row = vec![
             ("NODE", Cell::key("1")),
             ("STATE", Cell::text("up")),
@@ -308,7 +308,7 @@ default       12  SELECT 1 [2J
     }
 
     #[test]
-    fn colours_come_only_where_they_are_wanted() {
+    fn colours_are_printed_only_if_enabled() {
         let rows = [vec![("STATE", Cell::key("down").toned(Tone::Bad))]];
         assert_eq!(grid(&rows, "", style(Some(40), false)), "STATE\ndown");
         let coloured = grid(&rows, "", style(Some(40), true));
@@ -317,7 +317,7 @@ default       12  SELECT 1 [2J
     }
 
     #[test]
-    fn no_rows_are_said() {
+    fn an_empty_grid_prints_its_placeholder_text() {
         assert_eq!(
             grid(&[], "no sessions", style(Some(40), true)),
             "no sessions"
@@ -325,7 +325,7 @@ default       12  SELECT 1 [2J
     }
 
     #[test]
-    fn pairs_are_wrapped_beside_their_names() {
+    fn long_values_wrap_beside_their_labels() {
         let facts = vec![
             ("session".to_owned(), Cell::text("default")),
             (

@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parts_share_the_rows() {
+    fn terminal_rows_are_divided_fairly_between_sections() {
         let text = |lines: usize| vec!["line"; lines].join("\n");
         let lengths = |rows| {
             let mut texts = [text(5), text(50), text(20)];
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_said() {
+    fn truncated_text_ends_with_the_number_of_omitted_lines() {
         assert_eq!(cut_lines("0\n1\n2", 3), "0\n1\n2");
         assert_eq!(cut_lines("0\n1\n2\n3\n4", 3), "0\n1\n… 3 more lines");
         assert_eq!(cut_lines("0", 0), "");

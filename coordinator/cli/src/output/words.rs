@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spans_are_short() {
+    fn durations_are_formatted_with_at_most_two_units() {
         let since = 1_767_225_600_000;
         for (seconds, expected) in [
             (0, "0s"),
@@ -145,13 +145,13 @@ mod tests {
     }
 
     #[test]
-    fn times_are_to_the_second() {
+    fn timestamps_are_formatted_in_utc_with_whole_seconds() {
         assert_eq!(utc_time(1_767_225_600_999), "2026-01-01T00:00:00Z");
         assert_eq!(utc_time(0), "");
     }
 
     #[test]
-    fn other_facts_are_named_as_in_json() {
+    fn remaining_fields_are_labelled_from_their_json_keys() {
         let response = serde_json::json!({
             "jobId": "job-1", "sparkSessionId": "s", "rows": 2, "cut": false, "error": {"class": "X"}
         });
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_have_their_noun() {
+    fn a_noun_is_plural_unless_its_count_is_1() {
         assert_eq!(count(1, "node"), "1 node");
         assert_eq!(count(0, "node"), "0 nodes");
     }

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn failures_are_told_in_sparks_words() {
+    fn a_failure_shows_its_error_class_and_sqlstate_exactly_once() {
         assert_eq!(failed(None), "job-1 is failed");
         assert_eq!(
             failed(Some(["X_Y", "42", "[X_Y] no. SQLSTATE: 42"])),

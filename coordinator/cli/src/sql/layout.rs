@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_and_a_long_text_stand_as_they_are() {
+    fn a_single_multiline_or_long_value_is_printed_without_a_table() {
         let plan = "== Physical Plan ==\n*(1) Project\n\t+- Scan\u{1b}[2J\n\n";
         let text = shown(&["plan"], json!([[plan]]), true, TERMINAL);
         assert_eq!(text, "== Physical Plan ==\n*(1) Project\n\t+- Scan [2J\n");
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn other_results_are_tables() {
+    fn results_other_than_a_single_long_value_are_printed_as_tables() {
         for (columns, rows, are_all) in [
             (&["a"][..], json!([["short"]]), true),
             (&["a"], json!([["one line\n"]]), true),
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn wide_rows_have_one_column_a_line_on_request() {
+    fn expanded_view_prints_one_column_per_line() {
         let view = View {
             expanded: true,
             on_terminal: true,

@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_without_quotes_is_told_what_to_do() {
+    fn unquoted_sql_or_a_file_path_is_rejected_with_a_hint() {
         let statements = |text: &str, rest: &[&str]| {
             let rest: Vec<String> = rest.iter().map(|it| (*it).to_owned()).collect();
             statements_of(text, &rest).map_err(|error| error.to_string())
@@ -465,7 +465,7 @@ mod tests {
     }
 
     #[test]
-    fn progress_says_what_is_known() {
+    fn the_progress_line_shows_state_tasks_and_wait_reason() {
         let mut statement = Statement::of(&StatementRecord::default(), NodeId(1));
         statement.state = StatementState::Queued;
         assert_eq!(progress_text(&statement, None), "job-0 queued");

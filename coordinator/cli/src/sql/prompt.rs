@@ -242,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn input_ends_with_a_semicolon() {
+    fn sql_input_is_incomplete_until_its_final_semicolon() {
         let run = |statements: &[&str]| {
             Command::Run(statements.iter().map(|code| (*code).to_owned()).collect())
         };
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn keywords_are_completed_in_their_case() {
+    fn keyword_completion_keeps_the_typed_case() {
         let words = |line: &str| -> Vec<String> {
             let (_, pairs) = completions(line, line.len());
             pairs.into_iter().map(|pair| pair.replacement).collect()

@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_line_up() {
+    fn columns_align_with_wide_characters_and_multiline_cells() {
         let first =
             page(r#"[[1, "a"], [20000000000000000001, null], [3, "日本"], [4, "x\ty\nz"]]"#);
         let table = Table::new(&first.schema, &first.rows, false);
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn the_footer_says_how_long_it_took() {
+    fn the_footer_shows_row_count_and_elapsed_time() {
         let record = StatementRecord {
             started_at_ms: 1,
             completed_at_ms: 1_043,

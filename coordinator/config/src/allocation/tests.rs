@@ -33,7 +33,7 @@ fn pool(name: &str, weight: u32, min_share: u32, mode: SchedulingMode, max: u32)
 }
 
 #[test]
-fn the_guides_file_is_read() {
+fn the_guide_example_parses_without_warnings() {
     let read = read_allocations(GUIDE).unwrap();
     assert_eq!(read.warnings, [""; 0]);
     assert_eq!(
@@ -46,7 +46,7 @@ fn the_guides_file_is_read() {
 }
 
 #[test]
-fn a_comment_in_a_value_does_not_count() {
+fn an_xml_comment_inside_a_value_is_ignored() {
     let weight = "<weight>1<!-- for now -->2</weight>";
     let text = format!("<allocations><pool name='a'>{weight}</pool></allocations>");
     assert_eq!(read_allocations(&text).unwrap().pools[0].weight, 12);
@@ -61,7 +61,7 @@ fn a_file_with_too_many_pools_is_refused_with_one_reason() {
 }
 
 #[test]
-fn defaults_are_sparks() {
+fn omitted_pool_properties_get_the_spark_defaults() {
     let read = read_allocations("<allocations><pool name='a'/></allocations>").unwrap();
     assert_eq!(read.pools[0], pool("a", 1, 0, SchedulingMode::Fifo, 0));
     let named = "<allocations><pool name='default'/></allocations>";
@@ -74,7 +74,7 @@ fn defaults_are_sparks() {
 }
 
 #[test]
-fn a_pool_for_one_team_does_not_make_all_others_wait_in_line() {
+fn the_implicit_default_pool_uses_fair_scheduling() {
     for text in [
         "<allocations/>",
         "<allocations><pool name='team'/></allocations>",
@@ -99,7 +99,7 @@ fn warning(between: &str, within: &str) -> String {
 }
 
 #[test]
-fn what_spark_never_reads_is_one_warning_that_names_it() {
+fn elements_that_spark_ignores_are_listed_in_one_warning() {
     let timeouts = "<minShareTimeout>60</minShareTimeout>\n\
                     <defaultMinSharePreemptionTimeout>1</defaultMinSharePreemptionTimeout>";
     let both = warning(
@@ -141,7 +141,7 @@ fn what_spark_never_reads_is_one_warning_that_names_it() {
 }
 
 #[test]
-fn pools_are_found_at_any_depth_and_with_any_name_that_rest_takes() {
+fn pools_are_parsed_at_any_depth_and_with_escaped_names() {
     let text = "<pools><group><pool name='my R&amp;D'/></group><pool name='default'/></pools>";
     let read = read_allocations(text).unwrap();
     let names: Vec<_> = read.pools.iter().map(|pool| pool.name.as_str()).collect();
@@ -149,7 +149,7 @@ fn pools_are_found_at_any_depth_and_with_any_name_that_rest_takes() {
 }
 
 #[test]
-fn all_mistakes_of_a_file_are_told_at_once() {
+fn all_errors_of_a_file_are_reported_together() {
     let text = "<allocations>\n<pool name='a'><weight>0</weight>\n<minShare>x</minShare></pool>\n\
                 <pool/>\n<pool name='a'/>\n<pool name='b'><schedulingMode>FARE</schedulingMode>\n\
                 </pool></allocations>";
@@ -159,7 +159,7 @@ fn all_mistakes_of_a_file_are_told_at_once() {
 }
 
 #[test]
-fn a_file_in_yarns_format_is_called_that() {
+fn a_yarn_allocation_file_is_rejected_with_an_error_naming_yarn() {
     for pools in [
         "<pool name='a'><pool name='b'/></pool>",
         "<pool name='a'><weight>2.0</weight></pool>",
@@ -176,7 +176,7 @@ fn a_file_in_yarns_format_is_called_that() {
 }
 
 #[test]
-fn mistakes_are_refused_with_line_and_reason() {
+fn an_invalid_file_is_rejected_with_line_and_reason() {
     let in_pool =
         |xml: &str| format!("<allocations>\n<pool name='a'>\n{xml}\n</pool></allocations>");
     let own = str::to_owned;
@@ -242,12 +242,12 @@ fn mistakes_are_refused_with_line_and_reason() {
 
 proptest! {
     #[test]
-    fn no_text_panics(text in ".{0,200}") {
+    fn arbitrary_text_does_not_panic_the_parser(text in ".{0,200}") {
         let _ = read_allocations(&text);
     }
 
     #[test]
-    fn no_mixture_of_tags_panics(parts in prop::collection::vec(prop::sample::select(vec![
+    fn arbitrary_tag_sequences_do_not_panic_the_parser(parts in prop::collection::vec(prop::sample::select(vec![
         "<allocations>", "</allocations>", "<pool name='a'>", "<pool name=\"b\"/>", "</pool>",
         "<weight>", "</weight>", "1", "&amp;", "<![CDATA[2]]>", "<!--", "-->", "\n", "<", "'",
     ]), 0..30)) {
@@ -256,7 +256,7 @@ proptest! {
 }
 
 #[test]
-fn the_file_in_deploy_says_what_holds_without_a_file() {
+fn the_shipped_allocation_file_equals_the_default_pools() {
     let text = include_str!("../../../../deploy/fairscheduler.xml");
     let read = read_allocations(text).unwrap();
     assert_eq!(read.pools, crate::default_pools());

@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn every_setting_is_a_key_and_reads_as_it_was_written() {
+    fn every_setting_round_trips_through_its_config_key() {
         for setting in SETTINGS {
             let key = Key::find(setting.name).unwrap();
             assert_eq!(key.name(), setting.name);
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn every_setting_says_what_it_means_and_takes() {
+    fn every_setting_has_a_description_and_allowed_values() {
         let config = Config::default();
         for view in views(&config, &config) {
             assert!(view.description.len() > 10, "{view:?}");
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_registry_goes_by_comes_back() {
+    fn registry_settings_round_trip_through_the_config() {
         let mut config = Config::default();
         for setting in SETTINGS {
             let key = Key::find(setting.name).unwrap();

@@ -56,7 +56,7 @@ fn election(c: &Config) -> String {
 }
 
 #[test]
-fn placeholders_stand_for_variables_in_every_value() {
+fn placeholders_are_resolved_in_scalars_lists_and_maps() {
     let yaml = "
 libra:
   node: {id: '${ID}', http: '${HOST:127.0.0.1}:${PORT:8081}'}
@@ -156,7 +156,7 @@ fn the_defaults_are_those_of_the_api_contract() {
 }
 
 #[test]
-fn files_are_read() {
+fn yaml_keys_load_in_nested_dotted_and_relaxed_forms() {
     let cases: &[(&str, Field, &str)] = &[
         ("", mode, "SHARED"),
         ("libra:\n  session:\n    mode: ISOLATED\n", mode, "ISOLATED"),
@@ -255,7 +255,7 @@ fn files_are_read() {
 }
 
 #[test]
-fn the_environment_is_read() {
+fn environment_variables_set_scalars_lists_and_maps() {
     let cases: &[(Env, Field, &str)] = &[
         (&[("LIBRA_SESSION_MODE", "ISOLATED")], mode, "ISOLATED"),
         (&[("LIBRA_SESSION_MODE", "")], mode, "SHARED"),
@@ -335,7 +335,7 @@ fn the_environment_is_read() {
 }
 
 #[test]
-fn an_unknown_variable_is_one_warning() {
+fn each_unknown_libra_variable_produces_one_warning() {
     let env = [
         ("LIBRA_PORT", "tcp://10.0.0.1:8080"),
         ("LIBRA_SERVICE_HOST", "10.0.0.1"),
@@ -355,7 +355,7 @@ fn an_unknown_variable_is_one_warning() {
 }
 
 #[test]
-fn later_layers_win() {
+fn the_command_line_overrides_the_environment_which_overrides_the_file() {
     let file = "libra.session: {mode: ISOLATED, max-sessions: 20}\n\
                 spark: {remote: ['sc://f:1', 'sc://g:1'], config: {spark.a: f, spark.b: f}}";
     let env = [
@@ -416,7 +416,7 @@ fn paths_are_relative_to_the_file() {
 
 /// Spark refuses relative URLs such as `file:data/x.jar`, and has another current directory.
 #[test]
-fn a_relative_path_is_known_from_the_root() {
+fn relative_paths_are_made_absolute() {
     let set = ["spark.launch.spark-home=spark", "spark.launch.jar=x.jar"];
     let loaded = Config::load(LoadOptions {
         set: set.map(str::to_owned).into(),
@@ -431,7 +431,7 @@ fn a_relative_path_is_known_from_the_root() {
 }
 
 #[test]
-fn an_allocation_file_is_read_from_a_uri_in_its_encoding_with_warnings() {
+fn a_latin_1_allocation_file_loads_from_a_uri_and_reports_warnings() {
     let directory = TempDir::new().unwrap();
     let xml = directory.path().join("f.xml");
     let text = b"<?xml version='1.0' encoding='ISO-8859-1'?><!-- f\xfcr alle -->\
@@ -454,7 +454,7 @@ fn an_allocation_file_is_read_from_a_uri_in_its_encoding_with_warnings() {
 }
 
 #[test]
-fn no_file_is_needed_unless_named() {
+fn a_missing_config_file_is_an_error_only_if_given_explicitly() {
     let directory = TempDir::new().unwrap();
     let loaded = load_from(&directory, &[], &[]).unwrap();
     assert_eq!(loaded.file, None);
@@ -518,12 +518,12 @@ fn piece() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn no_file_panics_the_loader(pieces in prop::collection::vec(piece(), 0..40)) {
+    fn arbitrary_files_do_not_panic_the_loader(pieces in prop::collection::vec(piece(), 0..40)) {
         let _ = load(&pieces.concat(), &[], &[]);
     }
 
     #[test]
-    fn no_variable_panics_the_loader(key in 0..KEYS.len(), value in "\\PC{0,30}", tail in "[A-Z_]{0,3}") {
+    fn arbitrary_environment_variables_do_not_panic_the_loader(key in 0..KEYS.len(), value in "\\PC{0,30}", tail in "[A-Z_]{0,3}") {
         let path = KEYS[key].path;
         let short = path.strip_prefix("libra.").unwrap_or(path);
         let name = format!("LIBRA_{}{tail}", short.replace(['.', '-'], "_").to_uppercase());
@@ -531,7 +531,7 @@ proptest! {
     }
 
     #[test]
-    fn no_assignment_panics_the_loader(
+    fn arbitrary_set_options_do_not_panic_the_loader(
         key in 0..KEYS.len(),
         pieces in prop::collection::vec(piece(), 0..10),
         bare in any::<bool>(),
@@ -552,7 +552,7 @@ fn a_port_can_take_the_default_address_of_an_optional_port() {
 }
 
 #[test]
-fn at_all_interfaces_a_node_is_where_its_peers_say() {
+fn a_node_bound_to_all_interfaces_advertises_its_host_from_the_peer_list() {
     let peers = ("LIBRA_CLUSTER_PEERS", r#"{"1":"a:9090","2":"b:9091"}"#);
     let all = [
         ("LIBRA_NODE_ID", "2"),

@@ -321,7 +321,7 @@ const FILES: &[(&str, &[&str])] = &[
 ];
 
 #[test]
-fn files_with_mistakes_are_refused() {
+fn an_invalid_file_is_rejected_with_a_one_line_error() {
     for (yaml, parts) in FILES {
         let message = load(yaml, &[], &[]).unwrap_err();
         for part in *parts {
@@ -335,7 +335,7 @@ fn files_with_mistakes_are_refused() {
 }
 
 #[test]
-fn assignments_with_mistakes_are_refused() {
+fn invalid_set_options_are_rejected() {
     for (set, parts) in [
         (
             "libra.session.mode",
@@ -376,7 +376,7 @@ fn assignments_with_mistakes_are_refused() {
 }
 
 #[test]
-fn variables_with_mistakes_are_refused() {
+fn invalid_environment_variables_are_rejected() {
     for (name, value, part) in [
         (
             "LIBRA_SESSION_MODE",
@@ -407,13 +407,13 @@ fn variables_with_mistakes_are_refused() {
 }
 
 #[test]
-fn a_mistake_below_a_better_layer_is_still_one() {
+fn an_invalid_value_is_rejected_even_if_overridden() {
     let message = load("libra.session.mode: X", &[], &["libra.session.mode=SHARED"]);
     assert!(message.unwrap_err().contains("`X`"));
 }
 
 #[test]
-fn all_mistakes_come_in_one_message() {
+fn all_errors_are_reported_in_one_message() {
     let yaml = "libra.session.mode: X\nlibra.scheduler.slots: 0\nspark.remot: y";
     let message = load(yaml, &[], &["libra.node.id=z"]).unwrap_err();
     assert!(
@@ -458,7 +458,7 @@ fn no_message_shows_a_secret() {
 }
 
 #[test]
-fn values_are_shown_short_and_on_one_line() {
+fn a_long_value_is_truncated_to_one_line_in_the_error() {
     let long = format!("libra.session.mode: \"{}\\nx\"", "y".repeat(5_000));
     let message = load(&long, &[], &[]).unwrap_err();
     assert!(message.len() < 400 && !message.contains('\n'), "{message}");
@@ -482,7 +482,7 @@ fn a_pool_of_an_unknown_server_group_is_refused() {
 }
 
 #[test]
-fn mistakes_of_both_files_are_one_message() {
+fn config_and_allocation_file_errors_are_reported_together() {
     let xml = "<allocations>\n<pool/>\n<pool name='a'><weight>0</weight></pool></allocations>";
     let message = refusal_with_pools("libra.session.mode: BOTH", xml);
     for part in [

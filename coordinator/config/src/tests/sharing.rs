@@ -20,7 +20,7 @@ fn summary(yaml: &str, set: &[&str]) -> String {
 }
 
 #[test]
-fn the_examples_of_the_page_mean_what_it_says() {
+fn the_documented_server_group_examples_load_as_described() {
     let page = include_str!("../../../../deploy/docs/server-groups.md");
     let examples = page.split("```yaml\n").skip(1);
     let loaded: Vec<_> = examples
@@ -37,7 +37,7 @@ fn the_examples_of_the_page_mean_what_it_says() {
 }
 
 #[test]
-fn short_forms_become_the_group_default() {
+fn shorthand_settings_determine_source_and_sharing_of_the_default_group() {
     let cases: [(&str, &[&str], &str); 8] = [
         ("slots: 2", &[LAUNCHER], "SHARED: addresses shared"),
         ("slots: 2", &[LOGIN], "SHARED: addresses per-user"),
@@ -71,7 +71,7 @@ fn short_forms_become_the_group_default() {
 }
 
 #[test]
-fn a_login_that_is_added_later_does_not_change_the_level() {
+fn enabling_login_later_does_not_change_the_sharing_level() {
     let config = load("", &[], &[LOGIN]).unwrap().config;
     assert_eq!(
         default_group(&config, Sharing::Shared).sharing(),
@@ -135,14 +135,14 @@ fn a_file_cannot_have_both_forms_of_the_default_addresses() {
 }
 
 #[test]
-fn the_group_default_cannot_have_addresses_and_a_launcher() {
+fn the_default_group_cannot_have_both_addresses_and_a_launcher() {
     let yaml = "spark.server-groups.default: {addresses: [sc://a:1], source: launcher}";
     let error = load(yaml, &[], &[LAUNCHER]).err().unwrap();
     assert!(error.contains("because the group lists"), "{error}");
 }
 
 #[test]
-fn run_as_user_gives_each_user_a_server_and_refuses_all_that_would_share_one() {
+fn run_as_user_implies_a_server_per_user_and_rejects_conflicting_settings() {
     let keytab = concat!(
         "spark.launch.hadoop.keytab=",
         env!("CARGO_MANIFEST_DIR"),

@@ -419,7 +419,7 @@ mod tests {
 
     #[test]
     #[rustfmt::skip]
-    fn a_server_is_launched_until_a_driver_reports() {
+    fn a_server_is_relaunched_until_a_driver_reports() {
         const NO_MASTER: &str = "spark.launch.master is not set on the node that launches the server";
         let rows = [
             ("the controller launches it", "new", launch(0)),
@@ -440,7 +440,7 @@ mod tests {
 
     #[test]
     #[rustfmt::skip]
-    fn the_launcher_follows_its_launch() {
+    fn a_launch_is_recorded_retried_or_failed_by_its_spark_submit_status() {
         let rows = [
             ("it starts", "submit age=999 other-controller", None),
             ("it has an id", "submit prints-id=d-1", record("d-1", "")),
@@ -482,7 +482,7 @@ mod tests {
 
     #[test]
     #[rustfmt::skip]
-    fn a_driver_that_does_not_end_is_killed() {
+    fn a_driver_that_does_not_exit_is_killed() {
         let (kill_process, kill_and_forget) = (Act::Kill("process 7".into()), Act::KillAndForget("process 7".into()));
         let rows = [
             // The driver runs on the machine of a coordinator.
@@ -513,7 +513,7 @@ mod tests {
 
     #[test]
     #[rustfmt::skip]
-    fn a_launch_is_dropped_when_it_is_of_no_more_use() {
+    fn a_spark_submit_process_is_kept_only_while_needed() {
         use ServerState::{Ending, Ready, Starting};
         for (what, state, facts, is_needed) in [
             ("it starts a driver", Starting, "submit", true),
@@ -536,7 +536,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_has_its_spare_servers_within_min_and_max() {
+    fn spare_servers_keep_the_group_size_within_min_and_max() {
         let server = |facts| case(ServerState::Ready, facts).0;
         let (taken, spare, outdated) = (server(""), server("spare warm"), server("spare"));
         let group = ServerGroupSettings {
@@ -558,7 +558,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shared_server_that_hangs_does_not_keep_its_sessions_for_ever() {
+    fn a_shared_server_that_is_down_too_long_is_replaced() {
         let (mut server, mut observed) = case(ServerState::Ready, "spare warm");
         server.set_kind(libra_proto::registry::ServerKind::Elastic);
         observed.down = Some(MAX_DOWN);
@@ -571,7 +571,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_server_is_lost_at_once_if_its_driver_does_not_report_either() {
+    fn an_unresponsive_server_is_replaced_only_if_its_driver_is_silent_too() {
         let (server, mut observed) = case(ServerState::Ready, "");
         observed.defect = Some(Defect::stopped("it answers nothing"));
         observed.silence = Some(Duration::from_secs(2));

@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cookie_counts_only_unchanged_in_its_cluster_and_while_its_key_is_there() {
+    fn a_cookie_is_rejected_after_tampering_key_removal_or_in_another_cluster() {
         let key = |version: u8| Key {
             principal: "HTTP/a@R".to_owned(),
             version: version.into(),

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_plain_names_of_the_realms_are_users_by_themselves() {
+    fn only_mapped_principals_and_plain_names_of_listed_realms_become_users() {
         let mut security = Security {
             authentication: Some(vec![Authentication::Kerberos]),
             ..Security::default()

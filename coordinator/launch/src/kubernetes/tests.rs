@@ -109,7 +109,7 @@ async fn a_pod_is_created_once_and_only_if_an_executor_fits_beside_it() {
 }
 
 #[test]
-fn a_pod_runs_the_driver() {
+fn the_driver_pod_has_the_configured_image_and_the_batch_driver_command() {
     let pod = driver(".driver.container.image=driver:4").unwrap();
     let container = &pod["spec"]["containers"][0];
     assert_eq!(container["image"], "driver:4");
@@ -122,7 +122,7 @@ fn a_pod_runs_the_driver() {
 }
 
 #[test]
-fn a_pod_has_the_memory_that_spark_would_give_it_and_some_for_the_watcher() {
+fn pod_memory_includes_the_spark_overhead_and_the_watcher() {
     for (settings, mebibytes) in [
         ("", 1_024 + 384),
         ("spark.driver.memory=10g", 10_240 + 1_024),
@@ -154,7 +154,7 @@ fn a_pod_has_the_memory_that_spark_would_give_it_and_some_for_the_watcher() {
 }
 
 #[test]
-fn settings_add_to_the_template() {
+fn spark_settings_are_merged_into_the_pod_template() {
     let template = "
 metadata: {name: other, labels: {team: etl, spark-role: other}}
 spec:
@@ -229,7 +229,7 @@ spec:
 }
 
 #[test]
-fn wrong_settings_and_templates_are_named() {
+fn errors_name_the_invalid_setting_or_template_field() {
     let read = |setting| Templates::read(&conf(setting)).unwrap_err();
     for (error, expected) in [
         (
@@ -268,7 +268,7 @@ fn wrong_settings_and_templates_are_named() {
 }
 
 #[test]
-fn the_status_of_a_pod_tells_what_its_driver_does() {
+fn pod_status_maps_to_driver_state() {
     let metadata = json!({ "annotations": { pod::MAIN_CONTAINER: "d" } });
     let of = |status: Value| state(&json!({ "metadata": metadata, "status": status }));
     let on_dead_machine =

@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timeout_is_read_as_grpc_writes_it() {
+    fn the_grpc_timeout_header_is_parsed_in_every_unit() {
         for (text, expected) in [
             ("1H", Some(Duration::from_secs(3_600))),
             ("2M", Some(Duration::from_secs(120))),
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn its_time_over_says_whether_it_may_have_been_done() {
+    async fn a_timeout_reports_outcome_unknown_only_for_a_mutating_call() {
         for (may_change, reason) in [
             (true, ErrorCode::OutcomeUnknown),
             (false, ErrorCode::DeadlineExceeded),
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_call_is_passed_on_once() {
+    async fn a_forwarded_call_is_marked_and_keeps_its_deadline() {
         let call = call_with(None);
         assert!(!call.is_forwarded);
         let forwarded = CallLimits::of(call.forward(()).metadata(), DEFAULT_TIMEOUT);

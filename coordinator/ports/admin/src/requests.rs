@@ -444,14 +444,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_has_a_usual_size_and_a_limit() {
+    fn page_size_has_a_default_and_a_maximum() {
         assert_eq!(page_size(0).unwrap(), DEFAULT_PAGE_SIZE);
         assert_eq!(page_size(1_000).unwrap(), 1_000);
         assert!(page_size(1_001).is_err());
     }
 
     #[test]
-    fn what_is_not_understood_is_named() {
+    fn an_invalid_filter_is_rejected_with_the_field_name() {
         let filter = FilterMessage::default;
         for (filter, field) in [
             (

@@ -671,7 +671,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spark_gets_the_headers_of_libra_only_from_libra() {
+    fn internal_headers_from_clients_are_not_forwarded_to_spark() {
         for name in [
             "libra-call",
             "libra-revision",

@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn compressed_and_plain_messages_are_read() {
+    async fn gzip_and_uncompressed_messages_are_decoded_in_one_stream() {
         let long = vec![7; MAX_INLINE_BYTES * 100];
         let sent = [(1, gzip(b"one")), (0, b"two".to_vec()), (1, gzip(&long))];
         let mut messages = request("gzip", &sent);
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_short_message_that_stands_for_very_much_is_refused() {
+    async fn a_decompression_bomb_is_rejected() {
         // Compressing all of it takes seconds. So the blocks for one MiB are repeated.
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
         let [first, next] = [(); 2].map(|()| {
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn other_compressions_are_refused_with_those_that_are_known() {
+    async fn an_unknown_compression_is_rejected_with_the_supported_encodings() {
         let error = refusal(request("snappy", &[(1, b"?".to_vec())])).await;
         assert_eq!(error.code(), Code::Unimplemented);
         assert_eq!(
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn the_length_comes_before_the_parts() {
+    fn the_length_prefix_covers_all_message_parts() {
         let parts = vec![Bytes::from(vec![7; 300]), Bytes::from_static(b"ab")];
         let all = with_prefix(parts).unwrap().concat();
         assert_eq!(all[..6], [0, 0, 0, 1, 46, 7]);

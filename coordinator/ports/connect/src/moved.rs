@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn ids_are_replaced_wherever_the_data_is_cut() {
+    async fn ids_are_replaced_across_chunk_boundaries() {
         let (spark, client) = ("11112222", "aaaabbbb");
         let other = ReplacedId::new("33334444", "ccccdddd").unwrap();
         let data = b"x11112222y1111222211112222z1111333344441111222";

@@ -529,7 +529,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_answer_about_the_statement_ends_it() {
+    fn only_a_statement_error_or_cancellation_ends_a_statement() {
         let of = |status: Status| end_of(&status).map(|(state, _)| state);
         let canceled = status::ended(&StatementRecord::default());
         assert_eq!(of(canceled), Some(StatementState::Cancelled));

@@ -31,7 +31,7 @@ fn summary(execution: &Execution) -> (&str, Option<&str>, Kind) {
 }
 
 #[test]
-fn the_text_is_found_wherever_clients_write_it() {
+fn sql_text_is_extracted_from_commands_and_nested_relations() {
     let text = b"SELECT 1";
     let below = Some("ShowString of Limit of SQL");
     let (show, limit) = (SHOW_STRING, LIMIT);
@@ -88,7 +88,7 @@ fn queries_and_writes_leave_their_session_unchanged() {
 }
 
 #[test]
-fn a_plan_without_text_is_called_by_its_operations() {
+fn a_plan_without_sql_is_labelled_with_its_operators() {
     let long = "Filter of Filter of Filter of Filter of Filter of …";
     let cases: [(&[u32], _); 8] = [
         (&[PLAN, ROOT, RANGE], "Range"),
@@ -110,7 +110,7 @@ fn a_plan_without_text_is_called_by_its_operations() {
 }
 
 #[test]
-fn streams_pipelines_and_models_are_called_by_their_names() {
+fn stream_pipeline_and_ml_command_labels_include_the_object_name() {
     let cases: [(&[u32], _, _); 6] = [
         (&[6, 10], "clicks", "WriteStreamOperationStart `clicks`"),
         (&[6, 10], "", "WriteStreamOperationStart"),
@@ -126,7 +126,7 @@ fn streams_pipelines_and_models_are_called_by_their_names() {
 }
 
 #[test]
-fn commands_that_compute_nothing_are_no_work() {
+fn waiting_and_housekeeping_commands_are_not_classified_as_work() {
     let cases: [(&[u32], Kind); 16] = [
         (&[7, 9], Kind::Waiting),
         (&[7, 6], Kind::Waiting),
@@ -155,7 +155,7 @@ fn commands_that_compute_nothing_are_no_work() {
 }
 
 #[test]
-fn an_analysis_is_called_by_what_it_analyses() {
+fn an_analyze_request_is_labelled_with_its_sql_text() {
     let below = Some("AnalyzePlan of SQL");
     for numbers in [&[4, 1, ROOT, SQL, 1] as &[u32], &[14, 1, SQL, 1]] {
         let analysis = Execution::read_analysis(&nested(numbers, b"CALL a.b()"), 100);
@@ -166,7 +166,7 @@ fn an_analysis_is_called_by_what_it_analyses() {
 }
 
 #[test]
-fn what_is_there_twice_is_work() {
+fn a_command_with_duplicate_fields_is_classified_as_work() {
     let query = field(1, b"SELECT 1");
     let command = field(1, b"DROP TABLE t");
     let two_texts = [query.clone(), command.clone()].concat();
@@ -185,7 +185,7 @@ fn what_is_there_twice_is_work() {
 }
 
 #[test]
-fn only_what_must_be_a_query_is_one() {
+fn only_unambiguous_queries_are_classified_as_queries() {
     let queries = [
         "SELECT 1",
         " \n(( select a FROM t) UNION SELECT b FROM u)",
@@ -241,7 +241,7 @@ fn only_what_must_be_a_query_is_one() {
 }
 
 #[test]
-fn a_compressed_plan_is_read_if_it_is_not_too_large() {
+fn a_compressed_plan_is_parsed_only_within_the_size_limit() {
     let compressed = |op_type: u32, operation: &[u8]| {
         let data = zstd::bulk::compress(operation, 1).unwrap();
         let mut message = field(1, &data);
@@ -263,7 +263,7 @@ fn a_compressed_plan_is_read_if_it_is_not_too_large() {
 }
 
 #[test]
-fn options_and_tags_are_read() {
+fn the_reattach_option_and_valid_tags_are_extracted() {
     let mut message = nested(&[REQUEST_OPTIONS, 2], b"");
     assert!(!Execution::read(&message, 100).forwarded.reattachable);
     let mut reattach = Vec::new();
@@ -280,7 +280,7 @@ fn options_and_tags_are_read() {
 }
 
 #[test]
-fn a_long_text_is_cut_between_characters() {
+fn a_long_text_is_truncated_at_a_character_boundary() {
     for (max, expected) in [(9, "SELECT é"), (8, "SELEC…"), (3, "…"), (0, "…")] {
         assert_eq!(shortened("SELECT é", max), expected);
     }
@@ -288,7 +288,7 @@ fn a_long_text_is_cut_between_characters() {
 }
 
 #[test]
-fn a_very_deep_plan_is_read_to_its_bound() {
+fn plan_parsing_stops_at_the_depth_limit() {
     let filters = |levels| [vec![PLAN, ROOT], [FILTER, 1].repeat(levels), vec![SQL, 1]].concat();
     let code = |levels| read(&filters(levels), b"SELECT 1").code;
     assert_eq!(code(MAX_LEVELS - 1), "SELECT 1");
@@ -296,7 +296,7 @@ fn a_very_deep_plan_is_read_to_its_bound() {
 }
 
 #[test]
-fn any_bytes_are_read() {
+fn arbitrary_bytes_do_not_panic_the_plan_parser() {
     with_random_bytes(|bytes| {
         let execution = Execution::read(bytes, 20);
         assert!(execution.code.len() <= 20);

@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_are_found_wherever_they_are_in_a_plan() {
+    fn a_write_is_detected_anywhere_in_a_plan() {
         let (query, insert) = (sql("SELECT 1"), sql("INSERT INTO t SELECT 1"));
         let around = |inner: &[u8]| {
             [
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn what_spark_runs_while_it_analyses_a_plan_may_write() {
+    fn commands_and_unknown_relations_are_not_classified_as_read_only() {
         for text in [
             "BEGIN INSERT INTO t VALUES (1); SELECT 1; END",
             "EXECUTE IMMEDIATE 'INSERT INTO t VALUES (1)'",
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_are_read_whatever_they_ask_for() {
+    fn every_kind_of_analyze_request_is_checked_for_writes() {
         let (query, script) = (sql("SELECT 1"), sql("BEGIN DROP TABLE t; END"));
         let head = [field(1, b"session"), field(2, &field(1, b"ann"))].concat();
         for number in (4..=9).chain(12..=16) {
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn compressed_plans_are_read_however_large_they_are() {
+    fn a_large_compressed_plan_is_checked_for_writes() {
         let request = |relation: &[u8]| {
             let data = zstd::bulk::compress(relation, 1).unwrap();
             let mut compressed = field(1, &data);
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn any_bytes_are_read() {
+    fn arbitrary_bytes_do_not_panic_the_read_only_check() {
         with_random_bytes(|bytes| {
             relation_only_reads(bytes);
             analysis_only_reads(bytes);
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn an_upload_to_a_file_system_is_known_by_its_name() {
+    fn a_forward_to_fs_artifact_name_gives_the_destination_path() {
         let batch = |name: &[u8]| field(3, &field(1, &field(1, name)));
         let copied = Some("/data/a.csv".to_owned());
         assert_eq!(copied_to(&batch(b"forward_to_fs/data/a.csv")), copied);

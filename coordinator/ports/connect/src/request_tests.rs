@@ -42,7 +42,7 @@ fn with_ann(method: Method, old: Vec<u8>, defaults: &Defaults<'_>) -> Vec<u8> {
 }
 
 #[test]
-fn a_path_names_a_method() {
+fn only_full_grpc_paths_parse_to_a_method() {
     for (name, method) in METHODS {
         assert_eq!(Method::parse(&format!("{SERVICE}{name}")), Some(method));
     }
@@ -52,7 +52,7 @@ fn a_path_names_a_method() {
 }
 
 #[test]
-fn the_last_of_several_values_counts() {
+fn the_last_value_of_a_duplicate_field_wins() {
     let user = bytes(&[(1, b"eve"), (2, b"Eve"), (1, b"bob")]);
     let message = bytes(&[
         (1, b"old"),
@@ -73,7 +73,7 @@ fn the_last_of_several_values_counts() {
 }
 
 #[test]
-fn what_is_empty_or_of_another_kind_counts_as_left_out() {
+fn empty_or_wrongly_typed_fields_are_treated_as_absent() {
     let mut message = bytes(&[(8, b""), (6, b"")]);
     put_varint(&mut message, 1, 7);
     put_varint(&mut message, 2, 7);
@@ -84,7 +84,7 @@ fn what_is_empty_or_of_another_kind_counts_as_left_out() {
 }
 
 #[test]
-fn a_request_gets_one_user_and_all_else_stays() {
+fn replacing_the_user_preserves_the_other_request_fields() {
     let old = bytes(&[(1, b"eve"), (999, b"x"), (3, b"?")]);
     let more = bytes(&[(999, b"y"), (2, b"Eve")]);
     let message = bytes(&[
@@ -101,7 +101,7 @@ fn a_request_gets_one_user_and_all_else_stays() {
 }
 
 #[test]
-fn only_what_is_missing_is_added() {
+fn default_ids_are_added_only_when_missing() {
     let sent_ids = |method: Method, fields: &[(u32, &[u8])]| {
         let new = with_ann(method, bytes(fields), &BOTH);
         let ids = RequestIds::read(method, &new).unwrap();
@@ -126,7 +126,7 @@ fn only_what_is_missing_is_added() {
 }
 
 #[test]
-fn large_parts_are_not_copied() {
+fn replacing_the_user_does_not_copy_the_other_fields() {
     let message = bytes(&[(1, b"id"), (2, b""), (3, &[7; 1000])]);
     let message = Bytes::from(message);
     let parts = replace_user(Method::ExecutePlan, &message, &ANN, &BOTH).unwrap();
@@ -136,7 +136,7 @@ fn large_parts_are_not_copied() {
 }
 
 #[test]
-fn a_message_of_very_many_parts_is_refused() {
+fn a_message_with_too_many_parts_is_rejected() {
     let message = |contexts: usize| Bytes::from(bytes(&vec![(2, b"" as &[u8]); contexts]));
     let replace_user = |message| replace_user(Method::Config, &message, &ANN, &BOTH);
     assert!(replace_user(message(MAX_PARTS)).is_ok());
@@ -144,7 +144,7 @@ fn a_message_of_very_many_parts_is_refused() {
 }
 
 #[test]
-fn any_bytes_are_refused_or_get_our_user() {
+fn arbitrary_bytes_are_rejected_or_get_the_authenticated_user() {
     with_random_bytes(|bytes| {
         for (_, method) in METHODS {
             let parts = replace_user(method, &Bytes::copy_from_slice(bytes), &ANN, &BOTH);

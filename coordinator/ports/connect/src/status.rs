@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_does_not_take_the_reason_of_an_error_for_the_error() {
+    fn a_status_message_omits_the_error_class_of_its_cause() {
         let reason = "the server was lost: [INVALID_HANDLE.SESSION_NOT_FOUND]";
         let record = StatementRecord {
             state: StatementState::Failed.into(),
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_take_the_errors_for_those_of_spark() {
+    fn generated_statuses_are_classified_like_the_matching_spark_errors() {
         for (status, kind) in [
             (operation_not_found("a"), SparkErrorKind::OperationNotFound),
             (operation_abandoned("a"), SparkErrorKind::OperationAbandoned),

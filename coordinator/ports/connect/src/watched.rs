@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_query_whose_server_is_away_for_long_makes_its_client_reattach() {
+    async fn a_long_server_outage_ends_the_stream_with_ok_so_the_client_reattaches() {
         let lost = stream::iter([Err::<Frame<Bytes>, _>(Status::unavailable("gone"))]);
         let response = http::Response::new(Body::new(StreamBody::new(lost)));
         let again = async { reattach_response() }.boxed();

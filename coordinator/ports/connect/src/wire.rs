@@ -184,7 +184,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn fields_are_read_as_they_were_written() {
+    fn protobuf_fields_round_trip_with_their_byte_ranges() {
         let mut message = Vec::new();
         put_bytes(&mut message, 1, b"ab");
         put_varint(&mut message, 999, u64::MAX);
@@ -208,7 +208,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_is_no_message_ends_with_an_error() {
+    fn malformed_protobuf_yields_a_single_error() {
         let cases: [&[u8]; 12] = [
             &[0x80],
             &[8],
@@ -231,7 +231,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn any_bytes_are_read_to_their_end_or_to_an_error() {
+    fn arbitrary_bytes_are_fully_consumed_or_yield_an_error() {
         with_random_bytes(|bytes| {
             let mut end = 0;
             for field in Fields::of(bytes) {

@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cookie_is_found_among_others() {
+    fn the_session_cookie_is_found_among_other_cookies() {
         let uuid = "0b1f8a9c-6f5e-4d1c-9a57-2f6f2f0d4c11";
         let found = |value: &str| {
             let value = value.parse().unwrap();

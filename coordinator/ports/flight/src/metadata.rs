@@ -336,7 +336,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spark_gets_no_character_with_a_meaning() {
+    fn special_characters_in_a_pattern_become_spark_wildcards() {
         for (pattern, expected) in [
             ("orders", "orders"),
             ("my_table", "my*table"),
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quote_in_a_name_ends_nothing() {
+    fn a_backtick_in_an_identifier_is_escaped() {
         assert_eq!(quoted("a`b"), "`a``b`");
     }
 }

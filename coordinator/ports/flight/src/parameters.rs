@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn every_type_that_clients_send_is_taken() {
+    fn supported_arrow_types_convert_to_sql_parameters() {
         let typed = |kind: &str, value: &str| json!({"type": kind, "value": value});
         let noon = 1_767_268_800;
         let zone = |zone: &str| TimestampSecondArray::from(vec![noon]).with_timezone(zone);
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn what_spark_cannot_take_is_refused_by_name() {
+    fn an_unsupported_parameter_is_rejected_with_its_name() {
         let list = ListArray::from_iter_primitive::<Int32Type, _, _>([Some([Some(1)])]);
         let large = arrow_buffer::i256::from_string(&"9".repeat(60)).unwrap();
         let columns: [ArrayRef; 2] = [Arc::new(list), Arc::new(Decimal256Array::from(vec![large]))];
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn a_uuid_is_text() {
+    fn a_uuid_parameter_converts_to_a_string() {
         let column: ArrayRef = Arc::new(FixedSizeBinaryArray::try_from(vec![&[1_u8; 16]]).unwrap());
         let name = ("ARROW:extension:name".to_owned(), "arrow.uuid".to_owned());
         let field = Field::new("a", column.data_type().clone(), true);

@@ -253,14 +253,14 @@ mod tests {
     }
 
     #[test]
-    fn question_marks_in_strings_and_comments_are_no_parameters() {
+    fn question_marks_in_strings_and_comments_are_not_parameters() {
         let markers = |sql: &str| prepared(sql).marker_count();
         assert_eq!(markers("SELECT ?, '?', `?` -- ?\n, ? /* ? */"), 2);
         assert_eq!(markers("SELECT 1"), 0);
     }
 
     #[test]
-    fn only_what_gives_rows_is_asked_for_its_schema() {
+    fn only_read_only_statements_get_a_schema_query() {
         let schema_query = |sql: &str| Some(prepared(sql).for_schema()?.code);
         let query = |sql: &str| Some(format!("SELECT * FROM (\n{sql}\n) LIMIT 0"));
         for (sql, expected) in [
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_is_a_whole_number() {
+    fn limit_and_offset_parameters_are_typed_as_int32() {
         let prepared = prepared("SELECT * FROM t WHERE a = ? LIMIT ? OFFSET /* b */ ?");
         let schema = prepared.parameter_schema();
         let types: Vec<_> = schema.fields().iter().map(|it| it.data_type()).collect();
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_handle_says_it_all() {
+    fn bound_parameters_round_trip_through_the_handle() {
         let bound = BoundParameters {
             has_columns: true,
             rows: vec![json!([1, "x"]), json!([2, null])],
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn parameters_that_were_bound_before_count_when_the_statement_runs() {
+    fn an_empty_binding_keeps_previously_bound_parameters() {
         let bound = BoundParameters {
             has_columns: true,
             rows: vec![json!(["a"]), json!(["b"])],
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_row_of_parameters_nothing_runs() {
+    fn binding_zero_parameter_rows_runs_no_query() {
         let runs = |sql: &str, has_columns| {
             let rows = Vec::new();
             let bound = BoundParameters { has_columns, rows };

@@ -481,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn the_parts_of_a_result_come_from_several_nodes() {
+    fn result_endpoints_are_spread_across_nodes() {
         let addresses = [SAME_CONNECTION, "one", "two"].map(location);
         let endpoints = endpoints(JobId(7), vec![0..10, 10..30], &addresses);
         let firsts = endpoints.iter().map(|it| &*it.location[1].uri);
@@ -500,7 +500,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_ticket_is_refused() {
+    fn a_malformed_ticket_is_rejected() {
         for handle in ["", "7", "job-7/", "job-7/1", "job-7/a-b", "job-7/1-2-3"] {
             let statement_handle = handle.as_bytes().to_vec().into();
             let ticket = TicketStatementQuery { statement_handle };

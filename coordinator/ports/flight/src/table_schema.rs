@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nested_columns_are_read_as_spark_writes_them() {
+    fn a_spark_schema_tree_with_nested_columns_parses_to_arrow() {
         let information = "\
 Catalog: spark_catalog
 Comment: root

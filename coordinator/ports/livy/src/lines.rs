@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_found_again() {
+    fn the_line_index_returns_the_nearest_preceding_indexed_offset() {
         let text: String = (0..2_500).map(|n| format!("line {n}\n")).collect();
         let text = format!("{text}the rest");
         let mut index = LineIndex::default();
@@ -94,7 +94,7 @@ mod tests {
 
     /// Airflow reads 100 lines a call, and adds 100 to `from` until it is above `total`.
     #[test]
-    fn pages_are_those_of_livy() {
+    fn log_paging_follows_livy_semantics_for_from_and_size() {
         for (total, from, size, expected) in [
             (250, Some(0), 100, (0, 100)),
             (250, Some(200), 100, (200, 250)),

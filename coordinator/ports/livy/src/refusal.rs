@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_does_not_repeat_what_may_have_been_done() {
+    fn an_unknown_outcome_maps_to_409_instead_of_a_retryable_503() {
         for (error, status) in [
             (ServiceError::no_leader(true), 409),
             (ServiceError::no_leader(false), 503),

@@ -214,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_texts_are_the_same() {
+    fn session_settings_are_accepted_as_numbers_or_strings() {
         let body = r#"{
             "kind": "sql", "name": null, "driverCores": 1, "executorCores": "2", "numExecutors": 3,
             "conf": {"spark.a": 1, "spark.b": true, "spark.c": "x", "spark.d": null, "livy.rsc.rpc.threads": "1"},

@@ -83,7 +83,7 @@ mod tests {
 
     /// As `df.schema.json()` of PySpark 4.3 writes it.
     #[test]
-    fn schemas_are_written_as_spark_does() {
+    fn schema_json_matches_the_pyspark_format() {
         let integer = Kind::Integer(kinds::Integer {});
         let array = Kind::Array(kinds::Array {
             element_type: DataType {

@@ -289,7 +289,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn python_sessions_are_refused_with_a_hint() {
+    fn pyspark_sessions_and_sessions_with_jars_are_rejected() {
         for (body, is_allowed) in [
             (r#"{"kind": "sql", "jars": []}"#, true),
             ("{}", true),

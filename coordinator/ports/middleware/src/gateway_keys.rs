@@ -189,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_judged_in_each_of_its_spellings() {
+    fn gateway_keys_are_checked_regardless_of_prefix_and_case() {
         for key in [
             "kyuubi.operation.plan.only.mode",
             "set:hiveconf:kyuubi.operation.plan.only.mode",
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_is_found_behind_comments() {
+    fn a_set_statement_is_parsed_despite_comments() {
         for sql in ["SET a.b=c", "-- x=y\nset /* = */ `a.b` = `c` ;"] {
             assert_eq!(setting_of(sql), Some(("a.b", "c")), "{sql}");
         }

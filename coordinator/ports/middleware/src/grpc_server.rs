@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_token_passes_and_pages_of_browsers_do_not() {
+    fn oversized_headers_and_browser_requests_without_a_token_are_rejected() {
         let long = "x".repeat(20 << 10);
         let longer = "x".repeat(40 << 10);
         for (sent, code) in [

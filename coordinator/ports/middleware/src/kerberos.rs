@@ -274,7 +274,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_read_as_each_client_writes_it() {
+    fn the_negotiate_header_is_parsed_in_each_client_variant() {
         for (header, token) in [
             ("Negotiate YWI=", Some(Ok(b"ab".to_vec()))),
             ("negotiate : YWI=", Some(Ok(b"ab".to_vec()))),

@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_of_other_sites_change_nothing() {
+    fn cross_site_requests_with_mutating_methods_are_rejected() {
         let mut config = Config::default();
         config.http.cors_origins = vec!["https://app.example".to_owned()];
         let host = ("host", "localhost:8080");
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_can_belong_to_anybody_are_refused_on_a_node_for_this_machine() {
+    fn a_loopback_listener_rejects_unknown_host_names() {
         let mut config = Config::default();
         config.http.hosts = vec!["libra.example".to_owned()];
         let proxy = "proxy.example:80".parse().unwrap();

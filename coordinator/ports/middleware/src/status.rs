@@ -136,7 +136,7 @@ mod tests {
     use libra_service::{Allowed, Limit};
 
     #[test]
-    fn an_error_has_the_same_status_on_all_ports_unless_drivers_should_repeat_the_call() {
+    fn drivers_and_operators_get_the_same_status_except_for_overload() {
         for code in ErrorCode::ALL.iter().copied() {
             let error = ServiceError::new(code, "no");
             let (operators, drivers) = (for_operators(&error).code(), for_drivers(&error).code());
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_carries_reason_metadata_and_when_to_ask_again() {
+    fn a_status_carries_reason_metadata_and_retry_delay() {
         let error = ServiceError::new(ErrorCode::NoLeader, "nobody leads").with("node_id", 7);
         let status = for_operators(&error);
         assert_eq!(status.code(), Code::Unavailable);
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_fields_are_named_each_with_what_is_allowed() {
+    fn field_violations_list_each_field_with_its_allowed_values() {
         let error = ServiceError::invalid_fields(vec![
             FieldError::new("nodeId", "0", "a number from 1"),
             FieldError::new("state", "x", Allowed::one_of(&["a", "b"])),
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_may_have_been_made_is_not_repeated_by_drivers() {
+    fn an_unknown_outcome_maps_to_deadline_exceeded_instead_of_unavailable() {
         for (outcome_unknown, name, code) in [
             (true, "OUTCOME_UNKNOWN", Code::DeadlineExceeded),
             (false, "NO_LEADER", Code::Unavailable),
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_queue_makes_drivers_wait() {
+    fn a_full_queue_returns_unavailable_with_retry_info() {
         let status = for_drivers(&ServiceError::limit_reached(Limit::Queued, 1));
         assert_eq!(status.code(), Code::Unavailable);
         assert!(status.get_details_retry_info().is_some());

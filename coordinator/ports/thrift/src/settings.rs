@@ -235,7 +235,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_server_has_its_own_unit_of_time() {
+    fn query_timeouts_default_to_seconds_for_spark_and_milliseconds_for_kyuubi() {
         let (spark, kyuubi) = (
             "spark.sql.thriftServer.queryTimeout",
             "kyuubi.operation.query.timeout",

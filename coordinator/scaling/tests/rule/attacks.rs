@@ -52,7 +52,7 @@ impl World {
 }
 
 #[test]
-fn flapping_short_peaks_start_nothing_and_short_pauses_end_nothing() {
+fn short_peaks_and_pauses_do_not_scale_the_group() {
     let mut world = World::busy(1, 4);
     world.clients.iter_mut().for_each(|it| it.server = Some(0));
     for _ in 0..5 {
@@ -66,7 +66,7 @@ fn flapping_short_peaks_start_nothing_and_short_pauses_end_nothing() {
 }
 
 #[test]
-fn flapping_a_draining_server_is_taken_back_before_any_launch() {
+fn a_draining_server_is_reactivated_instead_of_launching_a_new_server() {
     let mut world = World::busy(2, 4);
     world.pin_all_servers();
     world.work(5, 12 * MINUTE);
@@ -79,7 +79,7 @@ fn flapping_a_draining_server_is_taken_back_before_any_launch() {
 }
 
 #[test]
-fn sessions_hop_not_when_they_are_the_only_user_of_a_server() {
+fn the_only_active_session_on_a_server_does_not_move() {
     let mut world = World::busy(2, 2);
     world.work(0, 5);
     (0..1_000).for_each(|_| world.submit(0, 5));
@@ -88,7 +88,7 @@ fn sessions_hop_not_when_they_are_the_only_user_of_a_server() {
 }
 
 #[test]
-fn the_only_user_of_a_server_moves_if_others_have_left_statements_in_all_slots() {
+fn a_session_moves_when_statements_of_moved_sessions_fill_all_slots() {
     let mut world = World::busy(2, 2);
     world.work(0, MINUTE);
     world.clients.iter_mut().for_each(|it| it.server = Some(0));
@@ -101,7 +101,7 @@ fn the_only_user_of_a_server_moves_if_others_have_left_statements_in_all_slots()
 }
 
 #[test]
-fn herd_one_script_with_1000_statements_gets_one_server() {
+fn one_session_with_1000_statements_launches_one_server() {
     let mut world = World::new(8, 1);
     (0..1_000).for_each(|_| world.submit(0, 5));
     world.work(0, 10 * MINUTE);
@@ -109,7 +109,7 @@ fn herd_one_script_with_1000_statements_gets_one_server() {
 }
 
 #[test]
-fn herd_a_queue_that_grows_during_a_cold_start_gets_one_server() {
+fn a_queue_during_a_cold_start_launches_only_one_server() {
     let mut world = World::new(8, 30);
     (0..30).for_each(|client| world.submit(client, 1));
     world.work(0, 5 * MINUTE);
@@ -117,7 +117,7 @@ fn herd_a_queue_that_grows_during_a_cold_start_gets_one_server() {
 }
 
 #[test]
-fn all_rush_to_the_new_server_two_at_a_time_until_its_slots_are_assigned() {
+fn sessions_move_to_a_new_server_two_at_a_time_until_it_is_full() {
     let mut world = World::busy(1, 1);
     world.work(40, 2 * MINUTE);
     (0..40).for_each(|client| world.submit(client, HOUR));
@@ -131,7 +131,7 @@ fn all_rush_to_the_new_server_two_at_a_time_until_its_slots_are_assigned() {
 }
 
 #[test]
-fn a_cache_pins_a_server_so_the_others_end_first() {
+fn scale_down_removes_unpinned_servers_first() {
     for pinned in 0..3 {
         let mut world = World::busy(3, 3);
         let id = world.group.servers[pinned].id.clone();
@@ -142,7 +142,7 @@ fn a_cache_pins_a_server_so_the_others_end_first() {
 }
 
 #[test]
-fn a_cache_pins_a_server_beyond_its_age_while_other_sessions_move_away() {
+fn a_pinned_server_outlives_its_max_age_while_unpinned_sessions_move_away() {
     let mut world = World::busy(1, 1);
     (world.clients[0].is_pinned, world.max_age) = (true, HOUR);
     world.work(2, HOUR);
@@ -156,7 +156,7 @@ fn a_cache_pins_a_server_beyond_its_age_while_other_sessions_move_away() {
 }
 
 #[test]
-fn caches_pin_all_outdated_servers_but_other_sessions_still_get_one() {
+fn pinned_outdated_servers_still_accept_sessions_unless_retired() {
     for is_retired in [false, true] {
         let mut world = World::busy(1, 1);
         for _ in 0..2 {
@@ -178,7 +178,7 @@ fn caches_pin_all_outdated_servers_but_other_sessions_still_get_one() {
 }
 
 #[test]
-fn nothing_ever_idles_but_open_sessions_keep_no_server() {
+fn an_idle_group_scales_to_zero_despite_open_sessions() {
     let mut world = World::busy(1, 4);
     world.limits.spare = 1;
     world.work(1, MINUTE);
@@ -193,7 +193,7 @@ fn nothing_ever_idles_but_open_sessions_keep_no_server() {
 }
 
 #[test]
-fn cold_jvm_takes_work_only_as_the_first_server() {
+fn only_the_first_server_accepts_work_while_warming_up() {
     let mut world = World::new(2, 20);
     world.warm_up = 25;
     let mut stages = [None; 2];
@@ -207,7 +207,7 @@ fn cold_jvm_takes_work_only_as_the_first_server() {
 }
 
 #[test]
-fn no_capacity_stops_further_launches_and_gives_up_after_5_minutes() {
+fn a_launch_without_capacity_blocks_further_launches_for_5_minutes() {
     let mut world = World::busy(1, 8);
     world.capacity = 1;
     world.work(20, MINUTE);
@@ -222,7 +222,7 @@ fn no_capacity_stops_further_launches_and_gives_up_after_5_minutes() {
 }
 
 #[test]
-fn no_capacity_lets_the_only_server_wait() {
+fn the_only_server_keeps_waiting_for_capacity() {
     let mut world = World::new(4, 1);
     world.capacity = 0;
     world.work(1, HOUR);
@@ -232,7 +232,7 @@ fn no_capacity_lets_the_only_server_wait() {
 }
 
 #[test]
-fn no_capacity_for_the_executor_of_one_of_two_new_servers_strands_no_statement() {
+fn statements_finish_when_one_of_two_new_servers_gets_no_executor() {
     let mut world = World::new(2, 6);
     (
         world.limits.min,
@@ -246,7 +246,7 @@ fn no_capacity_for_the_executor_of_one_of_two_new_servers_strands_no_statement()
 }
 
 #[test]
-fn no_capacity_in_another_group_ends_the_spare_server() {
+fn the_spare_server_stops_when_another_group_needs_capacity() {
     let mut world = World::busy(1, 4);
     world.limits.spare = 1;
     world.work(5, 20 * MINUTE);
@@ -257,7 +257,7 @@ fn no_capacity_in_another_group_ends_the_spare_server() {
 }
 
 #[test]
-fn no_capacity_makes_a_replacement_drain_first() {
+fn outdated_servers_are_replaced_without_downtime_at_full_capacity() {
     let mut world = World::busy(2, 2);
     world.capacity = 2;
     world.change_spark_settings();
@@ -269,7 +269,7 @@ fn no_capacity_makes_a_replacement_drain_first() {
 }
 
 #[test]
-fn bad_settings_leave_the_old_servers_and_double_the_pause() {
+fn failed_launches_back_off_exponentially_and_keep_the_old_servers() {
     let mut world = World::busy(2, 2);
     world.starts_fail = true;
     world.change_spark_settings();
@@ -284,7 +284,7 @@ fn bad_settings_leave_the_old_servers_and_double_the_pause() {
 }
 
 #[test]
-fn leader_change_ends_nothing_for_the_idle_time() {
+fn a_leader_change_restarts_the_idle_timer() {
     let mut world = World::busy(1, 4);
     world.work(0, 9 * MINUTE);
     world.change_leader(0);
@@ -296,7 +296,7 @@ fn leader_change_ends_nothing_for_the_idle_time() {
 }
 
 #[test]
-fn silence_taken_for_death_counts_against_max_until_the_driver_is_gone() {
+fn a_server_presumed_dead_counts_against_max_until_its_driver_is_gone() {
     let mut world = World::busy(1, 1);
     world.kill(0, MINUTE);
     world.work(10, 2 * MINUTE);

@@ -75,7 +75,7 @@ fn play(arrivals: Arrivals, max: u32, seed: u64) -> World {
 }
 
 #[test]
-fn clients_that_wait_for_their_answers() {
+fn closed_loop_clients_meet_the_cost_and_latency_targets() {
     let day = measure(Arrivals::OneAfterAnother, 8);
     assert!(day.work_hours >= 37.5 && day.server_hours <= 50.0 && day.quick_percent >= 95.0);
     assert!(day.moves < 400, "sessions hop under a steady load");
@@ -84,7 +84,7 @@ fn clients_that_wait_for_their_answers() {
 /// With `max: 8` the peaks fill every slot, so the queue that grows during the starts stays for the whole hour. The
 /// limit on waits then needs a higher `max`.
 #[test]
-fn statements_that_arrive_at_random() {
+fn random_arrivals_meet_the_cost_and_latency_targets() {
     assert!(measure(Arrivals::Random, 8).server_hours <= 70.0);
     let day = measure(Arrivals::Random, 10);
     assert!(day.work_hours >= 37.5 && day.server_hours <= 70.0 && day.quick_percent >= 95.0);

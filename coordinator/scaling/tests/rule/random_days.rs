@@ -27,7 +27,7 @@ struct Day {
 }
 
 #[test]
-fn days_of_changing_load_with_faults() {
+fn scaling_invariants_hold_under_random_load_and_faults() {
     let number =
         |name, default: u64| std::env::var(name).map_or(default, |it| it.parse().expect(name));
     let (first, days) = (number("LIBRA_TEST_SEED", 1), number("DAYS", 20));

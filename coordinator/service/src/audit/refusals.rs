@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn sixty_guesses_of_a_user_have_sixty_lines() {
+    fn denials_of_a_user_are_logged_individually_up_to_200_per_period() {
         let mut refusals = Refusals::default();
         let bob = Sender::new(Some("bob"), None);
         assert_eq!(written(&mut refusals, &bob, 60), 60);
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_has_no_credential_gets_a_few_lines_and_a_sum() {
+    fn unauthenticated_denials_are_summarized_after_five_lines() {
         let mut refusals = Refusals::default();
         let of = |address: &str| Sender::new(None, Some(address.parse().unwrap()));
         let one = of("10.0.0.1:1");
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn many_addresses_are_no_way_around() {
+    fn denials_from_many_addresses_log_a_bounded_number_of_lines() {
         let mut refusals = Refusals::default();
         let addresses = (0..100_000_u32).map(|n| SocketAddr::new(IpAddr::V4(n.into()), 1));
         let notes = addresses.map(|it| refusals.note(Sender::new(None, Some(it))));

@@ -546,7 +546,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_may_have_colons() {
+    fn a_basic_auth_password_may_contain_colons() {
         for encoded in ["Basic YW5uOmE6Yg==", "Basic YW5uOmE6Yg"] {
             let found = login_of(encoded.as_bytes());
             assert_eq!(found, Some(("ann".to_owned(), "a:b".to_owned())));
@@ -556,7 +556,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_bearer_is_read() {
+    fn a_token_is_extracted_only_from_a_bearer_header() {
         for (header, token) in [
             ("Bearer abc", Some("abc")),
             ("bearer  abc ", Some("abc")),

@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn one_user_leaves_room_for_others_and_administrators_have_a_reserve() {
+    fn each_user_has_a_quota_and_administrators_can_exceed_the_total() {
         let caller = node();
         let of_ann = take(&caller(Some("ann")), 5);
         assert_eq!(refusal(&caller(Some("ann"))), ErrorCode::QuotaExceeded);
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_user_only_the_whole_limit_counts() {
+    fn an_anonymous_caller_is_bound_only_by_the_total_limit() {
         let anonymous = node()(None);
         let all = take(&anonymous, 10);
         assert_eq!(refusal(&anonymous), ErrorCode::TooManyRequests);
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_says_which_share_of_what_and_when_to_come_again() {
+    fn a_quota_error_names_the_limit_the_share_and_the_retry_delay() {
         let ann = node()(Some("ann"));
         let _all = take(&ann, 5);
         let refusal = ann.hold(Limit::Requests, 1).unwrap_err();
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_count_until_their_last_slice_is_dropped() {
+    fn request_bytes_count_against_the_quota_until_the_last_slice_is_dropped() {
         let ann = node()(Some("ann"));
         let hold = |bytes| ann.hold(Limit::RequestBytes, bytes);
         let held = hold(300).unwrap();

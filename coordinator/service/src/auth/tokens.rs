@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_kept_as_a_hash_only() {
+    fn a_token_is_stored_only_as_a_hash() {
         let (token, record) = new_token(TokenRecord::default());
         let (id, secret) = parts(&token).unwrap();
         assert_eq!(
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_gets_a_token_for_a_user_of_libra_itself() {
+    fn no_token_is_issued_for_a_reserved_user_name() {
         for user in ["admin", "anonymous", "bootstrap", "libra"] {
             for role in ["", "admin"] {
                 let new = NewToken {
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_wrong_is_named_at_once() {
+    fn all_invalid_token_fields_are_reported_together() {
         let new = NewToken {
             user: "a b".to_owned(),
             name: String::new(),

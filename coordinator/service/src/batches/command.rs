@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_runs_as_with_spark_submit() {
+    fn a_batch_program_maps_to_spark_submit_arguments() {
         let list = |text: &str| text.split(' ').map(str::to_owned).collect();
         let program = BatchProgram {
             file: "libra:job.py".to_owned(),
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn the_settings_of_a_former_cluster_do_no_harm() {
+    fn yarn_settings_are_translated_or_dropped_for_a_local_master() {
         let conf = [
             ("spark.master", "yarn"),
             ("spark.app.name", "daily"),
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn classes_of_the_operator_stay() {
+    fn the_batch_plugin_is_prepended_to_the_configured_classes() {
         let operator = [(PLUGIN_CLASS.0, "org.example.Rules")];
         let submit = submit("spark://m:7077", &operator, BatchProgram::default());
         let extensions = submit.conf.get(PLUGIN_CLASS.0);
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_in_a_pod_uses_the_account_of_the_pod() {
+    fn a_program_in_a_pod_uses_the_pod_service_account() {
         let token = format!("{CREDENTIALS}oauthToken");
         let program = BatchProgram {
             file: format!("libra:job.py?sha256={}", "0".repeat(64)),
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_does_not_take_all_cores() {
+    fn on_standalone_max_cores_defaults_to_the_cores_of_all_executors() {
         let operator = [("spark.executor.instances", "3")];
         let submit = submit("spark://m:7077", &operator, BatchProgram::default());
         assert_eq!(

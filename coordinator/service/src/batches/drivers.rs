@@ -555,7 +555,7 @@ mod tests {
     }
 
     #[test]
-    fn the_error_says_how_the_program_ended_and_why() {
+    fn a_batch_error_reports_the_exit_status_and_redacted_output() {
         let message = |code, text: &str| error_of(&ended(code, text)).map(|it| it.message);
         assert_eq!(message(Some(0), "a warning"), None);
         assert_eq!(
@@ -599,7 +599,7 @@ mod tests {
     }
 
     #[test]
-    fn the_restart_of_a_stream_is_no_progress() {
+    fn a_restarted_stream_keeps_its_earlier_progress() {
         let at = |batch_id, last_progress_at_ms| {
             [StreamProgress {
                 batch_id,

@@ -109,7 +109,7 @@ fn the_file_seeds_a_new_cluster_and_a_command_changes_it_later() {
 }
 
 #[test]
-fn a_cluster_of_one_follows_its_file_in_what_no_command_has_set() {
+fn a_single_node_follows_its_file_except_for_settings_set_by_command() {
     let mut cluster = Cluster::default();
     let mut alone = Config::default();
     cluster.start(&alone);
@@ -143,7 +143,7 @@ fn a_cluster_of_one_follows_its_file_in_what_no_command_has_set() {
 }
 
 #[test]
-fn everything_that_is_wrong_is_said_at_once_and_nothing_is_changed() {
+fn an_invalid_change_reports_all_errors_and_applies_nothing() {
     let mut cluster = Cluster::default();
     let own = node(1);
     cluster.start(&own);

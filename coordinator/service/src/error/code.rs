@@ -244,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_unique_and_statuses_are_those_of_the_contract() {
+    fn error_codes_have_unique_names_and_documented_http_statuses() {
         let contract = [
             400, 401, 403, 404, 405, 406, 409, 410, 413, 414, 415, 422, 429, 431, 500, 501, 503,
             504,

@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_that_users_can_meet_has_an_error_code() {
+    fn every_user_facing_rejection_maps_to_a_specific_error_code() {
         let internal = [
             RejectionCode::Unspecified,
             RejectionCode::AlreadyEnded,

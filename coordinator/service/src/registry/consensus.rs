@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn it_repeats_only_what_may_succeed() {
+    async fn only_retryable_errors_are_retried() {
         assert_eq!(attempts(vec![Ok(1)]).await, (Some(Ok(1)), 1));
         assert_eq!(attempts(vec![Err(true), Ok(2)]).await, (Some(Ok(2)), 2));
         assert_eq!(
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn it_ends_with_patience() {
+    async fn retries_stop_at_the_deadline() {
         let start = Instant::now();
         let (last, _) = attempts(vec![Err(true); 1_000]).await;
         assert_eq!(last, Some(Err(true)));
@@ -284,7 +284,7 @@ mod tests {
 
     /// The outcome of an attempt that starts after the deadline would be unknown.
     #[tokio::test(start_paused = true)]
-    async fn no_attempt_begins_in_the_grace() {
+    async fn no_attempt_starts_during_the_grace_period() {
         let until = Instant::now() + Duration::from_secs(2);
         let grace = Duration::from_millis(100);
         let mut begun = Vec::new();

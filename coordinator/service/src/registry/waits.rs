@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_change_between_making_and_waiting_is_not_missed() {
+    async fn a_waiter_sees_a_change_made_before_it_starts_waiting() {
         let waiters = Waiters::default();
         let mut waiter = waiters.waiter(JOB, None);
         waiters.notify(&touched());
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn only_those_concerned_are_told() {
+    async fn a_change_wakes_only_the_affected_waiters() {
         let waiters = Waiters::default();
         let mut other = waiters.waiter(JobId(8), None);
         let mut of_session = waiters.waiter(JobId(9), Some(&session()));
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn all_are_told_when_changes_were_missed_and_when_it_stops() {
+    async fn waiters_wake_on_notify_all_and_fail_on_close() {
         let waiters = Waiters::default();
         let mut waiter = waiters.waiter(JOB, None);
         waiters.state.lock().notify_all();
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn waiters_leave_nothing_behind() {
+    fn dropping_the_last_waiter_removes_its_topic() {
         let waiters = Waiters::default();
         let first = waiters.waiter(JOB, Some(&session()));
         let second = waiters.waiter(JOB, None);

@@ -207,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn static_and_core_keys_are_named() {
+    fn static_and_core_spark_keys_are_rejected_in_session_conf() {
         for (key, fixed) in [
             ("spark.executor.memory", true),
             ("spark.driver.memory", true),

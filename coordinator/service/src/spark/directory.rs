@@ -476,7 +476,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_session_goes_where_least_is_running_but_not_to_one_that_is_down() {
+    fn a_session_is_placed_on_the_least_loaded_reachable_server() {
         let load = |running, waiting, sessions| Load {
             running,
             waiting,
@@ -501,7 +501,7 @@ mod tests {
     }
 
     #[test]
-    fn the_registry_gets_no_secrets() {
+    fn a_server_record_omits_the_secrets_of_its_connection_string() {
         for (connection, parameters, has_secrets) in [
             ("sc://spark", "", false),
             (

@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn only_ended_operations_are_forgotten() {
+    fn only_ended_operations_expire() {
         let operations = SparkOperations::default();
         let begun = Instant::now();
         let three = [
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn of_many_ended_operations_the_oldest_are_forgotten() {
+    fn the_oldest_ended_operations_are_evicted_over_the_limit() {
         let operations = SparkOperations::default();
         let begun = Instant::now();
         put(&operations, false, &[("first", with_tasks(0))], begun);

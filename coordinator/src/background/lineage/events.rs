@@ -256,7 +256,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lineage_names_the_catalog_as_the_stock_listener_does() {
+    fn lineage_catalog_namespaces_match_the_openlineage_listener() {
         let hive = catalog_namespace(Some("thrift://a:9083,thrift://b:9083"), Some("/w"));
         assert_eq!(hive.unwrap(), "hive://a:9083");
         for (warehouse, expected) in [
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn lineage_has_the_text_as_the_audit_setting_says_and_cuts_it() {
+    fn lineage_sql_follows_the_audit_setting_and_is_truncated() {
         let text = |sql, code: &str| {
             let events = Events {
                 sql,

@@ -15,7 +15,7 @@ async fn read_all(files: &BatchFiles, key: &BatchFileKey) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn a_log_takes_each_byte_once_and_refuses_gaps() {
+async fn log_appends_are_idempotent_and_reject_gaps() {
     let directory = tempfile::tempdir().unwrap();
     let files = testing::store(directory.path(), LIMITS).await.batch_files();
     let append = async |offset, text: &'static str| {
@@ -34,7 +34,7 @@ async fn a_log_takes_each_byte_once_and_refuses_gaps() {
 }
 
 #[tokio::test]
-async fn a_content_has_its_name_when_it_is_complete() {
+async fn an_upload_is_listed_under_its_hash_only_when_finished() {
     let directory = tempfile::tempdir().unwrap();
     let files = testing::store(directory.path(), LIMITS).await.batch_files();
     let mut upload = files.upload().await.unwrap();

@@ -312,7 +312,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_that_is_given_must_fit() {
+    fn a_statement_matches_only_if_it_meets_every_filter_condition() {
         let record = |job, state: StatementState, started_at_ms| StatementRecord {
             job,
             user: "ann".to_owned(),

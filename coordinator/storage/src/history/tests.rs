@@ -100,7 +100,7 @@ fn statement(job: u64, user: &str, code: &str) -> StatementRecord {
 }
 
 #[tokio::test]
-async fn statements_are_found_by_all_that_a_filter_has() {
+async fn a_search_applies_each_filter_field() {
     let mut failed = statement(3, "ann", "SELECT nothing");
     failed.state = StatementState::Failed.into();
     failed.description = Some("The nightly report".to_owned());
@@ -134,7 +134,7 @@ async fn statements_are_found_by_all_that_a_filter_has() {
 }
 
 #[tokio::test]
-async fn a_search_for_one_or_two_letters_reads_only_statements_that_have_them() {
+async fn a_search_for_one_or_two_characters_reads_only_matching_statements() {
     let all = (1..=4_200).map(|job| {
         let code = ["SELECT 'Qx\"'", "SELECT '5 µs', z"].get(job as usize - 1);
         let mut statement = statement(job, "ann", code.unwrap_or(&"SELECT 1"));
@@ -165,7 +165,7 @@ async fn a_search_for_one_or_two_letters_reads_only_statements_that_have_them() 
 }
 
 #[tokio::test]
-async fn pages_follow_each_other_without_a_gap() {
+async fn pagination_returns_every_match_exactly_once() {
     let all = (1..=5_000).map(|job| {
         let code = if job % 1_000 == 7 {
             "SELECT rare"
@@ -198,7 +198,7 @@ async fn pages_follow_each_other_without_a_gap() {
 }
 
 #[tokio::test]
-async fn what_is_written_twice_is_there_once_and_what_is_old_goes() {
+async fn duplicate_writes_are_ignored_and_old_statements_are_trimmed() {
     let kept = TestHistory::with((1..=9).map(|job| statement(job, "ann", "SELECT 1"))).await;
     let again = vec![Arc::new(statement(9, "eve", "SELECT 2"))];
     assert_eq!(kept.history.write(again).await.unwrap(), 0);
@@ -214,7 +214,7 @@ async fn what_is_written_twice_is_there_once_and_what_is_old_goes() {
 }
 
 #[tokio::test]
-async fn a_statement_in_use_stays_and_newer_ones_are_removed() {
+async fn trimming_keeps_an_old_statement_that_is_in_use() {
     let kept = TestHistory::with((1..=9).map(|job| statement(job, "ann", "SELECT 1"))).await;
     let retention = Retention {
         in_use: Arc::new([JobId(2)].into()),
@@ -244,7 +244,7 @@ async fn run_times_add_up_for_each_user() {
 }
 
 #[tokio::test]
-async fn a_node_is_sent_what_it_lacks() {
+async fn a_sync_sends_only_the_block_that_differs() {
     let all = |jobs: std::ops::Range<u64>| jobs.map(|job| statement(job, "ann", "SELECT 1"));
     let whole = TestHistory::with(all(4_000..8_300)).await;
     let gap = TestHistory::with(all(4_000..4_500).chain(all(4_501..8_300))).await;
@@ -275,7 +275,7 @@ async fn a_node_is_sent_what_it_lacks() {
 }
 
 #[tokio::test]
-async fn batches_are_found_without_their_secrets_and_sent_to_other_nodes() {
+async fn batches_are_stored_without_secrets_and_replicated_to_other_nodes() {
     let batch = |number: u64, user: &str| BatchRecord {
         batch: number,
         state: BatchState::Failed.into(),
@@ -312,7 +312,7 @@ async fn batches_are_found_without_their_secrets_and_sent_to_other_nodes() {
 }
 
 #[tokio::test]
-async fn a_damaged_file_is_put_aside() {
+async fn a_damaged_file_is_renamed_and_replaced() {
     let directory = TempDir::new().unwrap();
     let path = directory.path().join("history.sqlite");
     std::fs::write(&path, [7_u8; 8_192]).unwrap();
@@ -323,7 +323,7 @@ async fn a_damaged_file_is_put_aside() {
 }
 
 #[tokio::test]
-async fn the_history_is_there_after_a_restart() {
+async fn the_history_survives_a_restart() {
     let kept = TestHistory::with([statement(1, "ann", "SELECT 1")]).await;
     let TestHistory { history, directory } = kept;
     drop(history);
@@ -394,7 +394,7 @@ async fn each_statement_counts_once_for_its_user_its_pool_and_each_tag() {
 }
 
 #[tokio::test]
-async fn a_new_disk_gets_the_sums_of_statements_that_are_gone() {
+async fn an_import_includes_the_usage_of_trimmed_statements() {
     let all = (1..=6).map(|day| consumed(day, day, day, &["a"]));
     let old = TestHistory::with(all).await;
     old.history.trim(retention(0, 2)).await.unwrap();
@@ -413,7 +413,7 @@ async fn a_new_disk_gets_the_sums_of_statements_that_are_gone() {
 }
 
 #[tokio::test]
-async fn a_user_cannot_fill_the_disk_with_tags() {
+async fn usage_is_tracked_for_at_most_1000_tags_of_a_user() {
     let tagged = |job: u64| consumed(job, 1, 1, &[&format!("tag-{job}")]);
     let kept = TestHistory::with((1..=1_001).map(tagged)).await;
     assert_eq!(kept.usage(UsageBy::Tag, 0..10).await.len(), 1_000);
@@ -429,7 +429,7 @@ async fn a_user_cannot_fill_the_disk_with_tags() {
 }
 
 #[tokio::test]
-async fn sums_are_kept_for_13_months() {
+async fn usage_totals_are_kept_for_13_months() {
     let kept = TestHistory::with([1, 2, 399].map(|day| consumed(day, day, 1, &[]))).await;
     kept.history.trim(retention(0, 100)).await.unwrap();
     let all = kept.usage(UsageBy::User, 0..1_000).await;
@@ -437,7 +437,7 @@ async fn sums_are_kept_for_13_months() {
 }
 
 #[tokio::test]
-async fn a_profile_stays_with_its_statement() {
+async fn a_profile_is_stored_and_replicated_with_its_statement() {
     let kept = TestHistory::with([statement(1, "ann", "SELECT 1")]).await;
     let profile = Profile {
         job_id: "job-1".to_owned(),
@@ -479,7 +479,7 @@ async fn readers_of_salaries(history: &History) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn tags_and_tables_are_found_from_their_arrival_to_their_removal() {
+async fn statements_are_indexed_by_tag_and_table_until_trimmed() {
     let kept = TestHistory::with([
         reading_salaries(1, "eve"),
         reading_salaries(2, "ann"),
@@ -519,7 +519,7 @@ async fn tags_and_tables_are_found_from_their_arrival_to_their_removal() {
 }
 
 #[tokio::test]
-async fn the_load_is_the_same_before_and_after_a_statement_is_stored() {
+async fn pool_load_is_the_same_before_and_after_a_statement_is_stored() {
     let ended = StatementRecord {
         submitted_at_ms: HOUR - 10_000,
         started_at_ms: HOUR + 150_000,
@@ -561,7 +561,7 @@ async fn a_file_of_another_format_is_refused() {
 }
 
 #[tokio::test]
-async fn a_stream_counts_once_on_each_of_its_days_whenever_a_node_looks() {
+async fn daily_usage_of_a_stream_does_not_depend_on_when_it_is_sampled() {
     let usage = |core_ms| {
         Some(Usage {
             core_ms,
@@ -628,7 +628,7 @@ async fn a_stream_counts_once_on_each_of_its_days_whenever_a_node_looks() {
 }
 
 #[tokio::test]
-async fn coordinator_hits_displace_only_hits_and_do_not_come_back_from_other_nodes() {
+async fn coordinator_cache_hits_evict_only_hits_and_are_not_synced_back() {
     let all = (1..=9).map(|job| {
         let mut record = statement(job, "ann", "TABLE t");
         record.cache.get_or_insert_default().entry_job = u64::from(job > 2);
@@ -652,7 +652,7 @@ async fn coordinator_hits_displace_only_hits_and_do_not_come_back_from_other_nod
 }
 
 #[tokio::test]
-async fn unsent_lineage_outlives_the_quota_of_hits_up_to_a_limit() {
+async fn cache_hits_with_unsent_lineage_survive_trimming_up_to_a_limit() {
     let hit = |job| {
         let mut record = statement(job, "ann", "TABLE t");
         record.cache.get_or_insert_default().entry_job = 99;
@@ -696,7 +696,7 @@ async fn unsent_lineage_outlives_the_quota_of_hits_up_to_a_limit() {
 }
 
 #[tokio::test]
-async fn a_search_finds_a_table_in_any_case() {
+async fn a_table_search_is_case_insensitive() {
     let mut record = statement(1, "ann", "TABLE t");
     record.reads = vec!["lake.hr.`Bonus`".to_owned()];
     let kept = TestHistory::with([record]).await;
@@ -729,7 +729,7 @@ fn scattered() -> Vec<StatementRecord> {
 }
 
 #[tokio::test]
-async fn searches_that_skip_blocks_or_stop_early_find_what_a_full_scan_finds() {
+async fn optimized_searches_return_the_same_statements_as_a_full_scan() {
     let all = scattered();
     let kept = TestHistory::with(all.clone()).await;
     let filters: [fn(&mut StatementFilter); 9] = [
@@ -807,7 +807,7 @@ async fn the_longest_statements_are_found_within_the_bounds_of_a_search() {
 }
 
 #[tokio::test]
-async fn a_text_is_found_on_both_sides_of_the_border_of_a_span() {
+async fn a_text_search_finds_matches_across_an_index_span_boundary() {
     let border = 64 * 4_096;
     let all = [
         border + 8_192,
@@ -821,7 +821,7 @@ async fn a_text_is_found_on_both_sides_of_the_border_of_a_span() {
 }
 
 #[tokio::test]
-async fn a_search_at_its_time_limit_says_how_far_it_has_come() {
+async fn a_timed_out_search_returns_a_partial_result_and_a_cursor() {
     let kept = TestHistory::with(scattered()).await;
     let mut search = Search {
         limit: 1_000,

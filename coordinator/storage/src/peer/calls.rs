@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn only_calls_for_this_node_of_this_cluster_are_taken() {
+    fn only_calls_addressed_to_this_node_and_cluster_are_accepted() {
         let me = peer_identity("main", 2);
         let from = |cluster, to| peer_identity(cluster, 1).call(NodeId(to));
         assert_eq!(me.check_recipient(from("main", 2).as_ref()), Ok(NodeId(1)));

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn silence_begins_when_the_stream_ends() {
+    async fn peer_silence_is_measured_from_the_end_of_its_stream() {
         let (contacts, node) = (Contacts::default(), NodeId(2));
         let second = Duration::from_secs(1);
         assert_eq!(contacts.silence(node), None);

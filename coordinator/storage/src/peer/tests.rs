@@ -64,7 +64,7 @@ async fn download(node: &TestNode, manifest: &ResultManifest) -> Bytes {
 }
 
 #[tokio::test]
-async fn what_is_read_on_another_node_is_the_same() {
+async fn a_remote_read_returns_the_same_data_as_a_local_read() {
     for (batches, rows) in [(1, 3), (BATCHES, ROWS)] {
         let (_, nodes) = nodes(2).await;
         let manifest = on_each(&[&nodes[0]], batches, rows).await;
@@ -87,7 +87,7 @@ async fn what_is_read_on_another_node_is_the_same() {
 }
 
 #[tokio::test]
-async fn another_replica_goes_on_when_one_dies_in_the_middle() {
+async fn a_download_fails_over_when_its_replica_dies_midstream() {
     let (_, nodes) = nodes(3).await;
     let manifest = on_each(&[&nodes[0], &nodes[1]], BATCHES, ROWS).await;
     let expected = download(&nodes[1], &manifest).await;
@@ -113,7 +113,7 @@ async fn another_replica_goes_on_when_one_dies_in_the_middle() {
 /// Replicas that are down are asked last. Otherwise each page of a result would wait until the request to such a replica
 /// times out.
 #[tokio::test]
-async fn a_replica_that_is_down_is_not_asked_before_the_others() {
+async fn a_replica_on_a_down_node_is_tried_last() {
     for (batches, rows) in [(1, 3), (BATCHES, ROWS)] {
         let (directory, nodes) = nodes(3).await;
         let manifest = on_each(&[&nodes[0], &nodes[1]], batches, rows).await;
@@ -132,7 +132,7 @@ async fn a_replica_that_is_down_is_not_asked_before_the_others() {
 }
 
 #[tokio::test]
-async fn a_damaged_replica_is_refused_and_the_whole_one_read() {
+async fn a_read_falls_back_from_a_damaged_replica_to_an_intact_replica() {
     let (_, nodes) = nodes(3).await;
     let manifest = on_each(&[&nodes[0], &nodes[1]], BATCHES, ROWS).await;
     let expected = download(&nodes[1], &manifest).await;
@@ -156,7 +156,7 @@ async fn a_damaged_replica_is_refused_and_the_whole_one_read() {
 }
 
 #[tokio::test]
-async fn reports_an_unavailable_result_in_time() {
+async fn a_lost_or_unreachable_result_returns_an_error_without_hanging() {
     let (directory, nodes) = nodes(3).await;
     let mut manifest = on_each(&[&nodes[0]], 1, 3).await;
     let asked = Instant::now();
@@ -191,7 +191,7 @@ async fn reports_an_unavailable_result_in_time() {
 }
 
 #[tokio::test]
-async fn a_slow_reader_holds_the_other_side_back() {
+async fn a_slow_reader_applies_backpressure_to_the_sending_node() {
     let (_, nodes) = nodes(2).await;
     let manifest = on_each(&[&nodes[0]], 120, ROWS).await;
     assert!(manifest.file_length > 8 << 20);
@@ -238,7 +238,7 @@ async fn a_call_for_another_cluster_or_node_is_refused() {
 }
 
 #[tokio::test]
-async fn a_file_that_goes_on_is_not_given_out_as_sealed() {
+async fn an_unsealed_file_is_not_served_as_a_finished_result() {
     let (_, nodes) = nodes(2).await;
     let mut manifest = on_each(&[&nodes[0]], 1, 3).await;
     let mut writer = nodes[0].store.writer(JobId(8), Epoch(1)).await.unwrap();

@@ -71,7 +71,7 @@ fn ids(stream: &Bytes) -> Vec<i64> {
 }
 
 #[tokio::test]
-async fn any_page_of_any_size() {
+async fn a_page_has_the_expected_rows_for_any_offset_and_limit() {
     let (_dir, reader) = temporary_reader(parts()).await;
     assert_eq!((reader.row_count(), reader.is_truncated()), (TOTAL, false));
     for offset in 0..TOTAL + 2 {
@@ -88,7 +88,7 @@ async fn any_page_of_any_size() {
 }
 
 #[tokio::test]
-async fn csv_reads_back_and_tells_null_from_empty() {
+async fn csv_round_trips_and_distinguishes_null_from_empty() {
     let (_dir, reader) = temporary_reader(parts()).await;
     let whole = csv(&reader, 0, None).await;
     let begin = "id,name\r\n0,\r\n1,\"row, \"\"1\"\"\"\r\n2,\"row, \"\"2\"\"\"\r\n3,\r\n";
@@ -104,7 +104,7 @@ async fn csv_reads_back_and_tells_null_from_empty() {
 }
 
 #[tokio::test]
-async fn batches_that_came_in_pieces_read_like_all_others() {
+async fn chunked_batches_read_the_same_as_unchunked_batches() {
     let dir = tempfile::tempdir().unwrap();
     let whole = store(&dir.path().join("whole"), UNLIMITED).await;
     let whole = reader_of(&whole, parts()).await;
@@ -125,7 +125,7 @@ async fn batches_that_came_in_pieces_read_like_all_others() {
 }
 
 #[tokio::test]
-async fn a_batch_of_which_the_last_piece_is_missing_does_not_count() {
+async fn a_batch_without_its_last_chunk_is_left_out_of_the_result() {
     let dir = tempfile::tempdir().unwrap();
     let limits = Limits {
         max_rows: 100,
@@ -195,7 +195,7 @@ fn nested(levels: usize, only_maps: bool) -> (Kind, ArrayRef, String) {
 
 /// Test threads have the same small stack as the threads that read results.
 #[tokio::test]
-async fn a_column_of_as_many_levels_as_are_allowed_reads_in_every_form() {
+async fn a_column_at_the_nesting_limit_is_readable_in_every_format() {
     let dir = tempfile::tempdir().unwrap();
     for (number, only_maps) in [false, true].into_iter().enumerate() {
         let store = store(&dir.path().join(number.to_string()), UNLIMITED).await;
@@ -258,7 +258,7 @@ async fn refuses_to_store_an_unreadable_batch() {
 }
 
 #[tokio::test]
-async fn a_long_csv_comes_in_chunks() {
+async fn a_large_csv_is_streamed_in_bounded_chunks() {
     let (_dir, reader) = temporary_reader(equal_batches(1, 20_000)).await;
     let chunks: Vec<Bytes> = reader
         .lines(LineFormat::Csv, 0, None)
@@ -272,7 +272,7 @@ async fn a_long_csv_comes_in_chunks() {
 }
 
 #[tokio::test]
-async fn arrow_is_one_stream_of_sparks_own_messages() {
+async fn an_arrow_download_concatenates_the_spark_messages_unchanged() {
     let (_dir, reader) = temporary_reader(parts()).await;
     let whole = arrow(&reader).await;
     assert_eq!(ids(&whole), (0..11).collect::<Vec<_>>());
@@ -298,7 +298,7 @@ async fn arrow_is_one_stream_of_sparks_own_messages() {
 }
 
 #[tokio::test]
-async fn small_batches_are_downloaded_many_at_once_and_not_all() {
+async fn small_batches_are_coalesced_into_bounded_download_chunks() {
     let (_dir, reader) = temporary_reader(equal_batches(100, 1000)).await;
     let chunks: Vec<Bytes> = reader.arrow_stream().try_collect().await.unwrap();
     let lengths: Vec<usize> = chunks.iter().map(Bytes::len).collect();
@@ -315,7 +315,7 @@ async fn small_batches_are_downloaded_many_at_once_and_not_all() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn readers_that_take_nothing_keep_nobody_from_reading() {
+async fn stalled_downloads_do_not_block_other_readers() {
     let (_dir, reader) = temporary_reader(equal_batches(4, 30_000)).await;
     let mut stalled: Vec<_> = (0..100).map(|_| Box::pin(reader.arrow_stream())).collect();
     let firsts = stalled.iter_mut().map(|stream| stream.try_next());
@@ -327,7 +327,7 @@ async fn readers_that_take_nothing_keep_nobody_from_reading() {
 }
 
 #[tokio::test]
-async fn a_result_cut_inside_a_batch_ends_exactly_there() {
+async fn a_result_truncated_inside_a_batch_has_exactly_max_rows() {
     let dir = tempfile::tempdir().unwrap();
     for max_rows in 0..TOTAL {
         let limits = Limits {
@@ -349,7 +349,7 @@ async fn a_result_cut_inside_a_batch_ends_exactly_there() {
 }
 
 #[tokio::test]
-async fn without_a_batch_the_schema_is_made_from_sparks() {
+async fn a_result_without_batches_derives_its_arrow_schema_from_the_spark_schema() {
     let mut fields = columns();
     let repeated = vec![
         field("a", string()),
@@ -385,7 +385,7 @@ async fn without_a_batch_the_schema_is_made_from_sparks() {
 }
 
 #[tokio::test]
-async fn statements_without_columns() {
+async fn a_result_without_columns_is_empty_in_every_format() {
     let empty = ResultPart::Batch {
         rows: 0,
         start_offset: Some(0),
@@ -409,7 +409,7 @@ async fn statements_without_columns() {
 }
 
 #[tokio::test]
-async fn strings_of_any_bytes_do_not_spoil_their_batch() {
+async fn invalid_utf8_is_replaced_without_failing_the_batch() {
     let values: ArrayRef = Arc::new(BinaryArray::from(vec![b"\xffA".as_slice(), b"ok"]));
     // Binary data with a string type in the schema, as Spark sends it for `cast(X'ff41' as string)`.
     let data = stream(vec![("s", values)], None);
@@ -431,7 +431,7 @@ async fn strings_of_any_bytes_do_not_spoil_their_batch() {
 }
 
 #[tokio::test]
-async fn reports_a_wrong_row_count() {
+async fn a_batch_with_a_wrong_row_count_fails_the_read() {
     let ints: ArrayRef = Arc::new(Int32Array::from(vec![1]));
     let part = |rows, columns| ResultPart::Batch {
         rows,
@@ -468,7 +468,7 @@ async fn a_change_of_schema_inside_a_result_is_refused() {
 }
 
 #[tokio::test]
-async fn a_reader_that_has_begun_outlives_removal() {
+async fn an_open_reader_still_reads_a_removed_result() {
     let (_dir, store) = temporary_store().await;
     let reader = reader_of(&store, parts()).await;
     assert_eq!(store.remove(JOB).await.unwrap(), 1);
@@ -476,7 +476,7 @@ async fn a_reader_that_has_begun_outlives_removal() {
 }
 
 #[test]
-fn streams_cut_anywhere_are_refused_or_shorter_but_never_panic() {
+fn a_truncated_arrow_stream_does_not_panic_the_decoder() {
     let ResultPart::Batch { data, .. } = batch(0, 5, None) else {
         panic!("no batch");
     };
@@ -489,7 +489,7 @@ fn streams_cut_anywhere_are_refused_or_shorter_but_never_panic() {
 }
 
 #[tokio::test]
-async fn a_growing_download_joins_pieces_that_arrive_one_by_one() {
+async fn a_download_of_a_running_statement_reassembles_batch_chunks() {
     let (_dir, store) = temporary_store().await;
     let mut writer = store.writer(JOB, EPOCH).await.unwrap();
     writer.append("schema", schema(columns())).await.unwrap();

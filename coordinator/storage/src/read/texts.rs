@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_texts_are_read() {
+    fn only_non_null_values_of_string_columns_are_returned() {
         let names = Arc::new(StringArray::from(vec![Some("a"), None, Some("ä")])) as _;
         let numbers = Arc::new(Int32Array::from(vec![1, 2, 3])) as _;
         let stream = crate::testing::stream(vec![("name", names), ("id", numbers)], None);

@@ -85,7 +85,7 @@ mod tests {
     use crate::testing::text;
 
     #[test]
-    fn dates_over_the_whole_range() {
+    fn dates_render_as_iso_8601_over_the_whole_range() {
         for (days, expected) in [
             (0, "1970-01-01"),
             (-1, "1969-12-31"),
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn timestamps_over_the_whole_range() {
+    fn timestamps_render_as_iso_8601_over_the_whole_range() {
         use Unit::{Micros, Nanos};
         for (value, unit, is_instant, expected) in [
             (0, Micros, true, "1970-01-01T00:00:00Z"),
@@ -124,7 +124,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn dates_are_those_of_chrono(days in -95_000_000_i32..95_000_000) {
+        fn date_conversion_agrees_with_chrono(days in -95_000_000_i32..95_000_000) {
             let expected = NaiveDate::from_epoch_days(days).unwrap();
             let (year, month, day) = civil(i64::from(days));
             prop_assert_eq!(year, i64::from(expected.year()));
@@ -133,7 +133,7 @@ mod tests {
         }
 
         #[test]
-        fn timestamps_read_back(micros in -62_135_596_800_000_000_i64..253_402_300_800_000_000) {
+        fn timestamps_round_trip_through_rfc_3339(micros in -62_135_596_800_000_000_i64..253_402_300_800_000_000) {
             let written = text(|out| write_timestamp(out, micros, Unit::Micros, true));
             let read = DateTime::parse_from_rfc3339(&written).unwrap();
             prop_assert_eq!(read.timestamp_micros(), micros);

@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn types_as_ddl() {
+    fn spark_types_render_as_ddl_strings() {
         let collated = Kind::String(kinds::String {
             collation: "UNICODE_CI".to_owned(),
         });

@@ -38,7 +38,7 @@ mod tests {
     }
 
     #[test]
-    fn keeps_the_scale() {
+    fn a_rendered_decimal_keeps_its_scale() {
         for (value, scale, expected) in [
             (12_340, 3, "12.340"),
             (0, 0, "0"),
@@ -56,7 +56,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn reads_back(value: i128, scale in 0_i32..=38) {
+        fn decimals_round_trip_through_text(value: i128, scale in 0_i32..=38) {
             let written = text(value, scale);
             let fraction = written.split_once('.').map_or(0, |(_, fraction)| fraction.len());
             prop_assert_eq!(fraction, usize::try_from(scale).unwrap());

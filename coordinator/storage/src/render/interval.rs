@@ -74,7 +74,7 @@ mod tests {
     use crate::testing::text;
 
     #[test]
-    fn months() {
+    fn year_month_intervals_render_as_iso_8601() {
         for (value, expected) in [
             (0, "P0M"),
             (14, "P1Y2M"),
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn micros() {
+    fn day_time_intervals_render_as_iso_8601() {
         for (value, expected) in [
             (0, "PT0S"),
             (93_784_500_000, "P1DT2H3M4.5S"),
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn calendar() {
+    fn calendar_intervals_render_as_iso_8601() {
         for ((months, days, nanos), expected) in [
             ((0, 0, 0), "PT0S"),
             ((14, 25, 18_367_500_000_000), "P1Y2M25DT5H6M7.5S"),
@@ -150,7 +150,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn read_back(months: i32, micros: i64) {
+        fn intervals_round_trip_through_text(months: i32, micros: i64) {
             let written = text(|out| write_months(out, months));
             prop_assert_eq!(read(&written), (i64::from(months), 0));
             let written = text(|out| write_micros(out, micros));

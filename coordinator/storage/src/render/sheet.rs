@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn dates_are_dates_as_far_as_excel_knows_them() {
+    fn dates_outside_the_excel_range_are_written_as_text() {
         assert_eq!(
             written(&Date32Array::from(vec![0, -40_000])),
             ["25569", "s:0"]

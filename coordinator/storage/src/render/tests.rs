@@ -65,7 +65,7 @@ fn same<'a>(values: &[&'a str]) -> Vec<(&'a str, &'a str)> {
 }
 
 #[test]
-fn integers() {
+fn integers_render_as_numbers_and_bigints_optionally_as_strings() {
     check(
         Kind::Byte(spark_type::Byte {}),
         Int8Array::from(vec![Some(i8::MIN), None]),
@@ -92,7 +92,7 @@ fn integers() {
 }
 
 #[test]
-fn other_numbers_and_boolean() {
+fn booleans_floats_and_decimals_render_in_json_and_csv() {
     check(
         Kind::Boolean(spark_type::Boolean {}),
         BooleanArray::from(vec![Some(true), Some(false), None]),
@@ -125,7 +125,7 @@ fn other_numbers_and_boolean() {
 }
 
 #[test]
-fn strings_and_binary() {
+fn strings_are_escaped_and_binary_is_base64_encoded() {
     let strings = [
         ("\"a\"", "a"),
         ("\"\"", "\"\""),
@@ -151,7 +151,7 @@ fn strings_and_binary() {
 }
 
 #[test]
-fn dates_and_times() {
+fn dates_and_times_render_as_iso_8601() {
     check(
         Kind::Date(spark_type::Date {}),
         Date32Array::from(vec![Some(19_782), Some(-719_163), None]),
@@ -193,7 +193,7 @@ fn dates_and_times() {
 }
 
 #[test]
-fn intervals() {
+fn intervals_render_as_iso_8601_durations() {
     check(
         Kind::YearMonthInterval(spark_type::YearMonthInterval::default()),
         IntervalYearMonthArray::from(vec![Some(14), Some(-1), None]),
@@ -213,12 +213,12 @@ fn intervals() {
 }
 
 #[test]
-fn void_is_null() {
+fn a_void_column_renders_as_null() {
     check(Kind::Null(spark_type::Null {}), NullArray::new(1), &[]);
 }
 
 #[test]
-fn arrays_and_maps() {
+fn arrays_render_as_json_arrays_and_maps_as_key_value_pairs() {
     let mut lists = ListBuilder::new(ListBuilder::new(Int32Builder::new()));
     lists.append_value([Some(vec![Some(1), None]), None, Some(vec![])]);
     lists.append_value(Vec::<Option<Vec<Option<i32>>>>::new());
@@ -253,7 +253,7 @@ fn arrays_and_maps() {
 }
 
 #[test]
-fn structs() {
+fn structs_render_as_objects_unless_field_names_repeat() {
     let fields = vec![
         Field::new("a_0", ArrowType::Int32, true),
         Field::new("a_1", ArrowType::Utf8, true),
@@ -295,7 +295,7 @@ fn binary_struct(parts: [(&str, Vec<&[u8]>); 2]) -> StructArray {
 }
 
 #[test]
-fn variant_and_spatial() {
+fn variants_render_as_json_and_spatial_values_as_base64() {
     let value: &[u8] = b"\x02\x01\x00\x00\x02\x0c\x05";
     let variants = binary_struct([
         ("value", vec![value, b""]),
@@ -316,7 +316,7 @@ fn variant_and_spatial() {
 }
 
 #[test]
-fn values_of_unknown_types_are_shown_as_arrow_has_them() {
+fn values_of_unknown_spark_types_render_by_their_arrow_type() {
     let ints = Int32Array::from(vec![Some(1), None]);
     let unknown = [
         DataType { kind: None },
@@ -363,7 +363,7 @@ fn values_of_unknown_types_are_shown_as_arrow_has_them() {
 }
 
 #[test]
-fn a_variant_that_cannot_be_read_does_not_hide_its_row() {
+fn a_malformed_variant_renders_as_null() {
     let bad = binary_struct([("value", vec![b"", b""]), ("metadata", vec![b"\x02", b""])]);
     let rows = json(
         &Kind::Variant(spark_type::Variant {}),

@@ -49,7 +49,7 @@ mod tests {
     use crate::testing::text;
 
     #[test]
-    fn floats() {
+    fn floats_render_in_shortest_form_with_nan_and_infinity_as_strings() {
         for (value, expected) in [
             (0.1, "0.1"),
             (1.0, "1.0"),
@@ -67,25 +67,25 @@ mod tests {
     }
 
     #[test]
-    fn strings_that_are_not_utf8() {
+    fn invalid_utf8_renders_as_the_replacement_character() {
         assert_eq!(text(|out| write_string(out, b"\xffA")), "\"\u{fffd}A\"");
     }
 
     proptest! {
         #[test]
-        fn strings_read_back(value: String) {
+        fn strings_round_trip_through_json(value: String) {
             let written = text(|out| write_string(out, value.as_bytes()));
             prop_assert_eq!(serde_json::from_str::<String>(&written).unwrap(), value);
         }
 
         #[test]
-        fn any_bytes_give_json(value: Vec<u8>) {
+        fn arbitrary_bytes_render_as_a_valid_json_string(value: Vec<u8>) {
             let written = text(|out| write_string(out, &value));
             prop_assert!(serde_json::from_str::<String>(&written).is_ok());
         }
 
         #[test]
-        fn floats_read_back(double: f64, float: f32) {
+        fn finite_floats_round_trip_through_text(double: f64, float: f32) {
             prop_assume!(double.is_finite() && float.is_finite());
             let written = text(|out| write_float(out, double, "\""));
             prop_assert_eq!(written.parse::<f64>().unwrap().to_bits(), double.to_bits());

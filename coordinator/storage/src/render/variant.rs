@@ -271,7 +271,7 @@ mod tests {
     const NO_NAMES: &[u8] = &[1, 0, 0];
 
     #[test]
-    fn primitives() {
+    fn primitive_variants_render_as_json_scalars() {
         let long = |kind: u8, value: i64| {
             let mut bytes = vec![kind << 2];
             bytes.extend(value.to_le_bytes());
@@ -310,7 +310,7 @@ mod tests {
 
     /// The bytes are Spark's result of `to_variant_object(named_struct('zz',1,'a',array(1,2)))`.
     #[test]
-    fn containers() {
+    fn variant_objects_and_arrays_render_as_json() {
         let value = b"\x02\x02\x01\x00\x02\x00\x0b\x0c\x01\x03\x02\x00\x02\x04\x0c\x01\x0c\x02";
         let metadata = b"\x01\x02\x00\x02\x03zza";
         let written = json(value, metadata);
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn deep_nesting_is_refused_not_followed() {
+    fn a_too_deeply_nested_variant_is_rejected() {
         // Each level is an array with one element, which directly follows the array's header.
         let nest = |depth: usize| {
             let mut value = [0x03, 1, 0, 0].repeat(depth);
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_that_overlap_are_refused() {
+    fn a_variant_with_overlapping_elements_is_rejected() {
         // Each array contains the next one 16 times, so 2 kB would give 16^100 values.
         let level = [&[0x03, 16], [0; 17].as_slice()].concat();
         let mut value = level.repeat(100);
@@ -342,7 +342,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_json_or_refused(value: Vec<u8>, metadata: Vec<u8>) {
+        fn arbitrary_bytes_render_as_valid_json_or_are_rejected(value: Vec<u8>, metadata: Vec<u8>) {
             let metadata = [&[1], metadata.as_slice()].concat();
             if let Ok(written) = json(&value, &metadata) {
                 prop_assert!(serde_json::from_str::<serde_json::Value>(&written).is_ok());

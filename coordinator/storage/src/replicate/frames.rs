@@ -73,7 +73,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn ends_are_found_however_the_bytes_come(
+        fn frame_boundaries_are_found_for_any_chunking_of_the_input(
             payloads in proptest::collection::vec(0usize..40, 0..6),
             pieces in proptest::collection::vec(1usize..50, 1..20),
         ) {

@@ -103,7 +103,7 @@ impl ReplicaFile {
             self.file.sync_data()?;
             self.unsynced = 0;
         }
-        Ok(due.then(|| self.copied()))
+        Ok(due.then(|| self.replicated()))
     }
 
     fn check(&self, append: &AppendReplica) -> io::Result<()> {

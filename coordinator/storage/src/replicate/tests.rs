@@ -90,7 +90,7 @@ async fn undisturbed(responses: &[Response]) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn replicas_are_the_same_and_listed() {
+async fn replicas_are_identical_and_listed_in_the_manifest() {
     for (batches, rows) in [(1, 3), (20, LONG)] {
         let (_, nodes) = nodes(3).await;
         let mut writer = begin(&nodes[0], &[1, 2, 3], &responses(batches, rows)).await;
@@ -107,7 +107,7 @@ async fn replicas_are_the_same_and_listed() {
 }
 
 #[tokio::test]
-async fn the_owner_is_never_far_ahead_of_a_replica() {
+async fn replica_lag_is_bounded_during_a_write() {
     let (_, nodes) = nodes(2).await;
     let mut writer = open(&nodes[0], ONE, &on(&[1, 2], true)).await;
     for (id, part) in responses(40, LONG) {
@@ -136,7 +136,7 @@ impl ReplicaRegistry for Notes {
 }
 
 #[tokio::test]
-async fn a_replica_that_dies_in_the_middle_is_replaced_or_done_without() {
+async fn a_replica_that_dies_mid_write_is_replaced_if_a_node_is_available() {
     let responses = responses(30, LONG);
     for substitute in [false, true] {
         let (directory, nodes) = nodes(3).await;
@@ -160,7 +160,7 @@ async fn a_replica_that_dies_in_the_middle_is_replaced_or_done_without() {
 }
 
 #[tokio::test]
-async fn a_replica_that_is_too_slow_holds_nobody_up() {
+async fn a_frozen_replica_delays_the_writer_only_briefly() {
     let (_, nodes) = impatient_nodes(3).await;
     // More than a replica may lag, but not much more: the replacement has one second to sync it all.
     let responses = responses(11, LONG);
@@ -190,7 +190,7 @@ async fn a_replica_that_is_too_slow_holds_nobody_up() {
 
 /// The node freezes after the last sync, so only the wait at the end of the result detects the loss.
 #[tokio::test]
-async fn a_replica_that_is_lost_at_the_end_is_replaced_in_time() {
+async fn a_replica_lost_after_the_last_sync_is_replaced_during_sealing() {
     let (_, nodes) = impatient_nodes(3).await;
     let mut writer = open(&nodes[0], ONE, &on(&[1, 2], true)).await;
     let responses = responses(1, 3);
@@ -244,7 +244,7 @@ async fn a_writer_of_an_older_epoch_is_refused_everywhere() {
 }
 
 #[tokio::test]
-async fn bytes_are_taken_only_where_they_belong() {
+async fn a_replica_rejects_appends_with_a_wrong_offset_hash_or_epoch() {
     let (_, nodes) = nodes(2).await;
     let mut writer = begin(&nodes[0], &[1], &responses(3, 100)).await;
     writer.seal().await.unwrap();
@@ -338,7 +338,7 @@ async fn a_new_owner_resumes_after_any_response() {
 }
 
 #[tokio::test]
-async fn resumes_from_the_longest_replica_of_any_epoch() {
+async fn a_new_owner_resumes_from_the_longest_replica_of_any_epoch() {
     let responses = responses(8, LONG / 4);
     let whole = undisturbed(&responses).await;
     let (_, nodes) = nodes(3).await;
@@ -420,7 +420,7 @@ async fn a_result_starts_again_if_its_replica_cannot_be_fetched() {
 /// The replica is needed, because Spark may no longer have the data for starting the result again. Another node may have
 /// room for the replica.
 #[tokio::test]
-async fn a_takeover_fails_without_room_for_the_replica() {
+async fn a_takeover_fails_without_disk_space_for_the_replica() {
     let (_, nodes) = nodes(2).await;
     leave_unfinished(&nodes[1], ONE, &responses(1, LONG)[..2]).await;
     let part = names::temporary_path(&names::path(nodes[0].store.dir(), JOB, TWO));
@@ -431,7 +431,7 @@ async fn a_takeover_fails_without_room_for_the_replica() {
 }
 
 #[tokio::test]
-async fn one_more_node_becomes_a_replica() {
+async fn a_sealed_result_is_replicated_on_request_only_if_its_hash_matches() {
     let (_, nodes) = nodes(3).await;
     let mut writer = begin(&nodes[0], &[1], &responses(10, LONG)).await;
     let manifest = writer.seal().await.unwrap();

@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn keeps_the_latest_and_forgets_by_job() {
+    fn entries_are_evicted_when_the_cache_is_full_or_their_job_is_removed() {
         let cache = Cache::default();
         for job in 0..=MAX_FILES as u64 {
             cache.put(file(job, 1), CachedFile::default());

@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_epoch_is_never_followed_by_an_older_one() {
+    fn the_fence_rejects_an_older_epoch_of_the_same_job() {
         let fence = Fence::default();
         assert!(fence.accepts(JobId(1), Epoch(0)));
         assert!(
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_writer_that_leaves_waits_for_those_who_follow() {
+    fn waiting_for_successors_ends_when_every_job_has_a_newer_epoch() {
         let fence = Fence::default();
         let writers = [(JobId(1), Epoch(1)), (JobId(2), Epoch(5))];
         let mut followed = pin!(fence.wait_for_successors(&writers));

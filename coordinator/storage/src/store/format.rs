@@ -223,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn heads_that_cannot_be_are_refused() {
+    fn a_record_head_with_an_invalid_kind_or_length_is_rejected() {
         let good = encode_head(Kind::Cut, "", 0, 0, b"").unwrap();
         let good: [u8; HEAD_LEN] = good.try_into().unwrap();
         assert!(Head::parse(&good).is_some());
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_are_of_one_file_only() {
+    fn a_damaged_header_or_a_header_of_another_job_is_rejected() {
         let header = encode_header(JobId(5), Epoch(2));
         assert_eq!(header.len() as u64, HEADER_LEN);
         assert_eq!(check_header(&header, JobId(5), Epoch(2)), Ok(()));

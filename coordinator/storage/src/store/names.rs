@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_read_back_as_written() {
+    fn a_file_name_round_trips_its_job_and_epoch() {
         let path = path(Path::new("r"), JobId(513), Epoch(7));
         assert_eq!(path, Path::new("r/01/job-513-epoch-7.result"));
         let name = path.file_name().unwrap().to_str().unwrap();

@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_go_when_there_are_too_many() {
+    fn the_oldest_ranges_are_evicted_above_the_page_cache_limit() {
         let pages = Pages::default();
         assert_eq!(pages.note(part("a", 0..MAX_CACHED_BYTES / 2)), []);
         assert_eq!(pages.note(part("b", 0..MAX_CACHED_BYTES / 2)), []);
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_noted_in_steps_and_without_a_gap() {
+    fn a_growing_file_is_tracked_in_contiguous_ranges() {
         let pages = Pages::default();
         let mut tracked = TrackedFile::default();
         let recorded = || {
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_let_go_of_reads_as_before() {
+    fn dropping_cached_pages_does_not_change_the_file() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("result");
         let bytes: Vec<u8> = (0..3 * PART_BYTES).map(|n| (n % 251) as u8).collect();

@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn duplicates_are_skipped_by_id_and_by_place() {
+    fn duplicate_batches_are_skipped_by_response_id_or_row_offset() {
         let contents = stored(20, 50);
         let skip = Decision::Skip;
         let store = Decision::Store;
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_of_one_response_are_told_apart() {
+    fn different_parts_with_the_same_response_id_are_not_duplicates() {
         let contents = stored(20, 50);
         let end = contents.decide("a", &ResultPart::Complete, &LIMITS);
         assert_eq!(end, Decision::Store);
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn another_schema_is_refused() {
+    fn a_second_different_schema_is_rejected() {
         let contents = Contents {
             schema: Some(Bytes::from_static(b"x")),
             ..Contents::default()
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_cut_exactly() {
+    fn a_result_is_truncated_only_above_the_row_or_byte_limit() {
         let decide = |rows, bytes| stored(20, 50).decide("b", &batch(rows, None, bytes), &LIMITS);
         assert_eq!(decide(5, 50), Decision::Store, "exactly both limits");
         assert_eq!(decide(6, 50), Decision::StoreAndCut { rows: 25 });

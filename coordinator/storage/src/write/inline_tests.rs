@@ -85,7 +85,7 @@ async fn files(store: &ResultStore) -> usize {
 }
 
 #[tokio::test]
-async fn a_small_result_is_no_file_and_read_everywhere() {
+async fn a_small_result_is_inlined_in_the_manifest_and_readable_on_any_node() {
     let (_dir, owner, _) = with_room(UNLIMITED).await;
     let manifest = sealed(&owner, true, &responses(&[3])).await;
     assert_eq!((manifest.rows, manifest.batches, manifest.epoch), (3, 1, 3));
@@ -112,7 +112,7 @@ async fn a_small_result_is_no_file_and_read_everywhere() {
 }
 
 #[tokio::test]
-async fn what_does_not_match_its_manifest_is_not_served() {
+async fn an_inline_result_that_does_not_match_its_manifest_is_rejected() {
     let (_dir, owner, _) = with_room(UNLIMITED).await;
     let manifest = sealed(&owner, true, &responses(&[3])).await;
     // Reads with another store, whose cache is empty.
@@ -137,7 +137,7 @@ async fn what_does_not_match_its_manifest_is_not_served() {
 }
 
 #[tokio::test]
-async fn what_turns_out_too_long_becomes_a_file_with_all_of_it() {
+async fn a_result_above_the_inline_limit_spills_completely_to_a_file() {
     let (_dir, owner, _) = with_room(UNLIMITED).await;
     let (_other_dir, plain) = temporary_store().await;
     for batches in [vec![2, 2, 2], vec![1, 5_000], vec![40_000, 1]] {
@@ -156,7 +156,7 @@ async fn what_turns_out_too_long_becomes_a_file_with_all_of_it() {
 }
 
 #[tokio::test]
-async fn without_room_and_after_a_takeover_there_is_a_file() {
+async fn a_result_uses_a_file_without_inline_capacity_or_after_a_takeover() {
     let (_dir, owner, room) = with_room(UNLIMITED).await;
     for (room_before, room_after, fresh) in [
         (false, false, true),
@@ -178,7 +178,7 @@ async fn without_room_and_after_a_takeover_there_is_a_file() {
 }
 
 #[tokio::test]
-async fn nothing_is_said_to_be_stored_before_its_end_unless_it_is_a_file() {
+async fn an_incomplete_result_counts_as_stored_only_after_a_sync_to_a_file() {
     let (_dir, owner, _) = with_room(UNLIMITED).await;
     let responses = responses(&[1, 1]);
     let mut writer = open(&owner, true).await;
@@ -194,7 +194,7 @@ async fn nothing_is_said_to_be_stored_before_its_end_unless_it_is_a_file() {
 }
 
 #[tokio::test]
-async fn what_is_kept_until_its_end_is_committed_is_found_by_the_next_writer() {
+async fn an_inline_result_saved_to_disk_is_recovered_by_the_next_writer() {
     let (_dir, owner, _) = with_room(UNLIMITED).await;
     let mut writer = open(&owner, true).await;
     append(&mut *writer, &responses(&[3])).await;
@@ -216,7 +216,7 @@ async fn what_is_kept_until_its_end_is_committed_is_found_by_the_next_writer() {
 /// A result that was cut at a limit needs a file, because its operation still runs in Spark. If another node has to
 /// stop the operation, that node needs the stored result.
 #[tokio::test]
-async fn a_small_result_that_was_cut_is_a_file_and_says_so() {
+async fn a_small_truncated_result_is_stored_in_a_file_not_inline() {
     let limits = Limits {
         max_rows: 2,
         ..UNLIMITED

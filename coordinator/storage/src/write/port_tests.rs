@@ -14,7 +14,7 @@ use crate::testing::{
 };
 
 #[tokio::test]
-async fn progress_is_what_is_durable() {
+async fn stored_progress_reports_only_synced_responses() {
     let (_dir, store) = temporary_store().await;
     let mut writer = store.writer(JOB, EPOCH).await.unwrap();
     append(&mut *writer, &responses(&[3, 1])).await;
@@ -42,7 +42,7 @@ async fn progress_is_what_is_durable() {
 }
 
 #[tokio::test]
-async fn a_second_writer_waits_for_the_first_to_go() {
+async fn a_second_writer_waits_until_the_first_is_dropped() {
     let (_dir, store) = temporary_store().await;
     let mut first = store.writer(JOB, EPOCH).await.unwrap();
     let second = tokio::spawn({
@@ -61,7 +61,7 @@ async fn append_all(writer: &mut dyn ResultWriter, responses: &[Response]) {
 }
 
 #[tokio::test]
-async fn lists_and_removes() {
+async fn the_store_lists_and_removes_only_result_files() {
     let (_dir, store) = temporary_store().await;
     let mut lengths = Vec::new();
     for (job, epoch) in [(1, 1), (1, 2), (257, 1)] {
@@ -129,7 +129,7 @@ async fn a_file_that_does_not_match_its_manifest_is_not_served() {
 }
 
 #[tokio::test]
-async fn unsynced_bytes_are_bounded_and_become_durable_beside_the_appends() {
+async fn background_syncs_bound_the_unsynced_bytes_during_appends() {
     let (dir, store) = temporary_store().await;
     let mut writer = store.writer(JOB, EPOCH).await.unwrap();
     let (mut appended, mut seen) = (0, 0);
@@ -161,7 +161,7 @@ async fn unsynced_bytes_are_bounded_and_become_durable_beside_the_appends() {
 }
 
 #[tokio::test]
-async fn the_next_owner_goes_on_in_the_middle_of_a_batchs_pieces() {
+async fn a_new_owner_resumes_in_the_middle_of_a_chunked_batch() {
     let (_dir, store) = temporary_store().await;
     let pieces = in_pieces(batch(0, 1_000, None), 2_000);
     let responses = completed([schema(columns())].into_iter().chain(pieces));

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_writer_waits_for_the_reader_and_stops_without_one() {
+    async fn the_writer_waits_for_a_slow_reader_and_truncates_when_it_disconnects() {
         let (mut tail, growing) = tail();
         for n in 0..8 {
             let appended = tail.append(&n.to_string(), &batch(n)).await.unwrap();
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_client_that_never_comes_is_not_awaited_for_ever() {
+    async fn the_result_is_truncated_if_no_reader_connects_in_time() {
         let (mut tail, _growing) = tail();
         let mut taken = 0;
         loop {

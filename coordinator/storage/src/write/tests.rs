@@ -95,7 +95,7 @@ fn continue_from(target: &Target, left: &[u8], responses: &[Response], whole: &[
 }
 
 #[test]
-fn recovers_the_same_bytes_after_any_cut_flipped_bit_or_trailing_garbage() {
+fn a_torn_or_corrupted_file_is_recovered_to_identical_bytes() {
     let dir = tempfile::tempdir().unwrap();
     let target = target(dir.path(), UNLIMITED);
     let responses = responses(&[3, 0, 1, 5]);
@@ -115,7 +115,7 @@ fn recovers_the_same_bytes_after_any_cut_flipped_bit_or_trailing_garbage() {
 }
 
 #[test]
-fn a_result_cut_at_a_limit_goes_on_to_the_same_bytes() {
+fn a_result_truncated_at_a_limit_is_recovered_to_identical_bytes() {
     let dir = tempfile::tempdir().unwrap();
     for (limits, rows) in [
         ((7, u64::MAX), 7),
@@ -148,7 +148,7 @@ fn a_result_cut_at_a_limit_goes_on_to_the_same_bytes() {
 }
 
 #[test]
-fn damage_that_is_no_unfinished_write_is_refused() {
+fn corruption_far_from_the_end_of_a_file_is_reported_not_repaired() {
     let dir = tempfile::tempdir().unwrap();
     let target = target(dir.path(), UNLIMITED);
     let mut responses = responses(&[3]);
@@ -189,7 +189,7 @@ fn a_file_of_another_job_is_never_overwritten() {
 }
 
 #[test]
-fn what_cannot_follow_is_refused_and_not_written() {
+fn a_batch_after_a_row_gap_is_rejected_and_not_written() {
     let dir = tempfile::tempdir().unwrap();
     let target = target(dir.path(), UNLIMITED);
     let mut file = open(&target);
@@ -211,7 +211,7 @@ fn what_cannot_follow_is_refused_and_not_written() {
 }
 
 #[test]
-fn a_full_disk_is_said() {
+fn a_sync_on_a_full_disk_returns_an_io_error() {
     let target = Target {
         path: "/dev/full".into(),
         ..target(Path::new(""), UNLIMITED)
@@ -261,7 +261,7 @@ fn follow(file: &ResultFile, bytes: &mut Vec<u8>) {
 
 /// Readers get some records from memory, and the others from the file.
 #[test]
-fn whoever_follows_a_result_reads_the_bytes_of_its_file() {
+fn readers_of_a_growing_result_get_the_same_bytes_as_the_file() {
     let dir = tempfile::tempdir().unwrap();
     let target = target(dir.path(), UNLIMITED);
     let mut file = open(&target);

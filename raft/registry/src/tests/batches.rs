@@ -131,7 +131,7 @@ fn only_the_first_driver_is_ever_admitted() {
 }
 
 #[test]
-fn the_name_of_a_driver_can_come_after_its_admission() {
+fn a_drivers_submission_name_can_be_recorded_after_its_admission() {
     let mut bench = bench();
     let batch = accepted_of(&mut bench, "ann");
     bench.done(launch(batch, 1, &SECRET));
@@ -150,7 +150,7 @@ fn the_name_of_a_driver_can_come_after_its_admission() {
 }
 
 #[test]
-fn a_key_gives_the_same_batch_also_after_its_record_is_gone() {
+fn an_idempotency_key_returns_the_same_batch_after_its_record_is_deleted() {
     let mut bench = bench();
     let keyed = |hash: u8| SubmitBatch {
         idempotency_key: "p\nk".to_owned(),
@@ -222,7 +222,7 @@ fn accepted_of(bench: &mut Bench, user: &str) -> u64 {
 }
 
 #[test]
-fn a_user_leaves_drivers_to_others_who_wait() {
+fn a_user_is_limited_to_a_share_of_drivers_while_other_users_wait() {
     let mut bench = bench();
     bench.change_settings(|it| it.user_share = 500);
     for (batch, user) in [(1, "ann"), (2, "ann"), (3, "ann"), (4, "ann"), (5, "bob")] {
@@ -255,7 +255,7 @@ fn unplaced(bench: &Bench, since_ms: u64) -> Vec<u64> {
 }
 
 #[test]
-fn one_large_driver_without_a_machine_does_not_block_others_forever() {
+fn one_large_unschedulable_driver_does_not_block_other_batches_forever() {
     let mut bench = bench();
     accepted_of(&mut bench, "ann");
     bench.done(waits_for(1, 1_000, "memory"));
@@ -274,7 +274,7 @@ fn one_large_driver_without_a_machine_does_not_block_others_forever() {
 }
 
 #[test]
-fn drivers_without_a_machine_do_not_block_others_forever() {
+fn unschedulable_drivers_do_not_block_other_batches_forever() {
     let mut bench = bench();
     for batch in 1..=4 {
         accepted_of(&mut bench, "ann");
@@ -330,7 +330,7 @@ fn a_cancelled_batch_never_starts_or_is_stopped_by_its_driver() {
 }
 
 #[test]
-fn a_batch_times_out_at_its_time() {
+fn a_batch_times_out_at_its_deadline_and_not_before() {
     let mut bench = bench();
     let time_out = |batches: &[u64]| {
         Kind::TimeOut(TimeOut {
@@ -420,7 +420,7 @@ fn a_batch_keeps_the_files_that_were_there_when_it_was_accepted() {
 }
 
 #[test]
-fn uploads_have_a_limit_and_lost_replicas_are_found() {
+fn uploads_have_a_byte_limit_and_missing_replicas_are_listed() {
     let mut bench = bench();
     bench.change_settings(|it| {
         it.uploaded_bytes = 100;
@@ -446,7 +446,7 @@ fn uploads_have_a_limit_and_lost_replicas_are_found() {
 }
 
 #[test]
-fn replaced_files_count_as_long_as_a_batch_needs_them() {
+fn a_replaced_file_counts_toward_the_limit_while_a_batch_needs_it() {
     let mut bench = bench();
     bench.change_settings(|it| it.uploaded_bytes = 100);
     bench.done(put("ann", "a.py", 1, 60));
@@ -459,7 +459,7 @@ fn replaced_files_count_as_long_as_a_batch_needs_them() {
 }
 
 #[test]
-fn nobody_knows_how_a_restored_batch_went_on() {
+fn a_running_batch_fails_with_unknown_outcome_after_a_restore() {
     let mut old = bench();
     let ended = running(&mut old);
     old.done(end(ended, "d", None));
@@ -503,7 +503,7 @@ fn fails_in(batch: u64, process: &str) -> Kind {
 }
 
 #[test]
-fn pauses_grow_until_a_long_run_and_an_earlier_attempt_has_no_say() {
+fn restart_backoff_doubles_and_resets_after_a_long_run() {
     let mut bench = bench();
     let batch = restarting(&mut bench, Some(5), 0);
     let (early, refused) = (

@@ -58,7 +58,7 @@ impl Bench {
 }
 
 #[test]
-fn a_client_that_calls_through_two_nodes_has_one_session() {
+fn creating_a_client_session_twice_yields_one_session() {
     let mut bench = bench();
     bench.done(Kind::CreateSession(client_session("a", "spark-a")));
     assert_eq!(bench.session("a").epoch, 1);
@@ -73,7 +73,7 @@ fn a_client_that_calls_through_two_nodes_has_one_session() {
 }
 
 #[test]
-fn clients_that_choose_the_same_operation_id_do_not_meet() {
+fn equal_operation_ids_of_different_clients_do_not_collide() {
     let mut bench = bench();
     let first = bench.forward("a", "op", true);
     assert_ne!(bench.forward("b", "op", true), first);
@@ -98,7 +98,7 @@ fn a_queued_operation_starts_only_while_its_client_is_connected() {
 }
 
 #[test]
-fn a_client_that_stays_away_loses_its_operation() {
+fn an_operation_is_cancelled_five_minutes_after_its_client_disconnects() {
     let mut bench = bench();
     let job = bench.forward("a", "1", true);
     bench.done(attend(job, 1, true));
@@ -112,7 +112,7 @@ fn a_client_that_stays_away_loses_its_operation() {
 }
 
 #[test]
-fn a_client_that_cannot_come_back_is_not_waited_for() {
+fn a_non_reattachable_operation_is_cancelled_on_disconnect() {
     let mut bench = bench();
     let job = bench.forward("a", "1", false);
     bench.done(attend(job, 1, true));
@@ -120,7 +120,7 @@ fn a_client_that_cannot_come_back_is_not_waited_for() {
 }
 
 #[test]
-fn a_node_that_is_given_up_has_lost_its_clients() {
+fn clients_of_a_down_or_restarted_node_are_marked_disconnected() {
     let mut bench = bench();
     bench.register(&[1, 2]);
     let jobs = [bench.forward("a", "1", true), bench.forward("b", "2", true)];
@@ -133,7 +133,7 @@ fn a_node_that_is_given_up_has_lost_its_clients() {
 }
 
 #[test]
-fn a_query_that_spark_refused_is_kept_without_a_slot() {
+fn a_query_rejected_by_spark_is_recorded_as_failed_without_queueing() {
     let mut bench = bench();
     bench.forward("a", "1", true);
     let refused = Submit {
@@ -146,7 +146,7 @@ fn a_query_that_spark_refused_is_kept_without_a_slot() {
 }
 
 #[test]
-fn only_a_client_that_was_idle_for_long_makes_room() {
+fn at_the_session_limit_only_a_long_idle_client_is_evicted() {
     let mut bench = bench();
     bench.change_settings(|it| it.client_sessions = 2);
     let next = || Kind::CreateSession(client_session("c", "spark-c"));
@@ -159,7 +159,7 @@ fn only_a_client_that_was_idle_for_long_makes_room() {
 }
 
 #[test]
-fn guests_of_a_server_end_with_it() {
+fn client_sessions_on_an_exclusive_server_fail_when_its_session_closes() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.done(Kind::CreateSession(exclusive_session("host", "x")));
     bench.done(Kind::CreateSession(CreateSession {
@@ -190,7 +190,7 @@ fn has_started(job: u64) -> Kind {
 }
 
 #[test]
-fn streaming_queries_run_beside_the_slots_and_have_a_limit_of_their_own() {
+fn streaming_queries_use_no_slots_and_have_a_separate_limit() {
     let mut bench = bench();
     bench.change_settings(|it| it.streaming_queries = 2);
     let start = |bench: &mut Bench, operation: &str| {
@@ -211,7 +211,7 @@ fn streaming_queries_run_beside_the_slots_and_have_a_limit_of_their_own() {
 }
 
 #[test]
-fn a_streaming_query_needs_no_client_and_keeps_its_session() {
+fn a_streaming_query_outlives_its_client_and_prevents_an_idle_close() {
     let mut bench = bench();
     let job = bench.submitted(starts_stream("a", "1"));
     let job = job.statement.unwrap().job;
@@ -228,7 +228,7 @@ fn a_streaming_query_needs_no_client_and_keeps_its_session() {
 }
 
 #[test]
-fn what_spark_has_finished_gives_its_slot_to_the_next() {
+fn an_operation_frees_its_slot_as_soon_as_spark_finishes_it() {
     let mut bench = bench();
     let (first, next) = (bench.forward("a", "1", true), bench.forward("b", "2", true));
     assert_eq!(bench.state(next), StatementState::Queued);

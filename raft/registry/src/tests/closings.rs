@@ -6,7 +6,7 @@ use libra_proto::types::{Change, JobId};
 use super::bench::*;
 
 #[test]
-fn closing_cancels_what_is_queued_and_asks_what_runs() {
+fn closing_a_session_cancels_its_queued_and_running_statements() {
     let mut bench = Bench::with_open_session(1);
     let running = bench.run("op-1").job;
     let queued = bench.run("op-2").job;
@@ -32,7 +32,7 @@ fn closing_cancels_what_is_queued_and_asks_what_runs() {
 
 /// Tasks can outlive their Spark session. Then another user waits for the slot.
 #[test]
-fn a_slot_stays_taken_until_its_tasks_are_gone_whatever_happens_to_the_session() {
+fn an_orphaned_operation_keeps_its_slot_after_a_session_reset_and_close() {
     let mut bench = Bench::with_open_session(1);
     let job = bench.run("op-1").job;
     bench.done(ends_unknown(job));
@@ -69,7 +69,7 @@ fn a_session_without_spark_session_closes_at_once() {
 }
 
 #[test]
-fn an_idle_close_is_refused_once_something_happened() {
+fn an_idle_close_is_rejected_after_new_session_activity() {
     let mut bench = Bench::with_open_session(1);
     let idle_close = |since| close_if_idle("a", since);
     bench.rejects(idle_close(999), RejectionCode::NotIdle);

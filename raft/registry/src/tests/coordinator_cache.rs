@@ -145,7 +145,7 @@ impl Bench {
 }
 
 #[test]
-fn attacks_5_7_and_8_a_writer_suspends_cache_entries_and_its_end_ends_them() {
+fn attacks_5_7_and_8_a_write_suspends_and_then_invalidates_cache_entries() {
     for code in [
         INSERT,
         "DROP VIEW v",
@@ -172,7 +172,7 @@ fn attacks_5_7_and_8_a_writer_suspends_cache_entries_and_its_end_ends_them() {
 }
 
 #[test]
-fn attacks_1_and_3_a_narrow_writer_concerns_only_the_directories_around_its_own() {
+fn attacks_1_and_3_a_write_invalidates_only_overlapping_directories() {
     for (directory, changed, is_spared) in [
         ("s3a://b/t2/", "s3a://b/t2/p=1/", true),
         ("s3a://b/t2/", DIRECTORY, false),
@@ -190,7 +190,7 @@ fn attacks_1_and_3_a_narrow_writer_concerns_only_the_directories_around_its_own(
 }
 
 #[test]
-fn attack_4_a_batch_is_a_writer_that_staleness_tolerates_until_its_end() {
+fn attack_4_a_running_batch_allows_only_hits_within_the_staleness_limit() {
     let mut bench = bench();
     let stale = |it: &mut Submit| it.pool = "stale".to_owned();
     let batch = batches::running(&mut bench);
@@ -208,7 +208,7 @@ fn attack_4_a_batch_is_a_writer_that_staleness_tolerates_until_its_end() {
 }
 
 #[test]
-fn a_server_that_runs_as_its_user_gives_only_hits_within_the_staleness() {
+fn a_server_running_as_its_user_allows_only_hits_within_the_staleness_limit() {
     let mut bench = bench();
     let in_pool = |pool: &'static str| {
         move |it: &mut Submit| {
@@ -225,7 +225,7 @@ fn a_server_that_runs_as_its_user_gives_only_hits_within_the_staleness() {
 }
 
 #[test]
-fn attacks_9_and_10_a_lost_write_blocks_until_ten_minutes_after_its_stop() {
+fn attacks_9_and_10_a_lost_write_blocks_hits_until_ten_minutes_after_it_stops() {
     let release = Kind::NoteWriter(NoteWriter {
         owner: SERVER.to_owned(),
         for_ms: 0,
@@ -268,7 +268,7 @@ fn attack_10_a_failed_commit_on_a_working_server_needs_no_confirmed_termination(
 }
 
 #[test]
-fn attacks_13_and_26_a_cache_entry_counts_only_on_an_equal_server() {
+fn attacks_13_and_26_a_hit_requires_the_same_server_environment() {
     for (environment, hits) in [
         ("environment", [true, true]),
         ("other", [false, true]),
@@ -290,7 +290,7 @@ fn attack_16_a_cache_entry_expires() {
 }
 
 #[test]
-fn attacks_17_to_19_the_state_of_the_session_must_be_equal_and_known() {
+fn attacks_17_to_19_a_hit_requires_the_same_known_session_state() {
     let mut bench = bench();
     let change = bench.send_to("a", "USE x");
     assert!(!bench.hits());
@@ -307,7 +307,7 @@ fn attacks_17_to_19_the_state_of_the_session_must_be_equal_and_known() {
 }
 
 #[test]
-fn attacks_21_24_28_and_29_the_request_must_be_equal_and_ready() {
+fn attacks_21_24_28_and_29_a_different_or_ineligible_request_misses() {
     let changes: [fn(&mut Submit); 7] = [
         |it| it.user = "bob".to_owned(),
         |it| it.access.get_or_insert_default().is_admin = true,
@@ -325,7 +325,7 @@ fn attacks_21_24_28_and_29_the_request_must_be_equal_and_ready() {
 }
 
 #[test]
-fn a_hit_needs_no_slot_and_no_room_in_the_queue_but_a_pool_that_is_not_paused() {
+fn a_hit_bypasses_a_full_queue_but_not_a_paused_pool() {
     let mut bench = bench();
     let narrow = |it: &mut Submit| it.pool = "narrow".to_owned();
     for _ in 0..11 {
@@ -346,7 +346,7 @@ fn a_hit_needs_no_slot_and_no_room_in_the_queue_but_a_pool_that_is_not_paused() 
 }
 
 #[test]
-fn attacks_25_and_27_revisions_outlast_a_snapshot_but_cache_entries_no_restore() {
+fn attacks_25_and_27_cache_entries_survive_a_snapshot_but_not_a_backup_restore() {
     let mut bench = bench();
     let plan = Plan {
         now: bench.now,
@@ -366,7 +366,7 @@ fn attacks_25_and_27_revisions_outlast_a_snapshot_but_cache_entries_no_restore()
 }
 
 #[test]
-fn each_change_of_a_policy_an_owner_or_rangers_copy_ends_cache_entries() {
+fn changing_a_policy_an_owner_or_ranger_data_invalidates_cache_entries() {
     let mut bench = bench();
     bench.change_settings(|it| it.set_authorization(AuthorizationMode::On));
     let filter = policies::filter("eu");
@@ -405,7 +405,7 @@ fn a_hit_has_the_policies_of_its_source() {
 }
 
 #[test]
-fn attack_30_hits_displace_only_hits() {
+fn attack_30_hits_evict_only_other_hits_from_the_history() {
     let mut bench = bench();
     bench.hits_in("a", "SHOW TABLES");
     assert!((0..21).all(|_| bench.hits()));
@@ -426,7 +426,7 @@ fn the_source_of_a_cache_entry_does_not_hold_up_the_cleanup_of_the_history() {
 }
 
 #[test]
-fn a_suspended_session_connects_and_hits_without_asking_for_a_server() {
+fn a_suspended_session_gets_cache_hits_without_a_server() {
     let mut bench = server_groups::bench();
     bench.change_settings(|it| (it.result_cache, it.table_writers) = (true, TableWriters::Cluster.into()));
     bench.add_ready_server();
@@ -453,7 +453,7 @@ fn a_suspended_session_connects_and_hits_without_asking_for_a_server() {
 }
 
 #[test]
-fn a_hit_has_a_run_of_its_own_for_lineage() {
+fn a_cache_hit_gets_its_own_lineage_run() {
     let mut bench = bench();
     super::lineage::switch(&mut bench, true);
     assert!(

@@ -105,7 +105,7 @@ impl Bench {
 }
 
 #[test]
-fn users_who_had_state_are_refused_once_after_a_change_in_either_direction() {
+fn a_sharing_change_fails_one_statement_of_each_user_with_session_state() {
     for (before, after) in [(Shared, PerUser), (PerUser, Shared)] {
         for days in [0, 30] {
             let mut bench = bench(before);
@@ -122,7 +122,7 @@ fn users_who_had_state_are_refused_once_after_a_change_in_either_direction() {
 }
 
 #[test]
-fn a_change_lets_accepted_statements_finish_and_admits_no_others() {
+fn a_sharing_change_lets_accepted_statements_finish_and_rejects_late_ones() {
     for (before, after) in [(Shared, PerUser), (PerUser, Shared)] {
         let mut bench = bench(before);
         let job = bench.begin_in_default("ann", "USE sales");
@@ -142,7 +142,7 @@ fn a_change_lets_accepted_statements_finish_and_admits_no_others() {
 }
 
 #[test]
-fn a_users_default_counts_as_a_client_session_and_idles_out() {
+fn a_per_user_default_session_counts_as_a_client_session_and_expires_when_idle() {
     let mut bench = bench(PerUser);
     bench.rejects(create("default", "shared"), RejectionCode::ModeShared);
     assert_eq!(bench.in_default("ann", "USE sales"), "");
@@ -159,7 +159,7 @@ fn a_users_default_counts_as_a_client_session_and_idles_out() {
 }
 
 #[test]
-fn a_group_follows_the_level_of_default_unless_it_has_its_own() {
+fn a_server_group_inherits_the_default_sharing_level_unless_it_sets_one() {
     let mut bench = bench(Shared);
     bench.set_sharing("bi", Sharing::Auto);
     bench.set_sharing("etl", Shared);
@@ -191,7 +191,7 @@ fn bench_with_guest() -> Bench {
 }
 
 #[test]
-fn the_server_of_a_user_stays_while_a_client_uses_it() {
+fn a_per_user_server_is_not_idle_while_a_client_uses_it() {
     let mut bench = bench_with_guest();
     bench.now += 86_400_000;
     assert_eq!(bench.registry.idle_sessions(bench.now).len(), 0);
@@ -204,7 +204,7 @@ fn the_server_of_a_user_stays_while_a_client_uses_it() {
 }
 
 #[test]
-fn a_default_on_a_shared_server_is_closed_when_each_user_gets_a_server() {
+fn a_default_session_on_a_shared_server_expires_on_a_switch_to_server_per_user() {
     let mut bench = bench(PerUser);
     bench.done(Kind::CreateSession(create_session(
         "default@ann",

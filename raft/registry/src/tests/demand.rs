@@ -31,7 +31,7 @@ fn demand(taken: u32, pools: Vec<PoolDemand>) -> ServerDemand {
 }
 
 #[test]
-fn demand_counts_what_may_start_and_what_holds_a_slot() {
+fn demand_counts_eligible_statements_and_occupied_slots() {
     let mut bench = Bench::new(Mode::Isolated, 3);
     bench.done(create("a", "spark-a"));
     for n in 1..=5 {
@@ -82,7 +82,7 @@ fn servers_have_slots_of_their_own() {
 }
 
 #[test]
-fn a_backlog_is_what_waits_what_holds_and_what_ended_last() {
+fn a_backlog_lists_waiting_slot_holding_and_recently_ended_statements() {
     let mut bench = Bench::with_open_session(2);
     for operation in ["1", "2", "3"] {
         bench.done(submit("a", operation));

@@ -67,7 +67,7 @@ fn in_short(kind: &event::Kind) -> String {
 }
 
 #[test]
-fn the_life_of_a_session_and_its_statements_is_told() {
+fn session_and_statement_lifecycle_changes_emit_events() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.done(create("a", "spark-a"));
     assert_eq!(event_texts(&bench), ["a created in epoch 1"]);
@@ -105,7 +105,7 @@ fn the_life_of_a_session_and_its_statements_is_told() {
 }
 
 #[test]
-fn a_failover_is_told_before_what_it_moves() {
+fn a_failover_event_precedes_its_session_move_events() {
     let mut bench = Bench::new(Mode::Isolated, 3);
     bench.done(register(1, "boot-1"));
     assert_eq!(event_texts(&bench), ["node 1 registered as boot-1"]);
@@ -152,7 +152,7 @@ fn a_failover_is_told_before_what_it_moves() {
 }
 
 #[test]
-fn pools_settings_and_leaders_are_told() {
+fn pool_settings_and_leader_changes_emit_events() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.done(pause("default", true));
     assert_eq!(event_texts(&bench), ["pool default paused true made false"]);

@@ -95,7 +95,7 @@ fn with_open_session() -> Bench {
 }
 
 #[test]
-fn a_session_takes_the_spare_that_has_its_settings_and_is_ready() {
+fn a_session_prefers_a_ready_spare_server_with_matching_settings() {
     let mut bench = bench();
     for (id, memory) in [("s1", "1g"), ("s2", "1g"), ("s3", "2g")] {
         bench.done(put(spare(id, memory)));
@@ -130,7 +130,7 @@ fn rejects_a_change_with_a_stale_revision() {
 }
 
 #[test]
-fn a_server_ends_with_its_session_and_is_kept_until_it_is_gone() {
+fn a_server_ends_with_its_session_and_keeps_its_record_until_removed() {
     let mut bench = with_open_session();
     bench.rejects(remove_server("x", false), RejectionCode::StaleServer);
     bench.done(close("a"));
@@ -149,7 +149,7 @@ fn a_server_ends_with_its_session_and_is_kept_until_it_is_gone() {
 }
 
 #[test]
-fn a_lost_driver_ends_what_runs_and_its_session_continues_on_another_server() {
+fn a_lost_driver_fails_running_statements_and_its_session_gets_a_new_server() {
     let mut bench = with_open_session();
     let running = bench.run("op-1").job;
     bench.done(lost("x", "y"));
@@ -193,7 +193,7 @@ fn a_launch_that_failed_fails_its_session_with_the_reason() {
 }
 
 #[test]
-fn kept_slots_become_free_with_the_driver() {
+fn orphaned_operations_are_cleared_when_their_driver_ends() {
     for end in [lost("x", "y"), Kind::EndServer(end("x"))] {
         let mut bench = with_open_session();
         let job = bench.run("op-1").job;

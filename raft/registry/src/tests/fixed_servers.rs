@@ -81,7 +81,7 @@ fn a_drained_server_takes_no_new_sessions() {
 }
 
 #[test]
-fn a_server_in_use_is_removed_only_by_force_and_the_last_never() {
+fn removing_a_used_server_needs_force_and_removing_the_last_is_rejected() {
     let mut bench = with_two_servers();
     bench.rejects_at_limit(remove_server(SERVER, false), RejectionCode::ServerInUse, 1);
     bench.done(remove_server(SERVER, true));
@@ -91,7 +91,7 @@ fn a_server_in_use_is_removed_only_by_force_and_the_last_never() {
 }
 
 #[test]
-fn an_idle_session_starts_anew_on_another() {
+fn only_an_idle_session_can_be_relocated_to_another_server() {
     let mut bench = with_two_servers();
     bench.run("op-1");
     let relocate = Kind::RelocateSession(RelocateSession {

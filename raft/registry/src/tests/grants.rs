@@ -29,7 +29,7 @@ fn grants(registry: &Registry) -> Vec<(String, bool)> {
 }
 
 #[test]
-fn privileges_are_granted_revoked_and_reported_once() {
+fn granting_revoking_and_reporting_a_privilege_are_idempotent() {
     let mut bench = Bench::with_open_session(1);
     assert!(bench.changed(change(GrantChange::Report, "bob")));
     assert_eq!(event_texts(&bench), [""; 0], "nobody has changed anything");

@@ -22,7 +22,7 @@ fn answered(bench: &mut Bench, kind: command::Kind) -> (u64, u64) {
 }
 
 #[test]
-fn running_statements_run_on_and_queued_ones_wait_on() {
+fn statements_keep_their_state_when_their_session_fails_over() {
     let mut bench = bench();
     bench.run_many(3);
     bench.done(cancel(2));
@@ -55,7 +55,7 @@ fn running_statements_run_on_and_queued_ones_wait_on() {
 }
 
 #[test]
-fn clean_ups_move_even_with_a_session_that_has_ended() {
+fn a_failed_session_fails_over_while_it_has_orphaned_operations() {
     let mut bench = bench();
     bench.run("op-1");
     bench.done(fail("a", 1, "LIBRA_SPARK_UNREACHABLE"));
@@ -93,7 +93,7 @@ fn closing_sessions_are_closed_by_their_new_owner() {
 }
 
 #[test]
-fn a_session_moves_by_wish_and_once() {
+fn a_requested_move_needs_the_current_epoch_and_an_available_node() {
     let mut bench = bench();
     assert_eq!(answered(&mut bench, move_to("a", 1, 3)), (3, 2));
     assert!(bench.changes.contains(&Change::Session(sid("a"))));
@@ -111,7 +111,7 @@ fn a_session_moves_by_wish_and_once() {
 }
 
 #[test]
-fn a_session_moves_by_itself_only_to_even_things_out() {
+fn a_move_without_a_target_happens_only_if_it_improves_the_balance() {
     let mut bench = bench();
     assert_eq!(
         answered(&mut bench, move_to("a", 1, 0)),
@@ -124,7 +124,7 @@ fn a_session_moves_by_itself_only_to_even_things_out() {
 }
 
 #[test]
-fn replicas_are_chosen_at_the_start_and_anew_with_a_move() {
+fn replicas_are_chosen_at_statement_start_and_again_on_failover() {
     let mut bench = bench();
     bench.change_settings(|it| it.result_replicas = 2);
     bench.run_many(3);
@@ -153,7 +153,7 @@ fn replicas_are_chosen_at_the_start_and_anew_with_a_move() {
 }
 
 #[test]
-fn a_session_goes_to_no_node_that_does_not_reach_its_spark() {
+fn a_session_move_avoids_nodes_that_cannot_reach_its_server() {
     let mut bench = Bench::new(Mode::Isolated, 3);
     bench.register(&[1, 2, 3]);
     // All are on node 1.

@@ -20,7 +20,7 @@ fn login(principal: &str, tag: u8, accepted_at_ms: u64) -> Kind {
 }
 
 #[test]
-fn a_token_counts_once_and_is_forgotten_when_no_node_accepts_it() {
+fn a_replayed_token_is_rejected_until_its_record_expires() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     let empty = bench.records().len();
     bench.done(login("alice", 1, 0));
@@ -36,7 +36,7 @@ fn a_token_counts_once_and_is_forgotten_when_no_node_accepts_it() {
 }
 
 #[test]
-fn a_flood_of_logins_refuses_only_its_own_principal_and_forgets_nothing() {
+fn a_login_flood_blocks_only_its_principal_and_evicts_no_used_token() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     let token = Token {
         tag: vec![1],

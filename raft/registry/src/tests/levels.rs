@@ -20,7 +20,7 @@ fn register_at(id: u64, feature_level: u32) -> Kind {
 }
 
 #[test]
-fn the_level_rises_when_all_nodes_know_it_and_then_shuts_out_older_builds() {
+fn raising_the_feature_level_needs_all_nodes_and_then_excludes_older_builds() {
     let mut next_build = Bench::new(Mode::Isolated, 3);
     next_build.registry.known_level = NEXT_LEVEL;
     let raise_command = [Arc::new(next_build.command(raise(NEXT_LEVEL)))];

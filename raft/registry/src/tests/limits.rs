@@ -53,7 +53,7 @@ impl Bench {
 }
 
 #[test]
-fn one_user_leaves_sessions_for_others_and_administrators_have_a_reserve() {
+fn sessions_are_limited_per_user_and_administrators_can_exceed_the_total() {
     let mut bench = bench(Mode::Isolated);
     let create = |user: &str, id: &str| Kind::CreateSession(session_of(user, id));
     bench.done(create("ann", "a"));
@@ -76,7 +76,7 @@ fn one_user_leaves_sessions_for_others_and_administrators_have_a_reserve() {
 }
 
 #[test]
-fn the_share_does_not_bind_anonymous_users() {
+fn the_per_user_share_does_not_apply_to_anonymous_users() {
     let mut bench = bench(Mode::Isolated);
     for id in ["a", "b", "c", "d"] {
         bench.done(Kind::CreateSession(session_of("anonymous", id)));
@@ -84,7 +84,7 @@ fn the_share_does_not_bind_anonymous_users() {
 }
 
 #[test]
-fn a_user_replaces_only_their_own_abandoned_clients() {
+fn a_user_evicts_only_their_own_abandoned_client_sessions() {
     let mut bench = bench(Mode::Shared);
     bench.done(client_of("bob", "a"));
     bench.now += 1;
@@ -99,7 +99,7 @@ fn a_user_replaces_only_their_own_abandoned_clients() {
 }
 
 #[test]
-fn one_user_leaves_room_in_the_queue() {
+fn a_user_is_limited_to_a_share_of_the_queue() {
     let mut bench = bench(Mode::Isolated);
     bench.open("a", "spark-a");
     bench.done(statement_of("ann", "running", 10));

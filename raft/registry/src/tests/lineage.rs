@@ -34,7 +34,7 @@ fn with_ended(count: u64) -> Bench {
 }
 
 #[test]
-fn runs_get_numbers_without_gaps_in_the_order_in_which_their_tables_are_known() {
+fn runs_are_numbered_consecutively_as_their_tables_are_reported() {
     let mut bench = with_ended(4);
     bench.done(reads(4, &["before it was on"]));
     switch(&mut bench, true);
@@ -48,7 +48,7 @@ fn runs_get_numbers_without_gaps_in_the_order_in_which_their_tables_are_known() 
 }
 
 #[test]
-fn a_repeated_or_outdated_note_counts_nothing() {
+fn a_duplicate_or_stale_delivery_report_is_ignored() {
     let mut bench = with_ended(2);
     switch(&mut bench, true);
     bench.done(reads(1, &["t"]));
@@ -75,7 +75,7 @@ fn a_repeated_or_outdated_note_counts_nothing() {
 }
 
 #[test]
-fn a_statement_stays_until_the_histories_have_its_tables() {
+fn statement_deletion_is_delayed_until_lineage_can_be_recorded() {
     let mut bench = with_ended(2);
     let settings = bench.registry.records.settings.get_or_insert_default();
     settings.retention_statements = 1;

@@ -76,7 +76,7 @@ fn waits_for(bench: &Bench, process: &str) -> String {
 }
 
 #[test]
-fn a_silent_stream_keeps_its_checkpoint_and_leaves_no_incomplete_commit() {
+fn an_unresponsive_stream_keeps_its_checkpoint_lock_and_has_no_open_commit() {
     let checkpoint = |directory| Lock {
         has_grant: true,
         ..lock(&format!("checkpoint file://{directory}"), true)
@@ -116,7 +116,7 @@ fn locks_conflict_if_they_overlap_and_one_is_exclusive() {
 }
 
 #[test]
-fn nobody_overtakes_a_waiter_and_late_reports_change_nothing() {
+fn locks_are_granted_in_fifo_order_and_stale_reports_are_ignored() {
     let mut bench = bench();
     for (process, is_exclusive) in [("a", false), ("b", true), ("c", false)] {
         bench.done(sync(process, 2, [lock("t", is_exclusive)]));
@@ -130,7 +130,7 @@ fn nobody_overtakes_a_waiter_and_late_reports_change_nothing() {
 }
 
 #[test]
-fn a_paused_owner_keeps_its_lock_once_it_has_a_grant() {
+fn a_lock_with_a_commit_grant_does_not_time_out() {
     let mut bench = bench();
     bench.done(sync("a", 1, [lock("t", true)]));
     bench.done(sync("b", 1, [lock("t", true)]));
@@ -142,7 +142,7 @@ fn a_paused_owner_keeps_its_lock_once_it_has_a_grant() {
 }
 
 #[test]
-fn an_owner_that_has_lost_its_lock_cannot_publish() {
+fn an_owner_that_lost_its_lock_gets_no_commit_grant() {
     let mut bench = bench();
     bench.done(sync("a", 2, [lock("t", true)]));
     assert!(
@@ -157,7 +157,7 @@ fn an_owner_that_has_lost_its_lock_cannot_publish() {
 }
 
 #[test]
-fn every_end_of_a_change_gives_a_new_version() {
+fn a_finished_or_aborted_change_increments_the_directory_version() {
     for end in [sync("a", 2, []), free("a", None)] {
         let mut bench = bench();
         bench.done(sync("a", 1, [change(vec!["t/".to_owned()])]));
@@ -169,7 +169,7 @@ fn every_end_of_a_change_gives_a_new_version() {
 }
 
 #[test]
-fn a_forgotten_directory_never_gets_an_earlier_version() {
+fn an_evicted_directory_never_gets_an_earlier_version() {
     let mut bench = bench();
     let directories: Vec<String> = (1..=5_000).map(|n| format!("{n}/")).collect();
     bench.done(sync("a", 1, [change(directories.clone())]));
@@ -182,7 +182,7 @@ fn a_forgotten_directory_never_gets_an_earlier_version() {
 }
 
 #[test]
-fn the_lock_on_a_commit_file_in_an_object_store_outlasts_the_death_of_its_owner() {
+fn an_object_store_commit_lock_outlives_its_terminated_owner() {
     let mut bench = bench();
     let locks = [("s3a://b/t/_delta_log/1.json", 60_000), ("s3a://b/u/", 0)].map(
         |(name, late_request_ms)| Lock {

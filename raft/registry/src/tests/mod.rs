@@ -27,6 +27,7 @@ mod pool_limits;
 mod pools;
 mod random;
 mod reach;
+mod renamed;
 mod replicas;
 mod requests;
 mod reservations;

@@ -45,7 +45,7 @@ fn told_of(bench: &Bench, session: &str) -> bool {
 }
 
 #[test]
-fn new_sessions_go_to_the_emptiest_node_that_is_up() {
+fn new_sessions_are_placed_on_the_least_loaded_available_node() {
     let mut bench = spread(&[1, 2, 3]);
     assert_eq!(owners(&bench), [1, 2, 3, 1, 2, 3]);
     bench.done(drain(1, true));
@@ -65,7 +65,7 @@ fn new_sessions_go_to_the_emptiest_node_that_is_up() {
 }
 
 #[test]
-fn submits_that_make_their_session_place_it_too() {
+fn a_session_created_by_a_submit_is_placed_on_an_available_node() {
     let mut bench = spread(&[1, 2]);
     let submit = |id: &str| {
         Kind::Submit(Submit {
@@ -84,7 +84,7 @@ fn submits_that_make_their_session_place_it_too() {
 }
 
 #[test]
-fn an_owner_that_is_named_must_be_up() {
+fn an_explicitly_requested_owner_node_must_be_up() {
     let mut bench = Bench::new(Mode::Isolated, 3);
     bench.rejects(create_anywhere("x", SERVER), RejectionCode::NoNode);
     // Without registered nodes, any owner is accepted.
@@ -106,7 +106,7 @@ fn an_owner_that_is_named_must_be_up() {
 }
 
 #[test]
-fn the_sessions_of_a_dead_node_spread_evenly_over_the_living() {
+fn sessions_of_a_down_node_spread_evenly_over_the_remaining_nodes() {
     let mut bench = spread(&[1, 2, 3]);
     bench.open("t1", "spark-t1");
     bench.now = 5_000;
@@ -133,7 +133,7 @@ fn the_sessions_of_a_dead_node_spread_evenly_over_the_living() {
 }
 
 #[test]
-fn sessions_go_only_where_their_spark_is_reached_if_anywhere() {
+fn failover_prefers_nodes_that_can_reach_the_sessions_server() {
     let mut bench = spread(&[1, 2, 3]);
     bench.done(create_anywhere("z-far", "sc://far"));
     assert_eq!(bench.session("z-far").owner_node, 1);
@@ -152,7 +152,7 @@ fn sessions_go_only_where_their_spark_is_reached_if_anywhere() {
 }
 
 #[test]
-fn a_node_that_started_anew_is_not_given_up_for_its_earlier_life() {
+fn down_and_drain_commands_with_a_stale_boot_id_are_rejected() {
     let mut bench = spread(&[1, 2]);
     bench.done(register(1, "boot-1b"));
     bench.rejects(down(1, "boot-1"), RejectionCode::StaleBoot);
@@ -173,7 +173,7 @@ fn a_node_that_started_anew_is_not_given_up_for_its_earlier_life() {
 }
 
 #[test]
-fn a_node_that_comes_back_is_up_and_gets_nothing_back() {
+fn a_rejoining_node_is_up_but_does_not_regain_its_sessions() {
     let mut bench = spread(&[1, 2]);
     bench.done(down(1, "boot-1"));
     bench.now = 7_000;
@@ -195,7 +195,7 @@ fn a_node_that_comes_back_is_up_and_gets_nothing_back() {
 }
 
 #[test]
-fn while_nobody_is_up_sessions_stay_and_then_they_move() {
+fn sessions_of_down_nodes_move_only_once_a_node_is_up() {
     let mut bench = spread(&[1, 2]);
     bench.done(down(1, "boot-1"));
     bench.done(down(2, "boot-2"));
@@ -229,7 +229,7 @@ fn while_nobody_is_up_sessions_stay_and_then_they_move() {
 }
 
 #[test]
-fn a_draining_node_gives_everything_up_and_takes_nothing() {
+fn a_draining_node_hands_off_all_its_sessions() {
     let mut bench = spread(&[1, 2, 3]);
     assert!(bench.changed(drain(1, true)));
     assert_eq!(owners(&bench), [2, 2, 3, 3, 2, 3]);
@@ -269,7 +269,7 @@ fn the_last_node_to_drain_keeps_its_sessions_until_another_is_up() {
 }
 
 #[test]
-fn a_removed_node_is_forgotten_and_may_come_again() {
+fn a_removed_node_loses_its_sessions_and_can_register_again() {
     let mut bench = spread(&[1, 2]);
     assert!(bench.changed(remove(1)));
     assert_eq!(bench.registry.node(NodeId(1)), None);
@@ -325,7 +325,7 @@ fn starts(id: u64, boot: &str) -> Kind {
 }
 
 #[test]
-fn a_node_that_starts_anew_begins_epochs_and_can_report_its_crash() {
+fn a_node_restart_increments_session_epochs_and_stores_a_crash_secret() {
     let mut bench = spread(&[1, 2, 3]);
     let hash = |bench: &Bench| {
         let node = bench.registry.node(NodeId(1)).unwrap();

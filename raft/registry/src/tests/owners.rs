@@ -20,7 +20,7 @@ pub(super) fn set(kind: ObjectKind, name: &str, owner: &str) -> Kind {
 }
 
 #[test]
-fn a_removal_takes_the_contents_of_a_schema_and_spares_twins_in_case_and_kind() {
+fn removing_a_schema_owner_cascades_to_children_but_not_to_similar_names() {
     let mut bench = Bench::with_open_session(1);
     for kind in [Schema, Table] {
         for name in ["c.hr.eu", "c.hr.EU", "c.hr.eu.pay"] {
@@ -41,7 +41,7 @@ fn a_removal_takes_the_contents_of_a_schema_and_spares_twins_in_case_and_kind() 
 }
 
 #[test]
-fn limits_refuse_new_records_but_no_change_of_owner() {
+fn ownership_limits_reject_new_records_but_allow_owner_changes() {
     let mut bench = Bench::with_open_session(1);
     let table = |number: u32, owner| set(Table, &format!("c.s.{number:04080}"), owner);
     for number in 0..512 {

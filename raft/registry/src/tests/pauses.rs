@@ -17,7 +17,7 @@ fn is_paused(bench: &Bench, pool: &str) -> bool {
 }
 
 #[test]
-fn a_paused_pool_starts_nothing_and_goes_on_to_queue() {
+fn a_paused_pool_queues_statements_without_starting_them() {
     let mut bench = Bench::with_open_session(3);
     bench.run("op-1");
     assert!(bench.changed(pause("default", true)));
@@ -48,7 +48,7 @@ fn a_paused_pool_starts_nothing_and_goes_on_to_queue() {
 }
 
 #[test]
-fn setting_a_pool_anew_does_not_wake_it() {
+fn updating_a_pool_does_not_change_its_paused_state() {
     let mut bench = Bench::with_open_session(3);
     bench.done(pause("narrow", true));
     bench.done(put_pool(pool("narrow", 7)));
@@ -69,7 +69,7 @@ fn setting_a_pool_anew_does_not_wake_it() {
 }
 
 #[test]
-fn a_batch_cancels_what_is_active_and_passes_over_the_rest() {
+fn a_bulk_cancel_skips_ended_and_unknown_statements() {
     let mut bench = Bench::with_open_session(2);
     bench.run_many(4);
     bench.done(ends(1, StatementState::Succeeded));

@@ -147,7 +147,7 @@ fn policies_exist_only_while_authorization_is_on() {
 }
 
 #[test]
-fn one_author_cannot_take_all_the_room() {
+fn policies_are_limited_per_table_per_author_and_in_size() {
     let mut bench = with_authorization();
     for number in 0..100 {
         bench.done(change(Create, &filter(&format!("p{number}"))));
@@ -180,7 +180,7 @@ fn one_author_cannot_take_all_the_room() {
 }
 
 #[test]
-fn a_bound_statement_keeps_only_times_even_if_its_last_report_has_no_policies() {
+fn a_statement_under_a_policy_records_only_time_metrics() {
     let report = |policies: &[&str], is_interim| {
         let usage = Usage {
             core_ms: 5,
@@ -215,7 +215,7 @@ fn a_bound_statement_keeps_only_times_even_if_its_last_report_has_no_policies() 
 }
 
 #[test]
-fn ranger_decides_on_all_nodes_while_one_has_it() {
+fn ranger_on_one_node_governs_authorization_for_the_whole_cluster() {
     let grant = |change: GrantChange, privilege, object| {
         Kind::ChangeGrants(ChangeGrants {
             grants: vec![Grant::parse(privilege, object, "bob", Naming::Sql).unwrap()],
@@ -261,7 +261,7 @@ fn ranger_decides_on_all_nodes_while_one_has_it() {
 }
 
 #[test]
-fn only_a_newer_copy_of_the_same_source_counts() {
+fn a_stale_ranger_poll_or_one_for_another_service_is_ignored() {
     let mut bench = with_authorization();
     bench.done(node_with_ranger(8, Some("hive")));
     assert!(!bench.changed(poll("other", 0, Some(9), "")));

@@ -59,7 +59,7 @@ fn max_running_1_runs_one_statement_in_the_cluster() {
 }
 
 #[test]
-fn servers_take_turns_in_a_fair_pool_and_go_by_age_in_a_fifo_pool() {
+fn a_fair_pool_alternates_between_servers_and_a_fifo_pool_starts_the_oldest() {
     for (order, expected) in [
         (SchedulingMode::Fair, [4, 2, 5, 3]),
         (SchedulingMode::Fifo, [2, 3, 4, 5]),
@@ -83,7 +83,7 @@ fn servers_take_turns_in_a_fair_pool_and_go_by_age_in_a_fifo_pool() {
 }
 
 #[test]
-fn a_full_server_does_not_starve_and_keeps_no_more_room_than_it_needs() {
+fn a_full_server_is_allotted_only_one_slot_of_the_pool_limit() {
     let mut bench = bench();
     bench.done(submit("b", "fills-1"));
     bench.done(submit("b", "fills-2"));
@@ -96,7 +96,7 @@ fn a_full_server_does_not_starve_and_keeps_no_more_room_than_it_needs() {
 }
 
 #[test]
-fn a_kept_slot_counts_everywhere_until_its_session_has_lost_spark() {
+fn an_orphaned_operation_counts_toward_the_pool_limit_until_its_session_resets() {
     let mut bench = bench();
     bench.in_narrow("a");
     bench.done(ends_unknown(1));

@@ -7,7 +7,7 @@ use libra_proto::types::Change;
 use super::bench::*;
 
 #[test]
-fn seeding_leaves_what_is_there() {
+fn seeding_does_not_overwrite_existing_pools() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     let seeds = vec![
         PoolRecord {
@@ -65,7 +65,7 @@ fn pools_are_replaced_and_deleted_when_unused() {
 }
 
 #[test]
-fn settings_are_seeded_once_and_replaced_by_version() {
+fn a_settings_update_requires_the_current_version() {
     let mut bench = Bench {
         now: 1,
         ..Bench::default()
@@ -95,7 +95,7 @@ fn settings_are_seeded_once_and_replaced_by_version() {
 }
 
 #[test]
-fn another_mode_closes_the_sessions_of_the_one_before() {
+fn a_mode_change_closes_the_sessions_of_the_previous_mode() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.open("a", "spark-a");
     bench.done(create("b", "spark-b"));
@@ -117,7 +117,7 @@ fn another_mode_closes_the_sessions_of_the_one_before() {
 }
 
 #[test]
-fn the_clock_never_goes_back_and_old_entries_change_nothing() {
+fn the_clock_is_monotonic_and_replayed_log_entries_are_ignored() {
     let mut bench = Bench::with_open_session(1);
     bench.now = 500;
     bench.run("op-1");

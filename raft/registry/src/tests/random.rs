@@ -346,7 +346,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_sequence_keeps_the_invariants(steps in moves(250)) {
+    fn any_command_sequence_preserves_the_invariants(steps in moves(250)) {
         Run::new().play(&steps);
     }
 
@@ -374,7 +374,7 @@ proptest! {
     }
 
     #[test]
-    fn commands_that_share_an_entry_do_the_same(
+    fn batching_commands_into_one_log_entry_does_not_change_their_results(
         steps in moves(120),
         sizes in proptest::collection::vec(1..9_usize, 120),
     ) {

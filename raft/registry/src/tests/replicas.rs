@@ -35,7 +35,7 @@ fn held(bench: &Bench, node: u64) -> Vec<u64> {
 }
 
 #[test]
-fn the_owner_names_other_replicas() {
+fn the_owner_can_change_the_replicas_of_a_running_statement() {
     let mut bench = bench();
     assert_eq!(bench.statement(1).replicas, [1]);
     assert!(bench.changed(put_replicas(1, 1, &[1, 3])));
@@ -91,7 +91,7 @@ fn the_manifest_lists_the_replicas_of_a_sealed_result() {
 }
 
 #[test]
-fn small_results_have_room_until_there_are_too_many() {
+fn inline_results_share_a_total_byte_limit() {
     let mut bench = bench();
     let room = |bench: &Bench, bytes| bench.registry.has_room_inline(bytes);
     assert!(room(&bench, MAX_INLINE_BYTES) && !room(&bench, MAX_INLINE_BYTES + 1));
@@ -108,7 +108,7 @@ fn small_results_have_room_until_there_are_too_many() {
 }
 
 #[test]
-fn a_removed_node_stays_named_and_out_of_reach() {
+fn a_replica_on_a_removed_node_stays_listed_but_is_unreachable() {
     let mut bench = bench();
     bench.done(Kind::Finish(succeeds(&[1, 2, 3])));
     let reach = |bench: &Bench| -> Vec<u64> {
@@ -136,7 +136,7 @@ fn a_removed_node_stays_named_and_out_of_reach() {
 }
 
 #[test]
-fn results_on_too_few_nodes_are_found_in_turn() {
+fn under_replicated_results_are_listed_in_pages() {
     let mut bench = Bench::new(Mode::Isolated, 9);
     bench.register(&[1, 2, 3]);
     bench.change_settings(|it| it.result_replicas = 2);
@@ -172,7 +172,7 @@ fn results_on_too_few_nodes_are_found_in_turn() {
 
 /// The next owners know which node could not store a result.
 #[test]
-fn who_could_not_store_a_result_is_noted_with_the_move() {
+fn a_session_move_records_the_node_that_failed_to_store_a_result() {
     let mut bench = bench();
     bench.run("op-2");
     let give = |epoch, to_node, job| {

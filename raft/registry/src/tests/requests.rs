@@ -19,7 +19,7 @@ fn asked(bench: &Bench, request: u128, kind: Kind) -> Command {
 }
 
 #[test]
-fn the_same_request_is_applied_once_and_answered_the_same() {
+fn a_duplicate_request_is_applied_once_and_gets_the_same_response() {
     let mut bench = Bench::with_open_session(2);
     let first = asked(&bench, 1, put_pool(pool("p", 1)));
     let answer = bench.apply_command(&first);
@@ -45,7 +45,7 @@ fn the_same_request_is_applied_once_and_answered_the_same() {
 }
 
 #[test]
-fn an_id_has_sixteen_bytes_or_none() {
+fn a_request_id_that_is_not_16_bytes_long_is_rejected() {
     let mut bench = Bench::new(Mode::Isolated, 2);
     for length in [1, 15, 17] {
         let odd = Command {
@@ -57,7 +57,7 @@ fn an_id_has_sixteen_bytes_or_none() {
 }
 
 #[test]
-fn a_command_of_the_leader_counts_in_its_own_term_only() {
+fn a_leader_command_from_another_term_is_rejected() {
     let mut bench = Bench::with_open_session(1);
     bench.run_many(2);
     let of_term = |bench: &Bench, leader_term, request: u128, kind| Command {
@@ -118,7 +118,7 @@ fn the_newest_requests_are_kept_and_a_snapshot_holds_them() {
 }
 
 #[test]
-fn big_answers_are_kept_as_long_as_they_fit() {
+fn the_oldest_stored_responses_are_evicted_at_the_byte_limit() {
     let mut bench = Bench::with_open_session(1);
     bench.change_settings(|it| {
         it.queued_bytes = u64::MAX;

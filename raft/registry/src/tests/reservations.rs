@@ -48,7 +48,7 @@ fn a_pool_with_a_reservation_starts_at_once_while_others_wait() {
 }
 
 #[test]
-fn a_statement_that_is_long_or_cancelled_or_locked_out_is_not_the_reservation() {
+fn a_slow_cancelled_or_lock_blocked_statement_does_not_use_up_the_reservation() {
     let wait_for_lock = |bench: &mut Bench| {
         let own = bench.statement(1).operation_id.clone();
         let locks = [(1, String::new()), (2, own)].map(|(id, operation)| Lock {
@@ -71,7 +71,7 @@ fn a_statement_that_is_long_or_cancelled_or_locked_out_is_not_the_reservation() 
 }
 
 #[test]
-fn long_statements_get_no_more_than_twice_the_reservation() {
+fn long_statements_extend_a_reservation_to_at_most_twice_its_size() {
     let mut bench = bench(4);
     submit_all(
         &mut bench,
@@ -83,7 +83,7 @@ fn long_statements_get_no_more_than_twice_the_reservation() {
 }
 
 #[test]
-fn a_reservation_never_locks_other_pools_out() {
+fn a_reservation_never_starves_other_pools() {
     assert_eq!(submit_all(&mut bench(1), ["default"]), [Running]);
     let mut bench = bench(2);
     submit_all(&mut bench, ["quick"]);
@@ -119,7 +119,7 @@ fn long_statements_take_neither_the_reservation_of_another_pool_nor_the_last_slo
 }
 
 #[test]
-fn a_server_of_one_session_has_no_reservation() {
+fn an_exclusive_server_ignores_reservations() {
     let mut bench = bench_of_one_session(2);
     assert_eq!(submit_all(&mut bench, ["default"; 2]), [Running; 2]);
 }

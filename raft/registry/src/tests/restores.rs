@@ -92,7 +92,7 @@ pub(super) fn restore(
 }
 
 #[test]
-fn small_results_come_along() {
+fn inline_results_survive_a_restore() {
     let mut old = old();
     let inline = Finish {
         result: Some(ResultManifest {
@@ -111,7 +111,7 @@ fn small_results_come_along() {
 }
 
 #[test]
-fn sessions_live_again_and_what_had_no_end_gets_one() {
+fn a_restore_reopens_sessions_and_fails_unfinished_statements() {
     let old = old();
     let mut new = fresh(Mode::Isolated);
     let restored = restore(&mut new, &old.records(), end(0));
@@ -178,7 +178,7 @@ fn sessions_live_again_and_what_had_no_end_gets_one() {
 }
 
 #[test]
-fn sessions_of_a_server_that_is_not_there_go_to_another() {
+fn a_restore_moves_sessions_from_a_missing_server_to_an_existing_one() {
     let old = old();
     let mut new = fresh(Mode::Isolated);
     let elsewhere = RestoreEnd {
@@ -208,7 +208,7 @@ fn sessions_of_a_server_that_is_not_there_go_to_another() {
 }
 
 #[test]
-fn the_shared_session_of_an_empty_cluster_gives_way() {
+fn a_restore_replaces_the_shared_session_of_an_empty_cluster() {
     let mut old = Bench::new(Mode::Shared, 2);
     old.register(&[1]);
     old.open("default", "spark-old");
@@ -235,7 +235,7 @@ fn the_shared_session_of_an_empty_cluster_gives_way() {
 }
 
 #[test]
-fn only_an_empty_registry_takes_a_backup_and_says_so_at_the_end_too() {
+fn a_non_empty_registry_rejects_both_the_begin_and_the_end_of_a_restore() {
     let mut bench = fresh(Mode::Isolated);
     bench.done(begin(ID, 1));
     bench.done(part(ID, 0, &old().records()));
@@ -262,7 +262,7 @@ fn only_an_empty_registry_takes_a_backup_and_says_so_at_the_end_too() {
 }
 
 #[test]
-fn parts_come_in_order_and_may_come_again() {
+fn restore_parts_must_arrive_in_order_and_duplicates_are_ignored() {
     let all = old().records();
     let mut bench = fresh(Mode::Isolated);
     bench.rejects(part(ID, 0, &all), RejectionCode::RestoreSuperseded);
@@ -295,7 +295,7 @@ fn parts_come_in_order_and_may_come_again() {
 }
 
 #[test]
-fn records_that_are_no_registry_change_nothing() {
+fn an_incomplete_or_inconsistent_backup_is_rejected() {
     let all = old().records();
     let without_header = &all[1..];
     let no_sessions: Vec<_> = all
@@ -314,7 +314,7 @@ fn records_that_are_no_registry_change_nothing() {
 }
 
 #[test]
-fn a_restore_under_way_goes_through_a_snapshot() {
+fn a_restore_in_progress_survives_a_snapshot() {
     let all = old().records();
     let mut bench = fresh(Mode::Isolated);
     bench.done(begin(ID, 1));
@@ -369,7 +369,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 32, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_registry_is_restored_whole(steps in moves(150)) {
+    fn a_backup_of_any_registry_state_is_restored_completely(steps in moves(150)) {
         let mut run = Run::new();
         run.play(&steps);
         let mut new = fresh(Mode::Isolated);

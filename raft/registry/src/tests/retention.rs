@@ -15,7 +15,7 @@ fn retire_with_sessions(jobs: &[u64], sessions: &[&str]) -> Kind {
 }
 
 #[test]
-fn sessions_idle_out_unless_busy_or_shared() {
+fn idle_sessions_expire_unless_busy_or_shared() {
     let mut bench = Bench::with_open_session(1);
     assert_eq!(bench.registry.idle_sessions(5_999), []);
     assert_eq!(bench.registry.idle_sessions(6_000), [(sid("a"), 1_000)]);
@@ -38,7 +38,7 @@ fn sessions_idle_out_unless_busy_or_shared() {
 }
 
 #[test]
-fn statements_go_by_time_and_by_number_the_oldest_end_first() {
+fn statements_expire_by_age_and_count_in_order_of_completion() {
     let mut bench = Bench::with_open_session(3);
     bench.run_many(3);
     for (job, at) in [(2, 2_000), (1, 3_000), (3, 4_000)] {
@@ -56,7 +56,7 @@ fn statements_go_by_time_and_by_number_the_oldest_end_first() {
 }
 
 #[test]
-fn long_texts_shorten_history_but_not_the_last_hour() {
+fn long_statement_texts_evict_only_history_older_than_one_hour() {
     const HOUR: u64 = 3_600_000;
     let mut bench = Bench::with_open_session(3);
     for (n, at) in [(1, 10_000), (2, 20_000), (3, 30_000)] {
@@ -81,7 +81,7 @@ fn long_texts_shorten_history_but_not_the_last_hour() {
 }
 
 #[test]
-fn retiring_forgets_the_statement_its_operation_and_its_key() {
+fn retiring_a_statement_deletes_its_operation_id_and_idempotency_key() {
     let mut bench = Bench::with_open_session(2);
     let keyed = Submit {
         idempotency_key: "k".to_owned(),
@@ -104,7 +104,7 @@ fn retiring_forgets_the_statement_its_operation_and_its_key() {
 }
 
 #[test]
-fn ended_sessions_go_after_their_last_statement_and_keep_their_epochs_taken() {
+fn an_ended_session_is_deleted_after_its_statements_and_its_epoch_is_not_reused() {
     let mut bench = Bench::with_open_session(1);
     bench.run("op-1");
     bench.done(ends(1, StatementState::Succeeded));
@@ -146,7 +146,7 @@ fn call(bench: &mut Bench, operation: &str) -> u64 {
 }
 
 #[test]
-fn a_derived_key_is_released_by_its_users_next_write_after_the_answer() {
+fn an_answered_derived_idempotency_key_is_released_by_its_users_next_write() {
     let answer = |after_job| Kind::NoteAnswer(NoteAnswer { job: 1, after_job });
     let unknown = Kind::Finish(Finish {
         error: Some(error("LIBRA_OUTCOME_UNKNOWN")),
@@ -186,7 +186,7 @@ fn a_derived_key_is_released_by_its_users_next_write_after_the_answer() {
 }
 
 #[test]
-fn a_derived_key_holds_ten_minutes_after_the_end_unless_nothing_was_written() {
+fn a_derived_idempotency_key_lasts_ten_minutes_unless_nothing_was_written() {
     for (end, holds) in [
         (ends(1, StatementState::Succeeded), true),
         (fails(1, Written::Unknown), true),

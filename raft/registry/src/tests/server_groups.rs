@@ -176,7 +176,7 @@ fn with_open_session() -> Bench {
 }
 
 #[test]
-fn no_leader_gets_more_than_max_and_a_lost_server_counts_until_it_is_gone() {
+fn a_lost_server_counts_toward_the_group_maximum_until_it_is_removed() {
     let mut bench = bench();
     let stale = ScaleServerGroup {
         revision: 0,
@@ -262,7 +262,7 @@ fn a_server_ends_only_without_sessions_statements_and_locks() {
 }
 
 #[test]
-fn a_query_that_fells_its_server_runs_again_once_and_alone_in_its_group() {
+fn queries_of_a_lost_server_are_retried_once_and_one_at_a_time() {
     let mut bench = with_open_session();
     bench.add_ready_server();
     bench.add_session("b", "bi-1");
@@ -291,7 +291,7 @@ fn a_query_that_fells_its_server_runs_again_once_and_alone_in_its_group() {
 }
 
 #[test]
-fn a_query_that_was_left_behind_runs_again_unless_its_session_has_changed() {
+fn a_query_lost_on_the_previous_server_is_retried_unless_its_session_changed() {
     for has_changed in [false, true] {
         let mut bench = with_open_session();
         bench.add_ready_server();
@@ -308,7 +308,7 @@ fn a_query_that_was_left_behind_runs_again_unless_its_session_has_changed() {
 }
 
 #[test]
-fn max_running_does_not_grow_with_the_servers_and_calls_for_none() {
+fn statements_blocked_by_max_running_create_no_demand_for_servers() {
     let mut bench = bench();
     bench.done(put_pool_in("reports", 1, "bi"));
     let jobs = [("a", "bi-1"), ("b", "bi-2")].map(|(session, server)| {
@@ -377,7 +377,7 @@ fn a_session_stays_in_the_group_of_its_first_pool() {
 }
 
 #[test]
-fn who_had_state_in_default_hears_once_that_the_pool_has_another_group() {
+fn moving_a_pool_to_another_group_fails_one_statement_of_a_user_with_state() {
     let mut bench = bench_in(Mode::Shared);
     bench.open("default", "spark");
     bench.done(Kind::Submit(Submit {
@@ -395,7 +395,7 @@ fn who_had_state_in_default_hears_once_that_the_pool_has_another_group() {
 }
 
 #[test]
-fn a_suspended_client_outlasts_the_night_and_its_uploads_are_released_once() {
+fn a_suspended_client_session_survives_16_idle_hours_and_releases_uploads_once() {
     let mut bench = bench_in(Mode::Shared);
     bench.add_ready_server();
     let call = || {
@@ -460,7 +460,7 @@ fn an_upgrade_outdates_servers_only_when_all_nodes_have_the_new_plug_in() {
 }
 
 #[test]
-fn age_settings_and_a_slot_that_stays_taken_outdate_a_server() {
+fn age_changed_settings_or_a_stuck_orphaned_operation_outdate_a_server() {
     let mut bench = with_open_session();
     let job = bench.report("a", true);
     bench.done(ends_unknown(job));
@@ -516,7 +516,7 @@ fn the_history_of_a_group_stays_small() {
 }
 
 #[test]
-fn a_suspended_session_that_has_ended_tells_its_user_of_the_loss() {
+fn reusing_a_closed_suspended_session_reports_a_session_reset() {
     let mut bench = with_open_session();
     bench.done(Kind::Submit(Submit {
         changes_session: true,
@@ -543,7 +543,7 @@ fn a_suspended_session_that_has_ended_tells_its_user_of_the_loss() {
 }
 
 #[test]
-fn a_client_whose_pool_is_removed_goes_on_in_its_group() {
+fn a_client_stays_in_its_server_group_after_its_pool_is_deleted() {
     let mut bench = bench();
     let client = Some(Box::new(ClientSession {
         pool: "reports".to_owned(),
@@ -559,7 +559,7 @@ fn a_client_whose_pool_is_removed_goes_on_in_its_group() {
 }
 
 #[test]
-fn servers_that_fail_together_are_one_failed_start() {
+fn simultaneous_server_failures_count_as_one_failed_start() {
     let mut bench = bench();
     bench.done(launch());
     bench.done(launch());
@@ -580,7 +580,7 @@ fn servers_that_fail_together_are_one_failed_start() {
 }
 
 #[test]
-fn the_load_takes_a_drained_server_back_unless_an_operator_has_drained_it() {
+fn autoscaling_cannot_undrain_a_server_that_an_operator_drained() {
     let mut bench = bench();
     bench.add_ready_server();
     bench.done(scale(ServerAction::Drained, "bi-1"));

@@ -110,7 +110,7 @@ fn changes_of_the_state_are_merged_in_any_order() {
 }
 
 #[test]
-fn a_state_that_is_too_large_is_kept_again_once_it_is_smaller() {
+fn an_oversized_session_state_is_stored_again_after_it_shrinks() {
     let mut bench = bench();
     let mut large = change(0, &[], &[1]);
     large.objects[0].value = "x".repeat(5 << 20);
@@ -139,7 +139,7 @@ fn clone_for(user: &str, id: &str) -> Kind {
 }
 
 #[test]
-fn the_states_of_all_sessions_have_a_limit_together() {
+fn session_states_share_a_total_size_limit() {
     let mut bench = bench();
     let settings = bench.registry.records.settings.as_mut();
     settings.unwrap().max_sessions = 100;
@@ -162,7 +162,7 @@ fn the_states_of_all_sessions_have_a_limit_together() {
 }
 
 #[test]
-fn a_lost_server_takes_nothing_with_it_but_the_outcome_of_writes() {
+fn a_server_loss_keeps_session_state_retries_reads_and_fails_writes() {
     let mut bench = bench();
     bench.done(note(change(0, &[], &[1])));
     bench.done(query("read"));
@@ -194,7 +194,7 @@ fn a_lost_server_takes_nothing_with_it_but_the_outcome_of_writes() {
 }
 
 #[test]
-fn after_a_partial_loss_each_user_is_refused_once() {
+fn a_partial_state_loss_fails_one_statement_of_each_user() {
     let mut bench = bench();
     let of = |user: &str, operation| {
         Kind::Submit(Submit {
@@ -226,7 +226,7 @@ fn after_a_partial_loss_each_user_is_refused_once() {
 }
 
 #[test]
-fn a_read_that_waits_again_can_be_cancelled() {
+fn a_requeued_read_can_be_cancelled() {
     let mut bench = bench();
     bench.done(query("read"));
     bench.done(Kind::ResetSession(move_to("")));
@@ -243,7 +243,7 @@ fn drain(left_behind: &[u64]) -> Kind {
 }
 
 #[test]
-fn statements_end_on_a_drained_server_and_new_ones_begin_on_the_next() {
+fn a_running_write_finishes_on_the_drained_server_after_its_session_moves() {
     let mut bench = bench();
     bench.done(submit("a", "write"));
     bench.done(query("not received"));
@@ -275,7 +275,7 @@ fn statements_end_on_a_drained_server_and_new_ones_begin_on_the_next() {
 }
 
 #[test]
-fn a_read_that_a_drained_server_has_refused_has_not_used_its_second_run() {
+fn a_read_rejected_by_a_drained_server_does_not_use_up_its_retry() {
     let mut bench = bench();
     bench.done(query("not received"));
     bench.done(drain(&[]));
@@ -286,7 +286,7 @@ fn a_read_that_a_drained_server_has_refused_has_not_used_its_second_run() {
 }
 
 #[test]
-fn a_statement_that_was_left_behind_ends_with_its_own_server_only() {
+fn a_statement_on_the_previous_server_survives_a_reset_of_the_new_server() {
     for end in [
         reset("a", 3, "spark-a", "unused"),
         remove_server(SERVER, true),
@@ -305,7 +305,7 @@ fn a_statement_that_was_left_behind_ends_with_its_own_server_only() {
 }
 
 #[test]
-fn reads_run_again_once_and_one_at_a_time() {
+fn reads_of_a_lost_server_are_retried_once_and_one_at_a_time() {
     let mut bench = bench();
     bench.done(query("first"));
     bench.done(query("second"));
@@ -325,7 +325,7 @@ fn reads_run_again_once_and_one_at_a_time() {
 }
 
 #[test]
-fn one_user_gets_only_a_share_of_the_room_for_states() {
+fn a_user_is_limited_to_a_share_of_session_state_storage() {
     let mut bench = bench();
     let settings = bench.registry.records.settings.as_mut().unwrap();
     (settings.max_sessions, settings.user_share) = (1_000, 100);

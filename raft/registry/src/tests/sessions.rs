@@ -8,7 +8,7 @@ use super::bench::*;
 use crate::session_key;
 
 #[test]
-fn shared_mode_has_the_one_session() {
+fn shared_mode_allows_only_the_default_session() {
     let mut bench = Bench::new(Mode::Shared, 2);
     bench.rejects(create("a", "s"), RejectionCode::ModeShared);
     bench.done(create("default", "s"));
@@ -66,7 +66,7 @@ fn creating_a_session_is_idempotent_validated_and_limited() {
 }
 
 #[test]
-fn an_idempotency_key_makes_one_session() {
+fn a_repeated_idempotency_key_returns_the_same_session() {
     let mut bench = Bench::new(Mode::Isolated, 2);
     let keyed = |id: &str, spark: &str, hash: &[u8]| {
         Kind::CreateSession(CreateSession {
@@ -86,7 +86,7 @@ fn an_idempotency_key_makes_one_session() {
 }
 
 #[test]
-fn a_closed_session_opens_anew_in_the_next_epoch() {
+fn a_closed_session_reopens_in_the_next_epoch() {
     let mut bench = Bench::with_open_session(2);
     bench.done(close("a"));
     bench.rejects(reopen("a", "spark-2"), RejectionCode::SessionTaken);
@@ -107,7 +107,7 @@ fn a_closed_session_opens_anew_in_the_next_epoch() {
 }
 
 #[test]
-fn opening_needs_the_epoch_and_the_spark_session_of_the_record() {
+fn opening_requires_the_current_epoch_and_spark_session_id() {
     let mut bench = Bench::new(Mode::Isolated, 2);
     bench.rejects(open("a", 1, "spark-a"), RejectionCode::UnknownSession);
     bench.done(create("a", "spark-a"));
@@ -145,7 +145,7 @@ fn opening_needs_the_epoch_and_the_spark_session_of_the_record() {
 }
 
 #[test]
-fn the_web_ui_of_a_spark_that_was_starting_is_learnt_later() {
+fn the_spark_ui_url_can_be_recorded_after_the_session_opens() {
     let mut bench = Bench::new(Mode::Isolated, 2);
     bench.done(create("a", "spark-a"));
     let opened = |incarnation| {
@@ -171,7 +171,7 @@ fn the_web_ui_of_a_spark_that_was_starting_is_learnt_later() {
 }
 
 #[test]
-fn a_reset_ends_what_relied_on_the_lost_spark_session() {
+fn a_reset_fails_the_statements_of_the_lost_spark_session() {
     let mut bench = Bench::with_open_session(2);
     let running = bench.run("op-1").job;
     let unknown = bench.run("op-2").job;
@@ -287,7 +287,7 @@ fn a_reset_of_a_closing_session_closes_it() {
 }
 
 #[test]
-fn a_failed_session_takes_its_statements_along_and_keeps_their_slots() {
+fn a_failed_session_fails_its_statements_and_holds_slots_until_they_stop() {
     let mut bench = Bench::with_open_session(1);
     let running = bench.run("op-1").job;
     let queued = bench.run("op-2").job;
@@ -321,7 +321,7 @@ fn a_failed_session_takes_its_statements_along_and_keeps_their_slots() {
 }
 
 #[test]
-fn failing_before_opening_leaves_nothing_to_clean_up() {
+fn a_session_that_fails_before_opening_leaves_no_orphaned_operations() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.done(create("a", "spark-a"));
     let queued = bench.run("op-1").job;
@@ -336,7 +336,7 @@ fn failing_before_opening_leaves_nothing_to_clean_up() {
 }
 
 #[test]
-fn clean_ups_of_an_earlier_life_outlive_a_reset_of_the_next() {
+fn orphaned_operations_survive_a_reopen_and_reset_of_their_session() {
     let mut bench = Bench::with_open_session(2);
     bench.run("op-1");
     bench.done(fail("a", 1, "X"));

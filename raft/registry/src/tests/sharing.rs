@@ -52,7 +52,7 @@ fn refused() -> (StatementState, String) {
 }
 
 #[test]
-fn each_user_of_a_session_that_lost_its_schema_is_refused_once() {
+fn losing_session_state_fails_one_statement_of_each_earlier_user() {
     let mut bench = shared();
     bench.done(uses("ana", "default", "1"));
     bench.done(Kind::Submit(of("ben", "default", "2")));
@@ -83,7 +83,7 @@ fn each_user_of_a_session_that_lost_its_schema_is_refused_once() {
 }
 
 #[test]
-fn a_session_without_state_goes_on_after_a_restart_of_spark() {
+fn a_stateless_session_accepts_statements_after_a_spark_restart() {
     let mut bench = shared();
     bench.done(Kind::Submit(of("ana", "default", "1")));
     bench.done(ends(1, StatementState::Succeeded));
@@ -95,7 +95,7 @@ fn a_session_without_state_goes_on_after_a_restart_of_spark() {
 }
 
 #[test]
-fn a_session_that_idled_out_or_was_closed_by_others_tells_its_user() {
+fn the_first_statement_after_a_close_fails_unless_the_user_closed_the_session() {
     for (by_its_user, expected) in [
         (false, StatementState::Failed),
         (true, StatementState::Queued),
@@ -115,7 +115,7 @@ fn a_session_that_idled_out_or_was_closed_by_others_tells_its_user() {
 }
 
 #[test]
-fn who_creates_a_session_under_an_old_name_wants_a_new_one() {
+fn an_explicitly_recreated_session_reports_no_state_loss() {
     let mut bench = Bench::with_open_session(4);
     bench.done(uses("alice", "a", "1"));
     bench.done(fail("a", 1, "LIBRA_SPARK_UNREACHABLE"));
@@ -127,7 +127,7 @@ fn who_creates_a_session_under_an_old_name_wants_a_new_one() {
 }
 
 #[test]
-fn a_drain_leaves_a_session_with_state_where_it_is() {
+fn a_session_with_state_cannot_be_relocated() {
     let mut bench = shared();
     let relocate = || {
         Kind::RelocateSession(RelocateSession {
@@ -160,7 +160,7 @@ fn flight(session: &str, node: (u64, &str), is_first: bool) -> Kind {
 }
 
 #[test]
-fn a_client_without_cookies_hears_that_its_coordinator_restarted() {
+fn a_client_without_cookies_gets_a_session_reset_after_its_node_restarts() {
     let mut bench = Bench::new(Mode::Shared, 4);
     bench.done(register(1, "one"));
     for session in ["with", "without"] {
@@ -190,7 +190,7 @@ fn a_client_without_cookies_hears_that_its_coordinator_restarted() {
 }
 
 #[test]
-fn a_client_whose_pool_was_removed_goes_on_in_the_default_pool() {
+fn a_client_falls_back_to_the_default_pool_after_its_pool_is_deleted() {
     let mut bench = Bench::new(Mode::Shared, 4);
     bench.done(Kind::CreateSession(CreateSession {
         client: Some(Box::new(ClientSession {
@@ -212,7 +212,7 @@ fn a_client_whose_pool_was_removed_goes_on_in_the_default_pool() {
 }
 
 #[test]
-fn three_administrators_change_one_pool_at_once() {
+fn concurrent_updates_of_different_pool_fields_are_merged() {
     let mut bench = shared();
     let before = pool("narrow", 1);
     let changes = [
@@ -259,7 +259,7 @@ fn keyed(operation: &str, code: &str, only_reads: bool) -> Submit {
 }
 
 #[test]
-fn an_insert_is_not_repeated_after_others_have_pushed_it_out_of_the_history() {
+fn the_idempotency_key_of_a_write_outlives_its_statement_record() {
     const DAY: u64 = 86_400_000;
     let mut bench = Bench::with_open_session(4);
     let insert = |operation: &str| keyed(operation, "INSERT", false);

@@ -26,7 +26,7 @@ fn restore(records: Vec<SnapshotRecord>) -> RestoreError {
 }
 
 #[test]
-fn an_empty_registry_has_a_snapshot() {
+fn an_empty_registry_round_trips_through_a_snapshot() {
     let empty = Registry::default();
     assert_eq!(
         Registry::restore(empty.snapshot()).unwrap().state_hash(),
@@ -35,7 +35,7 @@ fn an_empty_registry_has_a_snapshot() {
 }
 
 #[test]
-fn a_snapshot_stays_as_it_was_taken() {
+fn a_snapshot_is_unaffected_by_later_commands() {
     let mut bench = busy();
     let before = bench.records();
     let taken = bench.registry.snapshot();
@@ -116,7 +116,7 @@ fn contradictions_in_snapshots_are_refused() {
 }
 
 #[test]
-fn chosen_settings_outlast_other_changes_and_a_snapshot() {
+fn explicit_settings_survive_other_updates_and_a_snapshot() {
     let setting = ChosenSetting {
         value: "2MiB".to_owned(),
         from_file: true,

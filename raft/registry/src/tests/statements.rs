@@ -9,7 +9,7 @@ use super::bench::*;
 use StatementState::{Cancelled, Failed, Queued, Running, Succeeded};
 
 #[test]
-fn the_referee_starts_no_more_than_the_slots() {
+fn a_start_command_never_exceeds_the_free_slots() {
     let mut bench = Bench::new(Mode::Isolated, 2);
     bench.done(create("a", "spark-a"));
     bench.run_many(4);
@@ -36,7 +36,7 @@ fn the_referee_starts_no_more_than_the_slots() {
 }
 
 #[test]
-fn the_referee_keeps_to_a_pools_limit_and_to_lowered_slots() {
+fn a_start_command_respects_pool_limits_and_a_lowered_slot_count() {
     let mut bench = Bench::new(Mode::Isolated, 3);
     bench.done(create("a", "spark-a"));
     for n in 1..=3 {
@@ -52,7 +52,7 @@ fn the_referee_keeps_to_a_pools_limit_and_to_lowered_slots() {
 }
 
 #[test]
-fn a_cancel_ends_what_is_queued_and_marks_what_runs_once() {
+fn a_cancel_ends_a_queued_statement_and_flags_a_running_one() {
     let mut bench = Bench::with_open_session(1);
     bench.run_many(2);
     bench.rejects(cancel(9), RejectionCode::UnknownJob);
@@ -82,7 +82,7 @@ fn a_cancel_ends_what_is_queued_and_marks_what_runs_once() {
 }
 
 #[test]
-fn a_timeout_counts_by_the_registrys_clock_from_acceptance() {
+fn a_timeout_is_measured_from_acceptance_on_the_registry_clock() {
     let mut bench = Bench::with_open_session(1);
     let timed = |op: &str| {
         Kind::Submit(Submit {
@@ -163,7 +163,7 @@ fn cancel_and_timeout_decide_the_final_state() {
 }
 
 #[test]
-fn only_the_owner_of_the_epoch_ends_a_statement_and_only_once() {
+fn a_statement_finishes_only_once_and_only_in_the_current_epoch() {
     let mut bench = Bench::with_open_session(1);
     bench.run_many(2);
     bench.rejects(ends(9, Succeeded), RejectionCode::UnknownJob);
@@ -189,7 +189,7 @@ fn only_the_owner_of_the_epoch_ends_a_statement_and_only_once() {
 }
 
 #[test]
-fn a_session_lists_what_is_active_in_order_of_acceptance() {
+fn a_session_lists_active_statements_in_order_of_acceptance() {
     let mut bench = Bench::with_open_session(1);
     bench.run_many(4);
     bench.done(ends(1, Succeeded));

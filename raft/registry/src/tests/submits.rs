@@ -41,7 +41,7 @@ fn a_statement_starts_at_once_if_a_slot_is_free() {
 }
 
 #[test]
-fn nobody_is_passed_over_who_could_start() {
+fn a_new_statement_does_not_overtake_an_eligible_queued_statement() {
     let mut bench = Bench::with_open_session(2);
     let narrow = |op: &str| Kind::Submit(submit_to("a", "narrow", op));
     bench.done(narrow("op-1"));
@@ -67,7 +67,7 @@ fn nobody_is_passed_over_who_could_start() {
 }
 
 #[test]
-fn the_same_operation_is_the_same_statement() {
+fn a_repeated_operation_id_returns_the_same_statement() {
     let mut bench = Bench::with_open_session(1);
     bench.done(submit("a", "op-1"));
     bench.done(ends(1, StatementState::Succeeded));
@@ -79,7 +79,7 @@ fn the_same_operation_is_the_same_statement() {
 }
 
 #[test]
-fn an_idempotency_key_makes_one_statement_with_one_body() {
+fn a_repeated_idempotency_key_returns_the_same_statement_only_for_the_same_body() {
     let mut bench = Bench::with_open_session(1);
     let keyed = |operation: &str, body: u8| {
         Kind::Submit(Submit {
@@ -116,7 +116,7 @@ fn queues_are_bounded_by_number_and_by_bytes() {
 }
 
 #[test]
-fn a_session_and_a_user_may_only_have_so_many_at_work() {
+fn active_statements_are_limited_per_session_and_per_user() {
     let mut bench = Bench::with_open_session(1);
     bench.change_settings(|it| {
         it.active_per_session = 3;
@@ -138,7 +138,7 @@ fn a_session_and_a_user_may_only_have_so_many_at_work() {
 }
 
 #[test]
-fn what_starts_at_once_needs_no_place_in_the_queue() {
+fn a_statement_that_starts_immediately_bypasses_the_queue_limits() {
     let mut bench = Bench::with_open_session(1);
     bench.change_settings(|it| {
         it.max_queued = 0;
@@ -156,7 +156,7 @@ fn submit_making(session: &str, operation: &str, spark: &str) -> Kind {
 }
 
 #[test]
-fn a_submit_makes_its_session_in_the_same_step() {
+fn a_submit_creates_its_missing_session_atomically() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.rejects(submit("a", "op-1"), RejectionCode::UnknownSession);
     let statement = bench
@@ -186,7 +186,7 @@ fn a_submit_makes_its_session_in_the_same_step() {
 }
 
 #[test]
-fn a_place_in_a_trace_is_kept_if_it_has_w3cs_length() {
+fn a_trace_context_longer_than_the_w3c_limits_is_dropped() {
     let mut bench = Bench::with_open_session(1);
     let traced = |operation: &str, parent: usize, state: usize| {
         Kind::Submit(Submit {
@@ -210,7 +210,7 @@ fn a_place_in_a_trace_is_kept_if_it_has_w3cs_length() {
 }
 
 #[test]
-fn a_submit_reopens_what_is_closed_or_failed_but_not_what_is_closing() {
+fn a_submit_reopens_a_closed_or_failed_session_but_not_a_closing_one() {
     let mut bench = Bench::with_open_session(1);
     bench.done(close("a"));
     bench.rejects(
@@ -235,7 +235,7 @@ fn a_submit_reopens_what_is_closed_or_failed_but_not_what_is_closing() {
 }
 
 #[test]
-fn nothing_is_made_before_the_settings_are_seeded() {
+fn sessions_cannot_be_created_before_the_settings_are_seeded() {
     let mut bench = Bench {
         now: 1,
         ..Bench::default()

@@ -79,7 +79,7 @@ fn two_administrators_cannot_revoke_each_others_tokens() {
 }
 
 #[test]
-fn the_first_token_of_an_administrator_is_the_first_for_ever() {
+fn the_first_admin_token_can_be_bootstrapped_only_once() {
     let mut bench = bench();
     assert!(bench.changed(put(token("a", "admin", 0), true)));
     assert!(!bench.changed(put(token("b", "admin", 0), true)));
@@ -94,7 +94,7 @@ fn the_first_token_of_an_administrator_is_the_first_for_ever() {
 
 /// Each login creates a token, so those are forgotten sooner.
 #[test]
-fn expired_tokens_are_forgotten_after_90_days_and_logins_after_one() {
+fn expired_tokens_are_deleted_after_90_days_and_login_tokens_sooner() {
     for (is_login, days, is_kept) in [(false, 90, true), (false, 92, false), (true, 3, false)] {
         let mut bench = bench();
         let expiring = TokenRecord {
@@ -112,7 +112,7 @@ fn expired_tokens_are_forgotten_after_90_days_and_logins_after_one() {
 
 /// Another user may have created the session between the check and the commit.
 #[test]
-fn a_statement_for_ones_own_session_never_lands_in_anothers() {
+fn an_owner_restricted_submit_is_rejected_in_another_users_session() {
     let mut bench = bench();
     bench.done(create("a", "spark-a"));
     let owner = bench.session("a").user.clone();
@@ -147,7 +147,7 @@ fn with_credential(operation: &str, credential: u64) -> Kind {
 }
 
 #[test]
-fn the_statements_of_a_revoked_token_are_cancelled_and_of_a_user_without_tokens_all() {
+fn revoking_a_token_cancels_the_statements_submitted_with_it() {
     let mut bench = Bench::with_open_session(1);
     let own = |id: &str, hash: u64, expires_at_ms| TokenRecord {
         hash: hash.to_be_bytes().to_vec(),
@@ -179,7 +179,7 @@ fn the_statements_of_a_revoked_token_are_cancelled_and_of_a_user_without_tokens_
 }
 
 #[test]
-fn whoever_logs_out_cancels_nothing() {
+fn logging_out_cancels_no_statements() {
     let mut bench = Bench::with_open_session(1);
     bench.done(put(token("t1", "", 0), false));
     bench.done(with_credential("op-1", 1));
@@ -192,7 +192,7 @@ fn whoever_logs_out_cancels_nothing() {
 }
 
 #[test]
-fn records_say_which_administrator_acted_for_whom() {
+fn statements_and_events_record_the_proxy_user() {
     let mut bench = Bench::with_open_session(1);
     for kind in [submit("a", "op-1"), cancel(1), close("a")] {
         let command = for_ann(&bench, kind);

@@ -45,7 +45,7 @@ fn usage_is_recorded_once_and_only_after_the_end() {
 }
 
 #[test]
-fn a_running_stream_has_a_total_for_each_day() {
+fn a_running_stream_records_a_usage_total_per_day() {
     let interim = |core_ms| {
         let statements = vec![StatementUsage {
             job: 1,

@@ -89,7 +89,7 @@ fn a_restore_merges_users_and_groups() {
 }
 
 #[test]
-fn a_disabled_user_loses_all_work_and_gets_no_new() {
+fn disabling_a_user_cancels_their_work_and_rejects_new_requests() {
     let mut bench = Bench::with_open_session(1);
     let (running, queued) = (bench.run("op-1").job, bench.run("op-2").job);
     assert!(bench.changed(disable("alice", true)));
@@ -114,7 +114,7 @@ fn a_disabled_user_loses_all_work_and_gets_no_new() {
 }
 
 #[test]
-fn views_have_the_role_of_an_administrator_while_such_a_token_is_valid() {
+fn a_user_is_an_administrator_only_while_an_admin_token_is_valid() {
     let mut bench = with_tokens();
     let is_admin = |bench: &Bench| bench.registry.user("alice").unwrap().is_admin;
     let revoke = Kind::RevokeToken(RevokeToken {
@@ -138,7 +138,7 @@ fn views_have_the_role_of_an_administrator_while_such_a_token_is_valid() {
 }
 
 #[test]
-fn an_open_browser_does_not_bring_old_groups_back() {
+fn a_browser_token_does_not_restore_stale_external_groups() {
     let mut bench = with_tokens();
     let uses = [("", "new"), ("browser", "old")].map(|(id, group)| CredentialUse {
         user: "alice".to_owned(),

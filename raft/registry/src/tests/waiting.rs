@@ -27,7 +27,7 @@ fn submit_as(bench: &mut Bench, user: &str, session: &str, pool: &str) -> u64 {
 }
 
 #[test]
-fn a_statement_says_why_it_waits() {
+fn a_queued_statement_reports_its_wait_reason() {
     let mut bench = Bench::with_open_session(2);
     bench.done(create("b", "spark-b"));
     let running = submit_as(&mut bench, "ann", "a", "narrow");
@@ -61,7 +61,7 @@ fn submit_in_order(bench: &mut Bench, pool: &str) -> u64 {
 }
 
 #[test]
-fn statements_in_order_wait_for_earlier_ones_and_hold_up_nobody_else() {
+fn ordered_statements_run_sequentially_without_blocking_other_sessions() {
     let mut bench = Bench::with_open_session(4);
     bench.open("b", "spark-b");
     let pools = ["default", "narrow", "default", "default"];
@@ -112,7 +112,7 @@ fn users_and_their_sessions_take_turns_in_a_fair_pool() {
 }
 
 #[test]
-fn a_thousand_of_ten_thousand_are_told_at_once() {
+fn wait_reasons_for_1000_of_10000_statements_take_under_500_ms() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.change_settings(|it| (it.max_queued, it.queued_bytes) = (20_000, 1 << 20));
     bench.done(create("a", "spark-a"));

@@ -103,7 +103,7 @@ fn termination() -> Kind {
 }
 
 #[test]
-fn attack_1_a_grant_outlasts_its_lock() {
+fn attack_1_a_commit_grant_stays_recorded_after_its_lock_is_released() {
     let mut bench = guarded(Some(""));
     assert!(bench.asks(&attempt("spark-a"), Some("a later receipt")));
     bench.done(termination());
@@ -114,7 +114,7 @@ fn attack_1_a_grant_outlasts_its_lock() {
 }
 
 #[test]
-fn attacks_2_to_4_only_the_current_attempt_gets_a_grant() {
+fn attacks_2_to_4_only_the_current_attempt_gets_a_commit_grant() {
     let mut bench = guarded(None);
     assert!(
         !bench.asks("spark-a/op/mallory", None),
@@ -139,7 +139,7 @@ fn attacks_2_to_4_only_the_current_attempt_gets_a_grant() {
 }
 
 #[test]
-fn attack_5_no_grant_counts_only_for_a_guarded_write() {
+fn attack_5_a_missing_grant_rules_out_a_commit_only_for_a_guarded_write() {
     let mut bench = running();
     bench.loses_server();
     assert_eq!(bench.failure(), UNKNOWN);
@@ -211,7 +211,7 @@ fn attack_9_a_cancel_waits_for_the_outcome_of_a_commit() {
 }
 
 #[test]
-fn attack_10_there_is_no_third_attempt() {
+fn attack_10_a_lost_write_gets_no_third_attempt() {
     let mut bench = guarded(None);
     bench.loses_server();
     assert!(bench.starts_again());
@@ -225,7 +225,7 @@ fn attack_10_there_is_no_third_attempt() {
 }
 
 #[test]
-fn attack_12_each_try_needs_its_own_grant() {
+fn attack_12_each_commit_attempt_needs_its_own_grant() {
     let mut bench = guarded(Some("version 1"));
     assert!(bench.asks(&attempt("spark-a"), Some("version 2")));
     bench.loses_server();
@@ -241,7 +241,7 @@ fn attack_12_each_try_needs_its_own_grant() {
 }
 
 #[test]
-fn attack_18_a_server_that_was_only_given_up_keeps_its_lock() {
+fn attack_18_a_removed_server_keeps_its_lock_without_confirmed_termination() {
     let bench = guarded(Some(""));
     let owner = LockOwner {
         server_id: "removed".to_owned(),
@@ -251,7 +251,7 @@ fn attack_18_a_server_that_was_only_given_up_keeps_its_lock() {
 }
 
 #[test]
-fn attack_19_death_passes_the_lock_to_the_recovery() {
+fn attack_19_a_terminated_servers_lock_is_held_until_the_write_is_resolved() {
     let mut bench = guarded(Some("r"));
     bench.done(termination());
     bench.loses_server();
@@ -264,7 +264,7 @@ fn attack_19_death_passes_the_lock_to_the_recovery() {
 }
 
 #[test]
-fn a_commit_that_stays_unknown_suspends_cache_entries_until_the_death_of_its_own_server() {
+fn a_write_with_unknown_outcome_awaits_the_termination_of_its_original_server() {
     for closes in [false, true] {
         let mut bench = guarded(Some("receipt"));
         bench.change_settings(|it| it.set_table_writers(TableWriters::Cluster));

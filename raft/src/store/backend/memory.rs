@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_power_cut_takes_what_was_not_synced() {
+    fn a_power_cut_loses_only_unsynced_writes() {
         let backend = MemoryBackend::default();
         put(&backend, "a");
         backend.sync().unwrap();
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lying_backend_loses_everything() {
+    fn a_backend_that_ignores_sync_loses_its_writes_in_a_power_cut() {
         let backend = MemoryBackend::lying();
         put(&backend, "a");
         backend.sync().unwrap();

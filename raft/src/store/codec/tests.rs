@@ -76,7 +76,7 @@ fn every_kind_of_entry_reads_back() {
 }
 
 #[test]
-fn a_large_statement_lies_in_small_values() {
+fn a_large_entry_is_stored_in_bounded_chunks() {
     let chunks = chunks_of(&command_entry(1, 256 * 1024));
     assert!(chunks.len() > 64);
     for (_, value) in &chunks {
@@ -85,7 +85,7 @@ fn a_large_statement_lies_in_small_values() {
 }
 
 #[test]
-fn a_missing_chunk_is_damage() {
+fn a_missing_chunk_is_detected_as_corruption() {
     let chunks = chunks_of(&command_entry(1, 3 * CHUNK_BYTES));
     for gone in 0..chunks.len() {
         let mut left = chunks.clone();
@@ -96,7 +96,7 @@ fn a_missing_chunk_is_damage() {
 
 proptest! {
     #[test]
-    fn a_flipped_bit_is_damage(place in 0usize..9000, bit in 0u8..8) {
+    fn a_flipped_bit_is_detected_as_corruption(place in 0usize..9000, bit in 0u8..8) {
         let mut chunks = chunks_of(&command_entry(7, 2 * CHUNK_BYTES));
         let mut at = place;
         for (key, value) in &mut chunks {

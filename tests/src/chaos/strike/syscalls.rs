@@ -81,7 +81,7 @@ mod tests {
     use super::is_held;
 
     #[test]
-    fn who_has_ended_under_its_tracer_is_not_waited_for() {
+    fn a_traced_or_zombie_process_counts_as_held() {
         for (state, tracer, held) in [
             ("S (sleeping)", "0", false),
             ("t (tracing stop)", "7", true),

@@ -29,7 +29,7 @@ def after_first_change(steps):
     return any(step.is_change for step in steps[:-1])
 
 
-def each_kind_of_statement_says_what_it_has_written(libra, *_):
+def each_statement_type_reports_its_write_outcome(libra, *_):
     for code, written, error in [
         ("CREATE TABLE kinds (id INT, p INT) USING csv", "yes", ""),
         ("SELECT 1", None, ""),
@@ -60,7 +60,7 @@ def each_kind_of_statement_says_what_it_has_written(libra, *_):
     assert libra.rows("SELECT * FROM kinds") == [[1, 1]] and libra.rows("SHOW TABLES LIKE 'bad*'") == []
 
 
-def other_ports_say_it_in_the_message(libra, *_):
+def flight_thrift_and_connect_errors_include_the_write_outcome(libra, *_):
     import adbc_driver_flightsql.dbapi as flight
     from pyhive import hive
 
@@ -115,7 +115,7 @@ def ddl_has_written_nothing_while_the_metastore_is_down(libra, faults, files):
         assert end.written == "no", f"{code}: {end}"
 
 
-def a_repeated_request_that_finds_its_own_effect_gives_an_unknown_outcome(libra, faults, _):
+def a_lost_metastore_response_gives_an_unknown_outcome(libra, faults, _):
     """Hive's client repeats a request whose response is lost, and Spark then reports that the schema already exists."""
     libra.rows("SHOW SCHEMAS")
     faults.arm(Fault("metastore", at_first_change, "after", False))
@@ -123,7 +123,7 @@ def a_repeated_request_that_finds_its_own_effect_gives_an_unknown_outcome(libra,
     assert libra.rows("SHOW SCHEMAS LIKE 'unanswered'") == [["unanswered"]]
 
 
-def hives_writer_is_judged_by_a_partition_outside_of_the_table(libra, faults, hdfs):
+def a_failed_hive_write_to_an_external_partition_reports_the_correct_outcome(libra, faults, hdfs):
     table = "hdfs_tables.moved"
     insert = f"INSERT INTO {table} PARTITION (P = 'a:b', q) VALUES (1, 'c d')"
     libra.rows(
@@ -141,7 +141,7 @@ def hives_writer_is_judged_by_a_partition_outside_of_the_table(libra, faults, hd
         assert (end.written, len(libra.rows(f"SELECT * FROM {table}"))) == (written, rows), (fault, end)
 
 
-def hives_overwrite_does_not_succeed_with_old_rows(libra, faults, files):
+def a_hive_overwrite_fails_if_old_files_remain(libra, faults, files):
     """Each listing of the table's directory fails once. Hive ignores the failure of the one that finds the old files."""
     table = f"{files.name}_tables.stale"
     libra.rows(f"CREATE TABLE {table} (id INT) STORED AS textfile", f"INSERT INTO {table} VALUES (0)")
@@ -199,7 +199,7 @@ def new_partitions_get_the_mode_of_the_umask(libra, _, hdfs):
     assert modes == {"p=1": "755", "p=2": "755", "p=3": "755"}, modes
 
 
-def a_name_quota_leaves_no_directories(libra, _, hdfs):
+def an_insert_over_the_hdfs_name_quota_leaves_no_directories(libra, _, hdfs):
     libra.rows("CREATE TABLE hdfs_tables.quota (id INT) USING csv")
     hdfs.as_superuser("schema/quota", "SETQUOTA", namespacequota=4)
     expect(libra.sql("INSERT INTO hdfs_tables.quota VALUES (1)"), "no", "quota")
@@ -207,18 +207,18 @@ def a_name_quota_leaves_no_directories(libra, _, hdfs):
 
 
 WITHOUT_HDFS = [
-    each_kind_of_statement_says_what_it_has_written,
-    other_ports_say_it_in_the_message,
+    each_statement_type_reports_its_write_outcome,
+    flight_thrift_and_connect_errors_include_the_write_outcome,
     a_metastore_that_dies_after_the_files_have_moved_gives_an_unknown_outcome,
     ddl_has_written_nothing_while_the_metastore_is_down,
-    a_repeated_request_that_finds_its_own_effect_gives_an_unknown_outcome,
-    hives_overwrite_does_not_succeed_with_old_rows,
+    a_lost_metastore_response_gives_an_unknown_outcome,
+    a_hive_overwrite_fails_if_old_files_remain,
 ]
 ON_HDFS = [
     a_metastore_that_dies_after_the_files_have_moved_gives_an_unknown_outcome,
-    hives_overwrite_does_not_succeed_with_old_rows,
-    hives_writer_is_judged_by_a_partition_outside_of_the_table,
+    a_hive_overwrite_fails_if_old_files_remain,
+    a_failed_hive_write_to_an_external_partition_reports_the_correct_outcome,
     an_overwrite_that_hdfs_refuses_keeps_all_rows,
     new_partitions_get_the_mode_of_the_umask,
-    a_name_quota_leaves_no_directories,
+    an_insert_over_the_hdfs_name_quota_leaves_no_directories,
 ]

@@ -99,7 +99,7 @@ impl Scenario for Commits {
             .conf("spark.sql.codegen.wholeStage", "false")
             .conf("spark.sql.codegen.factoryMode", "NO_CODEGEN");
         let spark = spark.start().await?;
-        let node = Libra::on(&spark.address()).start().await?;
+        let node = Libra::on(&spark.address()).set("libra.tables.writers", "plugin").start().await?;
         let ports = json!({
             "rest": node.api.base(), "connect": node.connect(), "flight": node.flight(), "thrift": node.thrift(),
         });

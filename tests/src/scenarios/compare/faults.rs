@@ -77,7 +77,7 @@ pub(super) async fn find_each(seed: u64, checks: &[Check], report: &mut Report) 
     let directory = tempfile::tempdir()?;
     let jar = directory.path().join("libra-spark.jar");
     build_with_edits(directory.path(), &jar, &FAULTS.map(|it| it.edits).concat())?;
-    let mut servers = Servers::start(false, Some(&jar), false).await?;
+    let mut servers = Servers::start("any", Some(&jar), false).await?;
     for fault in FAULTS.iter().filter(|it| checks.contains(&it.found_by)) {
         let (counted, count) = fault.found_by.size();
         let arguments = format!("--seed {seed} --count {count} --first-difference");

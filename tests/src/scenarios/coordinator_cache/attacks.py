@@ -176,7 +176,7 @@ def a_stream_suspends_only_the_cache_entries_of_its_table():
 
 # Iceberg's parser refuses functions with parameters.
 @attack(applies=not IS_LAKE)
-def attacks_5_and_6_views_functions_scripts_and_an_analysis_that_writes():
+def attacks_5_and_6_redefinitions_and_indirect_writes_invalidate_entries():
     counter, view, function, spark = Counter(), new_name(), new_name(), pyspark()
     sql = f"SELECT {function}(n) FROM {view}"
     admin.sql(f"CREATE VIEW {view} AS {counter.query}")
@@ -200,7 +200,7 @@ def analyse(spark, sql):
 
 
 @attack()
-def attack_9_spark_dies_after_a_commit_of_a_script():
+def attack_9_a_crash_after_a_scripts_commit_causes_no_stale_hit():
     counter, writer = Counter(), Session("admin", pool="elastic")
     [[pid]] = writer.sql("SELECT reflect('java.lang.ProcessHandle', 'current')")
     server = re.search(r"elastic-\d+", libra("servers list"))[0]
@@ -228,7 +228,7 @@ def attack_11_a_table_gets_another_owner():
 
 
 @attack(applies=not IS_LAKE)
-def attack_12_an_outside_writer_is_missed_only_as_long_as_the_pool_allows():
+def attack_12_external_writes_are_visible_within_the_staleness_limit():
     place = directory(new_name())
     counter = Counter("parquet", place)
     libra("settings set tables.writers any")
@@ -270,7 +270,7 @@ def attack_15_time_travel_reads_another_table():
 
 
 @attack()
-def attack_16_midnight_passes():
+def attack_16_a_cached_current_date_expires_at_midnight():
     counter, session = Counter(), Session("alice")
     sql = f"SELECT current_date() FROM {counter.name}"
     session.sql(sql)
@@ -284,7 +284,7 @@ def attack_16_midnight_passes():
 
 
 @attack(quick=True)
-def attacks_17_18_20_and_22_the_state_of_the_session():
+def attacks_17_18_20_and_22_session_state_changes_cause_no_stale_hit():
     schemas, session, sql = two_schemas(), Session("admin"), "SELECT n + x + hour(timestamp_seconds(0)) FROM t"
     session.sql("SET TIME ZONE 'UTC'")
     session.sql("DECLARE x = 0")
@@ -327,7 +327,7 @@ def attack_19_a_change_of_the_session_is_never_reported():
 
 
 @attack(applies=not IS_LAKE)
-def an_open_session_hits_while_its_server_is_unavailable():
+def an_open_session_gets_cache_hits_while_its_server_is_unavailable():
     counter = Counter()
     sessions = [Rest(alice.url, TOKENS["alice"]), alice]
     for session in sessions:
@@ -381,7 +381,7 @@ def attacks_23_24_and_29_privileges_end_at_once():
 
 
 @attack()
-def attack_28_the_files_of_a_result_are_lost():
+def attack_28_a_result_with_lost_files_is_recomputed():
     sql = f"SELECT explode(sequence(n, 900)) FROM {Counter().name}"
     alice.hit(sql)
     for node in NODES:
@@ -393,7 +393,7 @@ def attack_28_the_files_of_a_result_are_lost():
 
 
 @attack(applies=not IS_LAKE)
-def clients_connect_and_hit_while_their_group_has_no_server():
+def new_clients_get_cache_hits_without_starting_a_server():
     schema = two_schemas()[1]
 
     def has_server():

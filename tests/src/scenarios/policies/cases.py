@@ -87,7 +87,7 @@ def create(format):
     tables[format] = Tables(format)
 
 
-def each_query_equals_its_twin(format):
+def queries_under_policies_match_a_prefiltered_copy_of_the_table(format):
     it, problems = tables[format], []
 
     def compare(name, action):
@@ -111,7 +111,7 @@ def each_query_equals_its_twin(format):
     assert not problems, "\n".join(problems)
 
 
-def other_uses_are_refused_and_change_nothing(format):
+def unsafe_operations_on_a_protected_table_are_denied_and_change_no_rows(format):
     it, problems = tables[format], []
     before = alice.sql(f"SELECT * FROM {it.pay} ORDER BY id")
     statements = REFUSED[:3] + REFUSED_BY_FORMAT[format][:2] if IS_SHORT else REFUSED + REFUSED_BY_FORMAT[format]
@@ -142,7 +142,7 @@ def other_uses_are_refused_and_change_nothing(format):
     equal(alice.sql(f"SELECT * FROM {it.pay} ORDER BY id"), before, "the owner's rows")
 
 
-def tools_see_the_table_without_its_details(format):
+def describing_a_protected_table_hides_location_and_statistics(format):
     it = tables[format]
     assert spark.catalog.tableExists(it.pay)
     equal(spark.catalog.getTable(it.pay).name, "pay")
@@ -155,7 +155,7 @@ def tools_see_the_table_without_its_details(format):
             assert "Provider" in shown and "Location" not in shown and "Statistics" not in shown, shown
 
 
-def bob_may_describe_and_append(format):
+def a_restricted_user_may_describe_and_append_to_a_protected_table(format):
     it = tables[format]
     equal(bob.sql(f"DESCRIBE {it.pay}")[0][0], "id")
     before = alice.sql(f"SELECT * FROM {it.pay} ORDER BY id")
@@ -178,7 +178,7 @@ def bob_may_describe_and_append(format):
         equal(bob.sql(it.text("SELECT a FROM bobs.t_$ ORDER BY a", it.hr)), [[1], [200], [300]], "the source of a MERGE")
 
 
-def plans_and_counts_tell_nothing(format):
+def plans_and_metrics_leak_no_hidden_data(format):
     it = tables[format]
     shown = []
     # The first condition matches a hidden row, and the second a hidden partition.
@@ -223,7 +223,7 @@ def partitions_are_pruned_and_errors_name_no_file():
     shell(f"rm -r {directory}")
 
 
-def own_mistakes_stay_readable_and_errors_keep_their_state():
+def redaction_keeps_sql_states_and_the_messages_of_user_errors():
     table = new_table("SELECT * FROM VALUES (1, 'x'), (2, 'SECRET') v(id, s)")
     alice.sql(f"CREATE POLICY p ON {table} ROW FILTER (id = 1)")
     for sql, state, words in [
@@ -239,7 +239,7 @@ def own_mistakes_stay_readable_and_errors_keep_their_state():
         fails(lambda: spark.sql(sql).collect(), words)
 
 
-def hidden_columns_are_refused_only_where_needed():
+def only_queries_that_use_a_hidden_column_are_denied():
     table = new_table("SELECT 1 id, 'SECRET' note")
     alice.sql(f"CREATE POLICY notes ON TABLE {table} HIDE COLUMNS (`Note`) TO GROUP analysts")
     for sql in ["SELECT * FROM $", "SELECT id FROM $ WHERE note = 'x'", "SELECT id FROM $ ORDER BY note", "SELECT (SELECT max(note) FROM $)"]:
@@ -268,7 +268,7 @@ def a_policy_that_fails_on_a_row_gives_null():
         equal([tuple(row) for row in run(f"SELECT * FROM {table} ORDER BY a")], [("1", "10"), ("2", None)], mode)
 
 
-def changes_count_at_once_on_all_nodes_and_ports():
+def policy_changes_apply_immediately_on_all_nodes_and_ports():
     table = new_table("SELECT * FROM VALUES (1, 'analysts'), (2, 'night'), (3, 'SECRET') v(id, team)")
     sql, frame = f"SELECT sum(id) FROM {table}", spark.table(table)
     frame.createOrReplaceTempView("from_before")
@@ -295,7 +295,7 @@ def changes_count_at_once_on_all_nodes_and_ports():
     frame.unpersist()
 
 
-def statements_are_checked():
+def invalid_or_unauthorized_policy_statements_are_rejected():
     table = new_table("SELECT 1 id, 'x' s")
     other, private = new_table("SELECT 1 id"), f"default.t{uuid.uuid4().hex[:8]}"
     admin.sql(f"CREATE TABLE {private} USING parquet AS SELECT 1 id")
@@ -347,7 +347,7 @@ def statements_are_checked():
     assert "Warning" in alice.sql(f"DROP POLICY IF EXISTS p ON {table}")[0][0]
 
 
-def a_new_row_of_the_mapping_table_counts_at_once_and_a_clock_allows_no_coordinator_hit():
+def filters_that_read_a_mapping_table_or_the_clock_cause_no_stale_hit():
     table, teams = new_table("SELECT id FROM range(1, 3)"), new_table("SELECT 1L id")
     alice.sql(f"CREATE POLICY p ON {table} ROW FILTER (id IN (SELECT id FROM {teams}))")
     sql = f"SELECT sum(id) FROM {table}"
@@ -400,23 +400,23 @@ def cases():
     formats = ORDER["formats"]
     for format in formats:
         yield create, format
-        yield each_query_equals_its_twin, format
-        yield other_uses_are_refused_and_change_nothing, format
+        yield queries_under_policies_match_a_prefiltered_copy_of_the_table, format
+        yield unsafe_operations_on_a_protected_table_are_denied_and_change_no_rows, format
         if format == formats[0] or not IS_SHORT:
-            yield plans_and_counts_tell_nothing, format
-            yield tools_see_the_table_without_its_details, format
+            yield plans_and_metrics_leak_no_hidden_data, format
+            yield describing_a_protected_table_hides_location_and_statistics, format
         if not IS_SHORT:
-            yield bob_may_describe_and_append, format
-    yield hidden_columns_are_refused_only_where_needed
-    yield changes_count_at_once_on_all_nodes_and_ports
+            yield a_restricted_user_may_describe_and_append_to_a_protected_table, format
+    yield only_queries_that_use_a_hidden_column_are_denied
+    yield policy_changes_apply_immediately_on_all_nodes_and_ports
     if not IS_SHORT:
         yield dbt_inspects_and_copies_a_protected_source, formats[0]
         yield partitions_are_pruned_and_errors_name_no_file
-        yield own_mistakes_stay_readable_and_errors_keep_their_state
+        yield redaction_keeps_sql_states_and_the_messages_of_user_errors
         yield a_policy_that_fails_on_a_row_gives_null
         yield the_readers_time_zone_cannot_shift_a_filter
-        yield statements_are_checked
-        yield a_new_row_of_the_mapping_table_counts_at_once_and_a_clock_allows_no_coordinator_hit
+        yield invalid_or_unauthorized_policy_statements_are_rejected
+        yield filters_that_read_a_mapping_table_or_the_clock_cause_no_stale_hit
         yield from ((a_policy_or_a_revoke_ends_a_stream, it) for it in formats if it in ("parquet", "delta"))
 
 

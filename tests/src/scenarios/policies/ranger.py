@@ -83,13 +83,13 @@ def await_polls(number):
     eventually(lambda: served["polls"] >= last, True, "polls")
 
 
-def without_a_copy_nothing_is_allowed():
+def access_is_denied_until_ranger_policies_are_downloaded():
     admin.sql("CREATE SCHEMA rg")
     denied(lambda: alice.sql("CREATE TABLE rg.pay (id INT) USING parquet"), "no copy")
     fails(lambda: admin.sql("GRANT SELECT ON SCHEMA rg TO bob"), "Ranger")
 
 
-def access_deny_roles_and_owners():
+def allow_and_deny_policies_apply_to_users_roles_and_owners():
     serve()
     alice.sql("""CREATE TABLE rg.pay USING parquet AS SELECT * FROM VALUES
         (1, 'eu', 'Ab-123456', -987654, DATE '2026-12-30', 1.5D, 'SECRET'), (2, 'SECRET', 'x', 0, NULL, 0D, 'SECRET') v(id, region, ssn, n, day, rate, note)""")
@@ -106,7 +106,7 @@ def access_deny_roles_and_owners():
         denied(lambda: bob.sql("TRUNCATE TABLE rg.pay"), "ranger-4")
 
 
-def filters_and_masks():
+def row_filters_and_column_masks_apply_to_restricted_users():
     masks = [mask(11, "ssn", "MASK_SHOW_LAST_4"), mask(12, "n", "MASK"), mask(13, "day", "MASK_DATE_SHOW_YEAR"), mask(14, "note", "MASK_NULL")]
     serve(READ, row_filter(10, "region = 'eu'"), *masks, mask(15, "rate", "CUSTOM", "floor({col})"))
     equal(bob.sql("SELECT * FROM rg.pay WHERE assert_true(id = 1, region) IS NULL"), [[1, "eu", "xx-xx3456", -111111, "2026-01-01", 1.0, None]])
@@ -115,7 +115,7 @@ def filters_and_masks():
     equal(alice.sql("SELECT max(note) FROM rg.pay"), [["SECRET"]])
 
 
-def the_other_masks():
+def built_in_mask_types_return_the_expected_values():
     sha = "SELECT sha2('Ab-123456', 256)"
     for type, text, number in [("MASK", "Xx-nnnnnn", -111111), ("MASK_SHOW_FIRST_4", "Ab-1xxxxx", -987611), ("MASK_SHOW_LAST_4", "xx-xx3456", -117654),
                                ("MASK_NONE", "Ab-123456", -987654)]:
@@ -142,7 +142,7 @@ def altering_and_replacing_need_their_access_types():
     equal(bob.sql("SELECT count(*) FROM rg.made_table"), [[3]])
 
 
-def what_libra_cannot_evaluate_is_refused():
+def an_unsupported_ranger_policy_denies_access():
     past = [{"startTime": "2001/01/01 00:00:00", "endTime": "2002/01/01 00:00:00", "timeZone": "UTC"}]
     for policies, words in [
         ([READ, mask(11, "rate", "MASK_HASH")], "cannot translate the mask MASK_HASH"),
@@ -173,7 +173,7 @@ def a_policy_on_a_tag_denies():
     denied(lambda: bob.sql("SELECT note FROM rg.pay"), "ranger-20")
 
 
-def the_last_copy_holds_while_ranger_is_down():
+def cached_policies_apply_while_ranger_is_down():
     serve(READ, row_filter(10, "id = 1"))
     served.update(isUp=False, policies=[])
     await_polls(2)
@@ -182,12 +182,12 @@ def the_last_copy_holds_while_ranger_is_down():
 
 server = ThreadingHTTPServer(("127.0.0.1", ORDER["port"]), StandIn)
 threading.Thread(target=server.serve_forever, daemon=True).start()
-FIRST = [without_a_copy_nothing_is_allowed, access_deny_roles_and_owners, filters_and_masks, what_libra_cannot_evaluate_is_refused]
+FIRST = [access_is_denied_until_ranger_policies_are_downloaded, allow_and_deny_policies_apply_to_users_roles_and_owners, row_filters_and_column_masks_apply_to_restricted_users, an_unsupported_ranger_policy_denies_access]
 MORE = [
-    the_other_masks,
+    built_in_mask_types_return_the_expected_values,
     altering_and_replacing_need_their_access_types,
     views_have_their_owners_access_and_their_readers_filter,
     a_policy_on_a_tag_denies,
-    the_last_copy_holds_while_ranger_is_down,
+    cached_policies_apply_while_ranger_is_down,
 ]
 run_cases(FIRST if IS_SHORT else FIRST + MORE)

@@ -102,7 +102,7 @@ def both_users_insert_into_one_table():
     assert ("Owner", "alice", "") in bob("DESCRIBE EXTENDED common")
 
 
-def a_table_that_hdfs_closes_stays_unchanged():
+def a_write_without_hdfs_permission_fails_and_changes_no_rows():
     alice("CREATE TABLE closed USING parquet AS SELECT 1 AS id")
     hdfs("warehouse/closed", "SETPERMISSION", permission=755)
     for verb in ("INTO", "OVERWRITE"):
@@ -111,7 +111,7 @@ def a_table_that_hdfs_closes_stays_unchanged():
     equal(alice("SELECT * FROM closed"), [(1,)])
 
 
-def users_share_no_result_and_get_no_exact_coordinator_hit():
+def cached_results_are_not_shared_between_users():
     alice("CREATE TABLE report USING parquet AS SELECT 7 AS id")
     call("admin", "PUT", "pools/stale", {"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "maxStalenessSeconds": 600})
     query = "SELECT sum(id) FROM report"
@@ -124,7 +124,7 @@ def users_share_no_result_and_get_no_exact_coordinator_hit():
     fails(lambda: bob(query), "Permission denied: user=bob")
 
 
-def hadoop_decides_for_whom_libra_acts():
+def hadoop_proxy_user_rules_limit_impersonation():
     for user, words in [("mallory", "hadoop.proxyuser.libra.users"), ("alice@LIBRA.TEST", "not a valid Hadoop user name")]:
         add_user(user)
         fails(lambda: rest(user)("SELECT 1"), words)
@@ -170,7 +170,7 @@ def libra_kills_a_driver_that_hangs():
     fails(lambda: bob("SELECT 1"), "its user was disabled")
 
 
-def long_work_begins():
+def a_long_running_batch_stream_and_statement_start():
     """Each piece of work needs HDFS and the metastore again when the file `go` exists, or each few seconds."""
     create_common_table("late")
     batch = submit_program("alice", f"""
@@ -222,7 +222,7 @@ def a_stream_outlives_its_first_tokens():
     equal(len(set(later)), 1, f"rows, distinct rows and expected rows are {later}")
 
 
-def a_late_executor_gets_tokens():
+def a_replacement_executor_gets_delegation_tokens():
     if ORDER["on"] != "local":
         executor = process_of("alice", "range(1)")
         os.kill(executor, signal.SIGKILL)
@@ -259,21 +259,21 @@ GROUPS = {
     "directories": [
         each_user_reads_only_their_own_private_directory,
         both_users_insert_into_one_table,
-        a_table_that_hdfs_closes_stays_unchanged,
-        users_share_no_result_and_get_no_exact_coordinator_hit,
-        hadoop_decides_for_whom_libra_acts,
+        a_write_without_hdfs_permission_fails_and_changes_no_rows,
+        cached_results_are_not_shared_between_users,
+        hadoop_proxy_user_rules_limit_impersonation,
     ],
     "drivers": [
         a_batch_runs_as_its_user_and_has_no_ticket,
         each_user_keeps_secrets_across_the_death_of_their_server,
         libra_kills_a_driver_that_hangs,
     ],
-    "begin": [long_work_begins, only_the_admitted_driver_gets_tokens],
+    "begin": [a_long_running_batch_stream_and_statement_start, only_the_admitted_driver_gets_tokens],
     "end": [
         the_first_tokens_have_expired,
         a_statement_and_a_batch_outlive_their_first_tokens,
         a_stream_outlives_its_first_tokens,
-        a_late_executor_gets_tokens,
+        a_replacement_executor_gets_delegation_tokens,
         no_token_is_in_a_log_a_backup_or_the_settings,
     ],
 }

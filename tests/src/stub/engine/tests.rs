@@ -62,7 +62,7 @@ fn run(engine: &mut Engine, now: Millis, id: &str, sql: &str) -> Result<Vec<Kind
 }
 
 #[test]
-fn a_released_id_is_remembered_for_as_long_as_it_is_asked_for() {
+fn each_retry_extends_the_retention_of_a_released_operation_id() {
     let mut engine = engine(|settings| settings.operation_memory_ms = 1_000);
     run(&mut engine, 0, OPERATION, "SELECT 1").unwrap();
     let all = Release::ReleaseAll(ReleaseAll {});
@@ -79,7 +79,7 @@ fn a_released_id_is_remembered_for_as_long_as_it_is_asked_for() {
 }
 
 #[test]
-fn the_ledger_knows_when_a_statement_ended_even_if_nobody_looked() {
+fn the_ledger_records_the_exact_end_time_despite_a_late_read() {
     let mut engine = engine(|_| {});
     let sql = "/* stub: rows=30 batch_rows=10 delay_ms=100 batch_delay_ms=50 */ SELECT 1";
     let attached = engine.execute(1_000, request(OPERATION, sql)).unwrap();
@@ -105,7 +105,7 @@ fn the_ledger_knows_when_a_statement_ended_even_if_nobody_looked() {
 }
 
 #[test]
-fn a_bad_directive_is_refused_with_what_is_allowed() {
+fn an_invalid_directive_is_rejected() {
     for bad in ["/* stub: rowz=1 */ SELECT 1", "/* stub: rows=x */ SELECT 1"] {
         let mut engine = engine(|_| {});
         assert_eq!(

@@ -129,17 +129,14 @@ async fn long_real_python_programs_run_as_with_spark_submit() -> Result<()> {
     spark.until_empty(TIME_LIMIT).await
 }
 
-/// Starts a Spark server that caches the file lists of its managed tables. It must not cache those of the batch's external table.
+/// Starts a Spark server that can cache file lists. It must not cache those of the batch's external table.
 async fn start_reader() -> Result<SparkServer> {
-    let reader = SparkServer::builder().with_plugin();
-    reader
-        .start()
-        .await
+    SparkServer::builder().with_plugin().start().await
 }
 
 /// Runs two programs with all kinds of files. One writes a table that the reader has read, and the other one fails.
 async fn run_python_programs(cluster: &Cluster, reader: &SparkServer) -> Result<()> {
-    let reader = Libra::on(&reader.address()).start().await?;
+    let reader = Libra::on(&reader.address()).set("libra.tables.writers", "plugin").start().await?;
 
     let directory = tempfile::tempdir()?;
     let table = directory.path().join("numbers").display().to_string();
@@ -211,7 +208,7 @@ async fn run_python_programs(cluster: &Cluster, reader: &SparkServer) -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_programs_run_once_through_a_lost_submission_and_kills_of_driver_and_leader()
+async fn real_programs_run_once_despite_a_lost_response_and_driver_and_leader_kills()
 -> Result<()> {
     let program = Program::compile()?;
     let spark = Standalone::start(8, 8).await?;

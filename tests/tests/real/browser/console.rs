@@ -36,7 +36,7 @@ async fn long_real_a_statement_shows_its_times_and_profile() -> Result<()> {
 }
 
 #[tokio::test]
-async fn real_progress_is_live_and_typed_text_stays() -> Result<()> {
+async fn real_live_progress_updates_preserve_typed_text() -> Result<()> {
     browse_with_one_slot("console", "progress_is_live").await
 }
 
@@ -56,7 +56,7 @@ async fn long_real_the_theme_follows_the_system_and_the_button() -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_real_batches_of_libra_submit_are_read_and_cancelled() -> Result<()> {
+async fn long_real_the_console_shows_and_cancels_submitted_batches() -> Result<()> {
     const FAILING: &str =
         "import sys, traceback\ntry: 1 / 0\nexcept Exception: traceback.print_exc()\nsys.exit(7)";
     const SLEEPING: &str = "import time\nprint('at work', flush=True)\ntime.sleep(300)";
@@ -103,6 +103,6 @@ async fn check_console_with_login(function: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_real_admins_open_sparks_own_page() -> Result<()> {
+async fn long_real_admins_can_open_the_spark_ui() -> Result<()> {
     check_console_with_login("sparks_own_page").await
 }

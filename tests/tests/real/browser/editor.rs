@@ -17,7 +17,7 @@ async fn real_sql_runs_in_the_browser_and_is_downloaded_without_running_again() 
 }
 
 #[tokio::test]
-async fn real_names_are_completed_while_others_have_all_slots() -> Result<()> {
+async fn real_autocompletion_works_while_all_slots_are_busy() -> Result<()> {
     browse_with_one_slot("editor", "names_are_completed_while_others_run").await
 }
 

@@ -23,7 +23,7 @@ async fn until_token_accepted(apis: &[Api]) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_token_opens_all_nodes_until_the_logout() -> Result<()> {
+async fn a_token_login_is_valid_on_all_nodes_until_logout() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub)
         .set("libra.security.authentication", "token")
@@ -36,7 +36,7 @@ async fn a_token_opens_all_nodes_until_the_logout() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn single_sign_on_opens_all_nodes_until_the_logout() -> Result<()> {
+async fn single_sign_on_is_valid_on_all_nodes_until_logout() -> Result<()> {
     let stub = stub().await?;
     let provider = IdentityProvider::start(free_port()?).await?;
     let cluster = three_nodes(&stub)
@@ -51,7 +51,7 @@ async fn single_sign_on_opens_all_nodes_until_the_logout() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_over_tls_a_certificate_needs_no_login() -> Result<()> {
+async fn long_a_client_certificate_authenticates_without_the_login_page() -> Result<()> {
     let (stub, certificates) = (stub().await?, Certificates::new(&["alice"]).await?);
     let node = Libra::on(stub.connection_string())
         .set("libra.security.authentication", "token,certificate")

@@ -53,7 +53,7 @@ fn has_replaced_files(table: &Path) -> Result<bool> {
 }
 
 #[tokio::test]
-async fn long_real_a_table_with_an_incomplete_commit_is_refused_until_its_lock_is_released() -> Result<()> {
+async fn long_real_an_incomplete_commit_blocks_its_table_until_the_lock_is_released() -> Result<()> {
     let (classes, mut metastore) = (compile_file_system()?, Metastore::start().await?);
     let start = || on_file_system(metastore.spark(SparkServer::builder()), &classes).start();
     let (mut dying, other) = tokio::try_join!(start(), start())?;
@@ -61,7 +61,7 @@ async fn long_real_a_table_with_an_incomplete_commit_is_refused_until_its_lock_i
         dying.address(),
         Path::new(&metastore.warehouse()).join("pay"),
     );
-    let node = Libra::on(&dead).start().await?;
+    let node = Libra::on(&dead).set("libra.tables.writers", "plugin").start().await?;
     let api = &node.api;
     let write = begin_slow_commit(api, &directory).await?;
     dying.kill()?;
@@ -127,7 +127,7 @@ async fn long_real_a_table_with_an_incomplete_commit_is_refused_until_its_lock_i
 }
 
 #[tokio::test]
-async fn long_real_a_launched_server_that_dies_in_a_commit_needs_no_operator() -> Result<()> {
+async fn long_real_a_table_is_unlocked_when_its_launched_server_dies_in_a_commit() -> Result<()> {
     let (classes, metastore) = (compile_file_system()?, Metastore::start().await?);
     let conf = json!({
         "spark.driver.extraClassPath": classes.path(),

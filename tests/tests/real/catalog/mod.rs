@@ -25,7 +25,7 @@ const LAUNCH_LIMIT: Duration = Duration::from_secs(300);
 const CASES: &str = "real/catalog/tables.py";
 
 #[tokio::test]
-async fn long_real_servers_share_tables_lose_no_rows_and_outlive_their_metastore() -> Result<()> {
+async fn long_real_servers_share_tables_without_row_loss_and_survive_a_metastore_outage() -> Result<()> {
     let (classes, mut metastore) = (compile_file_system()?, Metastore::start().await?);
     let start = || server(&metastore, &classes).start();
     let (one, other) = tokio::try_join!(start(), start())?;

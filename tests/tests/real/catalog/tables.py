@@ -57,6 +57,11 @@ def case(*groups):
     return add
 
 
+def table_writers():
+    settings = Rest(REST).call("GET", "settings")["settings"]
+    return next(it["value"] for it in settings if it["name"] == "tables.writers")
+
+
 def server_of(session):
     return session.conf.get("spark.connect.grpc.binding.port")
 
@@ -156,7 +161,7 @@ def an_overwrite_keeps_its_rows_with_version_2_of_the_committer(it):
 
 
 @case("own_committer")
-def an_overwrite_with_another_committer_takes_nothing_of_a_dead_job(it):
+def an_overwrite_with_a_custom_committer_ignores_files_of_a_crashed_job(it):
     add_file(it.directory, 8)
     add_file(it.directory / "_temporary/0/task_202601010000_0001_m_000009", 9)
     it.ana.sql("SET spark.sql.parquet.output.committer.class=SlowFileSystem$OwnCommitter")
@@ -190,7 +195,7 @@ def an_overwrite_of_a_link_leaves_the_directory_that_it_points_to(it):
 
 
 @case("as_in_plain_spark")
-def a_table_leaves_nothing_among_other_peoples_directories(it):
+def an_external_table_creates_no_files_in_its_parent_directory(it):
     ana, table, lake = it.ana, it.table, it.directory
     add_file(lake / "day=1", 1)
     add_file(lake / "day=2", 2)
@@ -202,7 +207,7 @@ def a_table_leaves_nothing_among_other_peoples_directories(it):
 
 
 @case("as_in_plain_spark")
-def a_glob_reads_the_tables_of_a_schema_and_a_dropped_table_leaves_nothing(it):
+def a_managed_table_leaves_no_extra_files_in_its_schema_directory(it):
     ana, schema = it.ana, it.table
     ana.sql(f"CREATE SCHEMA {schema} LOCATION '{it.directory}/schema'")
     ana.sql(f"CREATE TABLE {schema}.one USING parquet AS SELECT 1L AS id")
@@ -236,7 +241,7 @@ def a_new_table_never_deletes_files_of_others(it):
 
 
 @case("as_in_plain_spark")
-def a_frame_whose_directory_is_gone_has_its_cached_rows_or_fails(it):
+def a_dataframe_on_a_missing_directory_fails_unless_cached(it):
     add_file(it.directory / "landing", 1, 2)
     frame = it.ana.read.parquet(str(it.directory / "landing"))
     frame.createOrReplaceTempView("landed")
@@ -252,7 +257,7 @@ def a_frame_whose_directory_is_gone_has_its_cached_rows_or_fails(it):
 
 
 @case("with_the_plug_in", "short")
-def sparks_own_commit_protocol_is_ignored_with_a_note(it):
+def setting_sparks_default_commit_protocol_is_ignored_with_a_warning(it):
     ana, table = it.ana, it.table
     assert ana.sql(f"SET {PROTOCOL}={SPARKS_PROTOCOL}").first().value.startswith("ignored: ")
     with warnings.catch_warnings(record=True) as notes:
@@ -331,7 +336,7 @@ def each_kind_of_view_shows_what_another_server_writes(it):
 
 
 @case("with_the_plug_in")
-def kept_frames_and_subqueries_of_views_show_new_rows(it):
+def existing_dataframes_and_their_views_return_new_rows(it):
     it.ana.range(10).write.saveAsTable(it.table)
     frames = [it.ben.read.parquet(str(location(it.ben, it.table))), it.ben.table(it.table)]
     for number, frame in enumerate(frames):
@@ -357,7 +362,7 @@ def a_table_shows_what_a_stream_of_another_server_writes(it):
 
 
 @case("with_the_plug_in", "short")
-def a_cached_view_with_current_user_shows_nobody_the_rows_of_others(it):
+def a_cached_view_with_current_user_leaks_no_rows_between_users(it):
     ana, table, view = it.ana, it.table, f"{it.table}_mine"
     eve = open_session("eve", lambda it: server_of(it) == server_of(ana))
     ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 'ana' AS owner, 1 AS id")
@@ -425,7 +430,7 @@ def refresh_table_shows_a_copied_file_to_everybody(it):
     directory = location(ana, table)
     equal(read_often(ben, table), [1], "at first")
     add_file(directory, 2)
-    if ben.conf.get("spark.libra.allWritersUsePlugin") == "true":
+    if table_writers() != "any":
         equal(ids(ben, table), [1], "the list that Ben keeps")
     ana.sql(f"REFRESH TABLE {table}")
     equal(read_often(ben, table), [1, 2], "after REFRESH TABLE")
@@ -435,6 +440,31 @@ def refresh_table_shows_a_copied_file_to_everybody(it):
     add_file(directory, 4)
     ana.sql(f"REFRESH '{directory}'")
     equal(ids(ben, table), [1, 2, 3, 4], "after REFRESH of the directory")
+
+
+@case("with_the_plug_in", "short")
+def a_change_of_tables_writers_takes_effect_in_open_sessions(it):
+    def declare(writers):
+        Rest(REST).call("PATCH", "settings", {"tables.writers": writers})
+
+    before, ben, table = table_writers(), it.ben, it.table
+    it.ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 1L AS id")
+    directory = location(it.ana, table)
+    try:
+        declare("plugin")
+        read_often(ben, table)
+        declare("any")
+        add_file(directory, 2)
+        equal(ids(ben, table), [1, 2], "with `any`")
+        declare("plugin")
+        read_often(ben, table)
+        add_file(directory, 3)
+        equal(ids(ben, table), [1, 2], "the list that Ben keeps")
+        declare("any")
+        declare("plugin")
+        equal(ids(ben, table), [1, 2, 3], "after a period with `any` in which Ben read nothing")
+    finally:
+        declare(before)
 
 
 @case("with_the_plug_in")
@@ -460,7 +490,7 @@ def writes_to_a_partition_outside_of_its_table_are_seen(it):
 
 
 @case("with_the_plug_in")
-def rows_of_hives_writer_are_seen_by_a_user_who_reads_meanwhile(it):
+def hive_serde_writes_are_visible_to_a_concurrent_reader(it):
     ana, ben, table = it.ana, it.ben, it.table
     ana.sql("SET spark.sql.hive.convertMetastoreParquet=false")
     ana.sql(f"CREATE TABLE {table} (id BIGINT) STORED AS parquet")
@@ -490,7 +520,7 @@ def a_replaced_function_has_its_new_body_for_everybody(it):
 
 
 @case("with_the_plug_in")
-def new_columns_and_files_are_seen_through_identifier_and_the_second_reader(it):
+def identifier_clauses_see_new_columns_and_v2_readers_see_new_files(it):
     ana, ben, table = it.ana, it.ben, it.table
     ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 1L AS id")
     read_often(ben, table)
@@ -624,7 +654,7 @@ def during_insert(it, head, other):
 
 
 @case("with_the_plug_in", "short")
-def an_insert_that_succeeds_beside_ddl_has_its_rows_in_the_table(it):
+def a_successful_insert_during_a_rename_loses_no_rows(it):
     ana, table = it.ana, it.table
     ana.sql(f"CREATE TABLE {table} (id BIGINT) USING parquet")
     error = during_insert(it, f"INSERT INTO {table}", f"ALTER TABLE {table} RENAME TO {table}_new")
@@ -664,7 +694,7 @@ def an_insert_after_a_read_keeps_the_buckets_of_a_hive_table(it):
 
 
 @case("with_the_plug_in")
-def a_view_of_another_schema_follows_its_table(it):
+def a_view_in_another_schema_reads_its_tables_new_location(it):
     ana, ben, schema = it.ana, it.ben, it.table
     for text in [f"CREATE SCHEMA {schema}", f"USE {schema}", "CREATE TABLE t USING parquet AS SELECT 1L AS id"]:
         ana.sql(text)
@@ -676,7 +706,7 @@ def a_view_of_another_schema_follows_its_table(it):
 
 
 @case("with_the_plug_in", "short")
-def a_view_of_a_directory_with_other_partition_columns_fails(it):
+def a_view_on_a_directory_fails_after_its_partition_columns_change(it):
     def view_after_change(before, after, schema="id BIGINT"):
         directory = it.directory / uuid.uuid4().hex
         add_file(directory / before, 1)
@@ -709,7 +739,7 @@ def a_directory_can_have_a_colon_in_its_name(it):
 
 
 @case("with_the_plug_in", "short")
-def what_a_server_leaves_when_it_dies_in_its_commit_blocks_no_repetition(it):
+def leftover_files_of_a_crashed_commit_do_not_block_a_retry(it):
     ana, table = it.ana, it.table
     # The hash of this job's id, in Java, is the number of its directory.
     job = "0f8fad5b-d9cb-469f-a165-70867728950e"
@@ -759,7 +789,7 @@ def published(directory):
 
 
 @case("mostly_waiting")
-def two_overwrites_leave_the_rows_of_one_although_a_commit_takes_60_s(it):
+def concurrent_overwrites_are_serialized_even_if_a_commit_takes_60_s(it):
     def race(directory, overwrite):
         with ThreadPoolExecutor(1) as thread:
             first = thread.submit(overwrite, it.ana, range(60))

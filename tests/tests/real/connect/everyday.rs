@@ -17,17 +17,17 @@ async fn everyday(version: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_real_pyspark_4_0() -> Result<()> {
+async fn long_real_common_operations_work_with_pyspark_4_0() -> Result<()> {
     everyday("4.0").await
 }
 
 #[tokio::test]
-async fn long_real_pyspark_4_2() -> Result<()> {
+async fn long_real_common_operations_work_with_pyspark_4_2() -> Result<()> {
     everyday("4.2").await
 }
 
 #[tokio::test]
-async fn real_pyspark_4_3() -> Result<()> {
+async fn real_common_operations_work_with_pyspark_4_3() -> Result<()> {
     everyday("4.3").await
 }
 

@@ -27,7 +27,7 @@ async fn start_with_notebook(builder: ClusterBuilder) -> Result<(Cluster, Notebo
 }
 
 #[tokio::test]
-async fn real_a_query_and_a_write_go_on_when_their_coordinator_is_killed() -> Result<()> {
+async fn real_a_query_and_a_write_continue_after_their_coordinator_is_killed() -> Result<()> {
     let spark = SharedSpark::find()?;
     let (mut cluster, mut reader) = start_with_notebook(Cluster::on(&spark.address)).await?;
     let mut writer = Notebook::at_any(&cluster, &[1, 2, 3])?;
@@ -52,7 +52,7 @@ async fn real_a_query_and_a_write_go_on_when_their_coordinator_is_killed() -> Re
 }
 
 #[tokio::test]
-async fn long_real_a_query_goes_on_after_a_pause_of_spark_has_broken_its_connection() -> Result<()>
+async fn long_real_a_query_continues_after_a_spark_pause_breaks_its_connection() -> Result<()>
 {
     let spark = SparkServer::builder().with_plugin().start().await?;
     let (_cluster, mut notebook) = start_with_notebook(Cluster::on(&spark.address())).await?;
@@ -69,7 +69,7 @@ async fn long_real_a_query_goes_on_after_a_pause_of_spark_has_broken_its_connect
 }
 
 #[tokio::test]
-async fn real_a_download_goes_on_when_its_coordinator_is_killed() -> Result<()> {
+async fn real_a_download_continues_after_its_coordinator_is_killed() -> Result<()> {
     let spark = SharedSpark::find()?;
     let (mut cluster, mut notebook) = start_with_notebook(Cluster::on(&spark.address)).await?;
     let marker = Marker::new();
@@ -95,7 +95,7 @@ async fn real_a_download_goes_on_when_its_coordinator_is_killed() -> Result<()> 
 }
 
 #[tokio::test]
-async fn real_a_query_that_waits_goes_on_when_its_coordinator_is_killed() -> Result<()> {
+async fn real_a_queued_query_runs_after_its_coordinator_is_killed() -> Result<()> {
     let spark = SharedSpark::find()?;
     let builder = Cluster::on(&spark.address).set("libra.scheduler.slots", 1);
     let (mut cluster, mut notebook) = start_with_notebook(builder).await?;

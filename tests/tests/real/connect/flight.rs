@@ -59,7 +59,7 @@ fn resident_mb(libra: &Libra) -> Result<f64> {
 }
 
 #[tokio::test]
-async fn long_real_flight_reads_five_million_rows_and_the_coordinator_does_not_grow() -> Result<()>
+async fn long_real_flight_streams_five_million_rows_with_bounded_coordinator_memory() -> Result<()>
 {
     let (_, libra) = coordinator().await?;
     let (whole, begun) = (Marker::new(), Marker::new());
@@ -92,7 +92,7 @@ async fn long_real_flight_reads_five_million_rows_and_the_coordinator_does_not_g
 }
 
 #[tokio::test]
-async fn long_real_flight_serves_databases_and_data_frames() -> Result<()> {
+async fn long_real_database_and_data_frame_clients_work_over_flight() -> Result<()> {
     let (_, libra) = coordinator().await?;
     let marker = Marker::new();
     let table = format!("flight_{marker}");
@@ -173,7 +173,7 @@ async fn long_real_a_flight_result_is_read_elsewhere_when_its_coordinator_is_kil
 }
 
 #[tokio::test]
-async fn real_a_flight_query_ends_with_its_client() -> Result<()> {
+async fn real_a_flight_query_is_cancelled_when_its_client_is_killed() -> Result<()> {
     let (_, libra) = coordinator().await?;
     let (abandoned, cancelled) = (Marker::new(), Marker::new());
     let waiting = |marker: Marker| script("waiting", &libra, &[&marker.sleeping(FOR_EVER_MS)]);

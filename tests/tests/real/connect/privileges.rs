@@ -13,7 +13,7 @@ use crate::common::start_with_tls;
 const CURRENT_USER: &str = "spark.sql('SELECT current_user()').first()[0]";
 
 #[tokio::test]
-async fn real_a_token_says_who_the_client_is_and_opens_its_pools() -> Result<()> {
+async fn real_a_token_determines_the_user_and_the_allowed_pools() -> Result<()> {
     let certificates = Certificates::new(&[]).await?;
     let node = Libra::on(&SharedSpark::find()?.address)
         .with_logins()

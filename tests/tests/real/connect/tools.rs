@@ -28,7 +28,7 @@ async fn run_with_token(node: &Libra, token: &str, script: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_real_database_tools_go_on_when_a_coordinator_is_killed() -> Result<()> {
+async fn long_real_database_tools_keep_working_after_a_coordinator_is_killed() -> Result<()> {
     let spark = SharedSpark::find()?;
     let cluster = Cluster::on(&spark.address)
         .set("libra.security.authentication", "token")
@@ -84,7 +84,7 @@ async fn long_real_database_tools_go_on_when_a_coordinator_is_killed() -> Result
 }
 
 #[tokio::test]
-async fn long_real_superset_acts_for_its_users_without_an_administrators_token() -> Result<()> {
+async fn long_real_superset_impersonates_users_without_an_admin_token() -> Result<()> {
     let spark = SparkServer::builder().with_plugin().start().await?;
     let node = Libra::on(&spark.address())
         .with_logins()

@@ -146,7 +146,7 @@ async fn a_server_gets_its_pod_and_its_settings_without_spark_submit() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_spark_submit_asks_for_the_pod_if_a_setting_needs_it() -> Result<()> {
+async fn long_real_spark_submit_creates_the_pod_if_a_setting_requires_it() -> Result<()> {
     let home = std::env::var("SPARK_HOME").context("SPARK_HOME is not set")?;
     let kubernetes = Kubernetes::default();
     let conf = json!({"spark.kubernetes.driver.service.label.team": "etl"});

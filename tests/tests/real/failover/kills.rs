@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::common::{TIME_LIMIT, finish, run_in};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_a_statement_outlives_the_owner_of_its_session() -> Result<()> {
+async fn real_a_running_statement_continues_after_its_owner_node_is_killed() -> Result<()> {
     let spark = SharedSpark::find()?;
     let cluster = Cluster::on(&spark.address).isolated(40);
     let mut cluster = cluster.start().await?;

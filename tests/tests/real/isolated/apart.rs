@@ -9,7 +9,7 @@ use super::{isolated, logged_once, until_state};
 use crate::common::{TIME_LIMIT, create_session, run_in};
 
 #[tokio::test]
-async fn real_alice_and_bob_have_views_and_settings_of_their_own() -> Result<()> {
+async fn real_each_session_has_its_own_views_and_settings() -> Result<()> {
     let libra = isolated()?.start().await?;
     let api = &libra.api;
     let users = ["user-alice", "user-bob"];

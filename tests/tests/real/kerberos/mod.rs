@@ -74,7 +74,7 @@ async fn long_pyhive_and_impyla_log_in_and_pyspark_gets_a_token() -> Result<()> 
 }
 
 #[tokio::test]
-async fn long_airflow_acts_for_the_users_in_its_list() -> Result<()> {
+async fn long_airflow_impersonates_its_allowed_users() -> Result<()> {
     run("LIBRA_TEST_AIRFLOW", "airflow", "airflow", "auth").await
 }
 

@@ -25,7 +25,7 @@ def creator_owns_jdbc_table_until_reassign_owned():
     bob("DROP TABLE db.hr.pay")
 
 
-def failed_jdbc_overwrite_is_unknown_and_doctor_says_so():
+def a_failed_jdbc_overwrite_reports_an_unknown_outcome():
     alice("BEGIN CREATE TABLE db.hr.kept (n INT); INSERT INTO db.hr.kept VALUES (1); END")
     equal(api("alice").run("CREATE TABLE db.hr.kept (n INT)")["written"], "no")
     equal(api("alice").run("INSERT OVERWRITE db.hr.kept SELECT int(raise_error('no' || id)) FROM range(1)")["written"], "unknown")
@@ -60,7 +60,7 @@ def iceberg_view_reads_with_owners_privileges():
 run_cases([
     create_schemas,
     creator_owns_jdbc_table_until_reassign_owned,
-    failed_jdbc_overwrite_is_unknown_and_doctor_says_so,
+    a_failed_jdbc_overwrite_reports_an_unknown_outcome,
     command_line_keeps_case_and_uses_default_catalog,
     iceberg_view_reads_with_owners_privileges,
 ])

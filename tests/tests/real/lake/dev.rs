@@ -104,7 +104,7 @@ async fn long_real_sessions_and_batches_have_iceberg_tables_in_a_bucket() -> Res
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_a_view_of_a_delta_table_outlives_a_night_without_servers() -> Result<()> {
+async fn long_real_a_view_of_a_delta_table_survives_scaling_to_zero() -> Result<()> {
     let (store, directory) = (ObjectStore::start().await?, tempfile::tempdir()?);
     Box::pin(use_tables(directory.path(), &store, "delta", true)).await
 }

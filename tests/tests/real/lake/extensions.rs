@@ -20,7 +20,7 @@ async fn check(lake: &Lake, spark: SparkBuilder, take_over: &str) -> Result<()> 
 }
 
 #[tokio::test]
-async fn long_real_a_write_that_an_extension_takes_over_is_never_repeated() -> Result<()> {
+async fn long_real_a_write_committed_by_an_extension_is_never_repeated() -> Result<()> {
     let classes = tempfile::tempdir()?;
     let home = std::env::var("SPARK_HOME").context("SPARK_HOME is not set")?;
     let compiled = Command::new("javac")
@@ -40,7 +40,7 @@ async fn long_real_a_write_that_an_extension_takes_over_is_never_repeated() -> R
 }
 
 #[tokio::test]
-async fn long_real_a_write_that_comet_takes_over_is_never_repeated() -> Result<()> {
+async fn long_real_a_write_committed_by_comet_is_never_repeated() -> Result<()> {
     let jar = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/jar.sh"))
         .arg(COMET)
         .stderr(Stdio::inherit())

@@ -62,7 +62,7 @@ def pipelines_run_as_their_user(using):
             equal(SQL[user](f"SELECT * FROM {schema(user, using)}.{table}"), [(1, user)], table)
 
 
-def iceberg_takes_the_properties_of_a_new_table_only_at_its_creation():
+def iceberg_rejects_reserved_properties_after_table_creation():
     """`NewTableOwners.java` relies on this."""
     table = f"{schema('alice', 'iceberg')}.mv"
     fails(lambda: SQL["alice"](f"ALTER TABLE {table} SET TBLPROPERTIES ('note' = 'x', 'identifier-fields' = '[]')"), "reserved")
@@ -109,4 +109,4 @@ def failed_writes_have_written_nothing(using):
 for using in CATALOGS:
     create_sources(using)
 CASES = (pipelines_run_as_their_user, streams_run_as_their_user, failed_writes_have_written_nothing)
-run_cases([*product(CASES, CATALOGS), (iceberg_takes_the_properties_of_a_new_table_only_at_its_creation,)])
+run_cases([*product(CASES, CATALOGS), (iceberg_rejects_reserved_properties_after_table_creation,)])

@@ -29,11 +29,11 @@ async fn start_with_authorization(node: LibraBuilder) -> Result<(Libra, String)>
 }
 
 #[tokio::test]
-async fn real_delta_and_iceberg_on_s3a_have_privileges_policies_exact_cancels_and_recovered_commits()
+async fn real_authorization_cancels_and_commit_recovery_work_on_delta_and_iceberg()
 -> Result<()> {
     let lake = Lake::start().await?;
     let mut spark = policies::with_ranger(quick_spark(&lake))?.start().await?;
-    let (node, tokens) = start_with_authorization(Libra::on(&spark.address())).await?;
+    let (node, tokens) = start_with_authorization(Libra::on(&spark.address()).set("libra.tables.writers", "plugin")).await?;
     run_users("real/lake/privileges.py", &node, &[&tokens, "short"]).await?;
     policies::check_briefly(&node, &tokens, &["parquet", "delta", "iceberg"]).await?;
     drop(node);
@@ -45,7 +45,7 @@ async fn real_delta_and_iceberg_on_s3a_have_privileges_policies_exact_cancels_an
 }
 
 #[tokio::test]
-async fn long_real_commands_pipelines_and_streams_of_delta_and_iceberg_need_their_privileges()
+async fn long_real_commands_pipelines_and_streams_on_lake_tables_require_privileges()
 -> Result<()> {
     let lake = Lake::start().await?;
     let spark = quick_spark(&lake).start().await?;
@@ -56,7 +56,7 @@ async fn long_real_commands_pipelines_and_streams_of_delta_and_iceberg_need_thei
 }
 
 #[tokio::test]
-async fn long_real_privileges_hold_with_iceberg_in_the_place_of_sparks_catalog() -> Result<()> {
+async fn long_real_privileges_are_enforced_with_iceberg_as_the_session_catalog() -> Result<()> {
     let lake = Lake::start().await?;
     let extensions = "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions";
     let catalog = "org.apache.iceberg.spark.SparkSessionCatalog";
@@ -80,7 +80,7 @@ async fn long_real_two_servers_a_batch_and_dbt_share_tables() -> Result<()> {
     let (one, other) = tokio::try_join!(spark().start(), spark().start())?;
     let mut of_batches: BTreeMap<_, _> = lake.spark_settings().into_iter().collect();
     of_batches.insert("spark.driver.extraClassPath".to_owned(), lake.jars.clone());
-    let node = Libra::on(&format!("{},{}", one.address(), other.address()))
+    let node = Libra::on(&format!("{},{}", one.address(), other.address())).set("libra.tables.writers", "plugin")
         .set("spark.catalog.metastore", lake.metastore.uri())
         .set("spark.catalog.warehouse", "s3a://lake/warehouse")
         .set("spark.launch.master", "local[2]")

@@ -51,11 +51,11 @@ def flight_sql():
     equal(sorted(found), VISIBLE)
 
 
-def the_statement_of_thrift():
+def show_jdbc_metadata_lists_only_visible_tables():
     equal([row[:4] for row in bob('SHOW JDBC METADATA {"what": "tables", "schema": "listed%"}')], VISIBLE)
 
 
-def mcp_beside_deltas_parser():
+def mcp_tools_show_only_visible_tables_with_deltas_parser_installed():
     for schema in ["listed.eu", "ice.listed.eu"]:
         text = tool("bob", "tables", schema=schema)
         assert all(",".join(row) in text for row in VISIBLE) and "hidden" not in text, text
@@ -64,7 +64,7 @@ def mcp_beside_deltas_parser():
         assert expected in text, text
 
 
-def the_command_line_knows_the_catalogs_of_sessions():
+def the_cli_resolves_table_names_in_the_sessions_default_catalog():
     for table in ["Bonus", "bonus"]:
         admin(f"CREATE TABLE hr.{table} (id INT) USING iceberg")
     printed = shell("libra admin privileges grant SELECT hr.Bonus --to bob 2>&1")
@@ -75,7 +75,7 @@ def the_command_line_knows_the_catalogs_of_sessions():
     equal(tree("files", "hr"), [])
 
 
-def a_dead_catalog_is_reported_and_stops_nothing():
+def an_unreachable_catalog_is_reported_and_other_catalogs_still_work():
     def findings():
         return [line for line in shell("libra admin doctor || true").splitlines() if "cannot use the catalog" in line]
 
@@ -90,8 +90,8 @@ run_cases([
     create_objects,
     flight_sql,
     the_console,
-    the_statement_of_thrift,
-    mcp_beside_deltas_parser,
-    a_dead_catalog_is_reported_and_stops_nothing,
-    the_command_line_knows_the_catalogs_of_sessions,
+    show_jdbc_metadata_lists_only_visible_tables,
+    mcp_tools_show_only_visible_tables_with_deltas_parser_installed,
+    an_unreachable_catalog_is_reported_and_other_catalogs_still_work,
+    the_cli_resolves_table_names_in_the_sessions_default_catalog,
 ])

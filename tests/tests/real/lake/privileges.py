@@ -270,7 +270,7 @@ def a_replaced_table_keeps_its_owner_and_its_log_names_each_writer(schema, using
         equal(authors(t, using)[-1], "mine")
 
 
-def strangers_see_no_tables(schema):
+def a_user_without_privileges_sees_no_tables(schema):
     seen = {user: any(not row[2] for row in run(user, f"SHOW TABLES IN {schema}")) for user in ("alice", "bob")}
     equal(seen, {"alice": True, "bob": False})
 
@@ -293,7 +293,7 @@ def a_constraint_with_code_is_refused_when_rows_are_written():
     refused("alice", f"CREATE TABLE {HOME}.checked USING delta TBLPROPERTIES ({properties}) AS {ROWS}")
 
 
-def redirects_need_the_privilege_code(t):
+def delta_table_redirects_need_the_code_privilege(t):
     spark = session("alice")
     spark.conf.set("spark.databricks.delta.enableTableRedirectFeature", True)
     refused("alice", lambda _: spark.table(t).count())
@@ -327,7 +327,7 @@ def delta():
     yield from kinds("delta", of_all_formats(t, "delta"), of_both_formats(t), of_views(t), of_delta(t))
     yield a_replaced_table_keeps_its_owner_and_its_log_names_each_writer, HOME, "delta"
     yield (a_constraint_with_code_is_refused_when_rows_are_written,)
-    yield redirects_need_the_privilege_code, t
+    yield delta_table_redirects_need_the_code_privilege, t
     # The history must have this read too.
     run("admin", f"SELECT * FROM delta.`s3a://lake/warehouse/{SCHEMA}.db/orders`", [f"SELECT ON {t}"])
 
@@ -337,7 +337,7 @@ def iceberg():
     yield from kinds("iceberg", of_all_formats(t, "iceberg"), of_both_formats(t), of_iceberg(t))
     yield a_replaced_table_keeps_its_owner_and_its_log_names_each_writer, f"ice.{SCHEMA}", "iceberg"
     yield a_computed_name_of_a_procedure_is_refused, t
-    yield strangers_see_no_tables, f"ice.{SCHEMA}"
+    yield a_user_without_privileges_sees_no_tables, f"ice.{SCHEMA}"
 
 
 def iceberg_in_metastore():
@@ -360,7 +360,7 @@ def parquet():
         admin(f"CREATE SCHEMA {HOME}_local LOCATION 'file:{directory}'")
         admin(f"GRANT CREATE ON SCHEMA {HOME}_local TO alice")
         yield from kinds("parquet", of_all_formats(f"{HOME}_local.plain", "parquet"))
-        yield strangers_see_no_tables, f"{HOME}_local"
+        yield a_user_without_privileges_sees_no_tables, f"{HOME}_local"
 
 
 def short():
@@ -369,9 +369,9 @@ def short():
         both = of_all_formats(t, using) + of_both_formats(t)
         yield from kinds(using, [it for it in both if re.search("^SELECT|^INSERT OVERWRITE|TBLPROPERTIES|through a view", it[0])])
     yield a_constraint_with_code_is_refused_when_rows_are_written
-    yield redirects_need_the_privilege_code, f"{HOME}.orders"
+    yield delta_table_redirects_need_the_code_privilege, f"{HOME}.orders"
     yield a_computed_name_of_a_procedure_is_refused, f"ice.{SCHEMA}.orders"
-    yield strangers_see_no_tables, f"ice.{SCHEMA}"
+    yield a_user_without_privileges_sees_no_tables, f"ice.{SCHEMA}"
 
 
 def cases():

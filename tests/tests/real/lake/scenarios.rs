@@ -23,12 +23,12 @@ async fn finds_doubled_rows(options: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_real_lost_writes_are_doubled_without_the_gate() -> Result<()> {
+async fn long_real_disabling_the_write_gate_causes_duplicate_rows() -> Result<()> {
     finds_doubled_rows("--safety-off write-gate --only ^attack_1_").await
 }
 
 #[tokio::test]
-async fn long_real_a_late_commit_is_doubled_without_the_barrier() -> Result<()> {
+async fn long_real_disabling_the_commit_barrier_duplicates_a_late_commit() -> Result<()> {
     finds_doubled_rows("--safety-off commit-barrier --only ^attack_15_").await
 }
 

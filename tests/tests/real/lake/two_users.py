@@ -64,7 +64,7 @@ def a_result_is_cached_until_the_next_commit(using, writer):
         writer.sql(f"DELETE FROM {t} WHERE id = 1")
 
 
-def updates_at_the_same_time_count_only_if_they_succeed():
+def concurrent_updates_apply_exactly_once_or_fail_with_a_conflict():
     t = f"ice.{SCHEMA}.counter"
     alice(f"CREATE TABLE {t} USING iceberg AS SELECT 0 AS n")
 
@@ -145,7 +145,7 @@ def cases():
         create(writer, table, using)
         yield a_result_is_cached_until_the_next_commit, using, writer
         yield a_reader_sees_each_write_of_the_other_server, using, writer, reader
-    yield (updates_at_the_same_time_count_only_if_they_succeed,)
+    yield (concurrent_updates_apply_exactly_once_or_fail_with_a_conflict,)
     yield (a_batch_is_in_the_history_and_in_the_logs_of_its_tables,)
     yield a_session_moves_with_its_views, writer, reader
 

@@ -9,14 +9,14 @@ use crate::privileges::{launching_node, run_with_logins, run_with_authorization}
 const SCRIPT: &str = "real/mcp/tools.py";
 
 #[tokio::test]
-async fn real_the_tools_of_two_agents_cut_page_refuse_and_write_once() -> Result<()> {
+async fn real_tools_truncate_and_page_results_enforce_privileges_and_write_once() -> Result<()> {
     let spark = BorrowedSpark::take()?;
     let node = Libra::on(&spark.address).set("libra.mcp", "write");
     run_with_authorization(node, SCRIPT, &[]).await.map(drop)
 }
 
 #[tokio::test]
-async fn long_real_agents_work_on_servers_of_their_own() -> Result<()> {
+async fn long_real_agents_work_on_exclusive_servers() -> Result<()> {
     let node = launching_node()?
         .set("libra.session.mode", "ISOLATED")
         .set("libra.mcp", "write");
@@ -31,6 +31,6 @@ async fn long_real_no_query_runs_without_the_plug_in() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_five_clients_outlive_their_coordinator() -> Result<()> {
+async fn long_real_five_clients_continue_after_their_coordinator_is_killed() -> Result<()> {
     scenarios::run("mcp --short").await?.passed()
 }

@@ -25,7 +25,7 @@ measures:
 $$"""
 
 
-def locked_settings_are_refused_on_each_way():
+def locked_settings_are_denied_through_every_interface():
     spark = session("bob")
     for key in (CORRUPT, "spark.sql.catalog.other", "spark.sql.path.enabled", "spark.sql.legacy.useCurrentConfigsForView", "fs.defaultFS"):
         for run in USERS["bob"]:
@@ -36,12 +36,12 @@ def locked_settings_are_refused_on_each_way():
     session("admin").sql("SET spark.sql.catalog.other = x")
 
 
-def a_program_may_begin_with_static_settings():
+def a_session_builder_with_static_settings_is_accepted():
     builder = SparkSession.builder.remote(remote("bob")).enableHiveSupport().config(CORRUPT, "bad")
     assert builder.config("spark.sql.warehouse.dir", "/none").create().table("crm.names").count() == 1
 
 
-def a_table_of_a_database_takes_only_tuning_as_options():
+def a_jdbc_table_accepts_only_tuning_options():
     ADMIN("CREATE TABLE crm.remote USING jdbc OPTIONS (url 'jdbc:derby:memory:crm;create=true', dbtable '(VALUES 1) AS t(a)')")
     ADMIN("GRANT SELECT ON crm.remote TO bob")
     assert BOB("SELECT * FROM crm.remote WITH ('fetchsize' = '5')") == [(1,)]
@@ -70,7 +70,7 @@ def clear_cache_leaves_the_entries_of_others():
     assert not alice.catalog.isCached("crm.pay")
 
 
-def the_operators_default_holds_for_users():
+def users_cannot_change_or_unset_a_locked_default():
     fails(lambda: session("bob").conf.unset(CORRUPT), DENIED, f"unset {CORRUPT}")
     for run in USERS["bob"]:
         run(f"RESET {CORRUPT}")
@@ -117,7 +117,7 @@ def only_its_creator_drops_a_global_temporary_view():
     assert alice.catalog.dropGlobalTempView("shared")
 
 
-def explain_runs_nothing():
+def explain_of_execute_immediate_is_rejected():
     for run in USERS["bob"]:
         fails(lambda: run("EXPLAIN EXECUTE IMMEDIATE 'SELECT 1'"), "EXPLAIN does not support")
 
@@ -129,15 +129,15 @@ def cases():
     ALICE("CREATE VIEW crm.names AS SELECT id, who FROM crm.pay")
     ALICE("GRANT SELECT ON crm.names TO bob")
     yield from [
-        locked_settings_are_refused_on_each_way,
-        a_program_may_begin_with_static_settings,
-        a_table_of_a_database_takes_only_tuning_as_options,
+        locked_settings_are_denied_through_every_interface,
+        a_session_builder_with_static_settings_is_accepted,
+        a_jdbc_table_accepts_only_tuning_options,
         the_options_of_a_catalog_are_hidden,
         clear_cache_leaves_the_entries_of_others,
-        the_operators_default_holds_for_users,
+        users_cannot_change_or_unset_a_locked_default,
         only_its_creator_drops_a_global_temporary_view,
         a_setting_from_before_authorization_was_on_is_refused,
-        explain_runs_nothing,
+        explain_of_execute_immediate_is_rejected,
     ]
     # Metric views came with Spark 4.2.
     if not pyspark.__version__.startswith("4.1."):

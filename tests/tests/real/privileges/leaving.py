@@ -69,7 +69,7 @@ def last_pools():
     return {it["pool"] for it in call("admin", "GET", f"statements?user=ann&limit={len(CLIENTS)}")["statements"]}
 
 
-def changes_her_team(clients):
+def a_group_change_updates_the_privileges_and_pool_of_open_sessions(clients):
     for run in clients.values():
         fails(lambda: run(SELECT), DENIED)
     assert last_pools() == {"sales"}
@@ -145,7 +145,7 @@ def leaves(clients):
         assert "401" in error or "disabled" in error, error
 
 
-def ben_gets_her_tables():
+def reassign_owned_transfers_the_tables_of_a_disabled_user():
     # This needs the cores that her sleeping tasks had.
     assert rest("bob")("SELECT people + 1 FROM head_count") == [(4,)]
     assert "Ask the owner" not in fails(lambda: rest("ben")("DROP TABLE notes"), DENIED, "Ask an administrator")
@@ -162,7 +162,7 @@ def doctor():
     return shell("libra admin doctor || true")
 
 
-def an_administrator_leaves():
+def a_former_administrators_view_is_denied_until_reassigned():
     add_user("carol", "--role admin")
     rest("carol")("CREATE VIEW carols AS SELECT count(*) AS people FROM salaries")
     rest("carol")("GRANT SELECT ON carols TO bob")
@@ -187,4 +187,4 @@ shell(f"libra admin privileges grant CODE --to ann; libra admin privileges grant
 rest("ann")("CREATE TABLE notes AS SELECT 'a' AS text")
 PORTS = [over_rest, over_connect, over_flight, over_thrift, over_livy]
 CLIENTS = {f"{port.__name__} {address}": port(address) for node in NODES for port, address in zip(PORTS, node)}
-run_cases([(changes_her_team, CLIENTS), (leaves, CLIENTS), ben_gets_her_tables, an_administrator_leaves])
+run_cases([(a_group_change_updates_the_privileges_and_pool_of_open_sessions, CLIENTS), (leaves, CLIENTS), reassign_owned_transfers_the_tables_of_a_disabled_user, a_former_administrators_view_is_denied_until_reassigned])

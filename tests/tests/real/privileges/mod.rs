@@ -71,7 +71,7 @@ pub(crate) async fn admin(node: &Libra, line: &str) -> Result<String> {
 }
 
 #[tokio::test]
-async fn real_drivers_and_agents_name_their_user_through_a_proxy() -> Result<()> {
+async fn real_proxy_users_can_impersonate_through_drivers_and_agents() -> Result<()> {
     let node =
         Libra::on(&SharedSpark::find()?.address).set("libra.security.proxy-users.hue.users", "*");
     run_with_logins(node, "real/privileges/proxy_users.py", &[]).await?;
@@ -126,7 +126,7 @@ async fn long_real_privileges_hold_for_many_revocations_and_each_kind_of_stateme
 }
 
 #[tokio::test]
-async fn long_real_pysparks_own_tests_get_no_refusal() -> Result<()> {
+async fn long_real_authorization_denies_nothing_in_the_pyspark_test_suite() -> Result<()> {
     let spark = start_spark().await?;
     let node = Libra::on(&spark.address());
     run_with_authorization(node, "real/privileges/pyspark_suite.py", &[]).await?;
@@ -143,7 +143,7 @@ async fn long_real_work_on_other_threads_belongs_to_its_user() -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_real_paths_and_caching_follow_hdfs() -> Result<()> {
+async fn long_real_path_privileges_and_the_result_cache_work_on_hdfs() -> Result<()> {
     let hdfs = Yarn::start_only_hdfs().await?;
     let [files, web] = hdfs.hdfs_urls();
     let spark = SparkServer::builder()
@@ -165,7 +165,7 @@ async fn long_real_paths_and_caching_follow_hdfs() -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_real_owners_change_and_each_privilege_has_its_reasons() -> Result<()> {
+async fn long_real_ownership_changes_apply_and_reported_privileges_match_enforcement() -> Result<()> {
     let spark = SparkServer::builder()
         .with_plugin()
         .runs_python()
@@ -250,7 +250,7 @@ async fn long_real_privileges_hold_in_exclusive_servers() -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_real_each_user_has_a_server_and_reaches_no_other() -> Result<()> {
+async fn long_real_each_user_can_reach_only_their_own_server() -> Result<()> {
     let node = launching_node()?
         .set("spark.server-groups.default.sharing", "server-per-user")
         .set("spark.server-groups.default.max", 2);
@@ -264,6 +264,6 @@ async fn long_real_policies_hold_on_parquet_orc_and_hives_reader() -> Result<()>
 }
 
 #[tokio::test]
-async fn long_real_hidden_rows_leak_without_the_barrier() -> Result<()> {
+async fn long_real_filtered_rows_leak_if_the_security_barrier_is_disabled() -> Result<()> {
     passes("policies --without-barrier", seed()).await
 }

@@ -34,7 +34,7 @@ def on_each_server(user):
     raise AssertionError(f"sessions only on {list(sessions)}")
 
 
-def the_old_owner_keeps_nothing(catalog, using):
+def an_ownership_transfer_removes_the_old_owners_access(catalog, using):
     t = f"{catalog}.{SCHEMA}.given_{using}"
     ann(f"CREATE TABLE {t} USING {using} AS SELECT 1 AS id")
     ann(f"GRANT SELECT ON {t} TO bob")
@@ -96,7 +96,7 @@ def a_view_reads_as_its_new_owner():
     equal([read() for read in reads], 2 * [[(1,)]])
 
 
-def the_owner_of_a_schema_has_its_tables(catalog, using):
+def a_schema_owner_may_access_the_schemas_tables(catalog, using):
     schema = f"{catalog}.{SCHEMA}_{using}"
     admin(f"CREATE SCHEMA {schema}")
     admin(f"CREATE TABLE {schema}.t (id INT) USING {using}")
@@ -111,7 +111,7 @@ def the_owner_of_a_schema_has_its_tables(catalog, using):
     ann(f"DESCRIBE {schema}.t")
 
 
-def all_of_an_owner_is_reassigned():
+def reassign_owned_transfers_every_object_of_a_user():
     secret, peek = f"{HOME}.of_ben", f"{HOME}.peek"
     ben(f"CREATE TABLE {secret} (id INT) USING parquet")
     ben(f"GRANT SELECT ON {secret} TO ann")
@@ -151,11 +151,11 @@ def cases():
         admin(f"CREATE SCHEMA {catalog}.{SCHEMA}")
         admin(f"GRANT CREATE ON SCHEMA {catalog}.{SCHEMA} TO ann, ben")
     for catalog, using in FORMATS:
-        yield the_old_owner_keeps_nothing, catalog, using
-        yield the_owner_of_a_schema_has_its_tables, catalog, using
+        yield an_ownership_transfer_removes_the_old_owners_access, catalog, using
+        yield a_schema_owner_may_access_the_schemas_tables, catalog, using
     yield an_owner_changes_through_each_port
     yield a_view_reads_as_its_new_owner
-    yield all_of_an_owner_is_reassigned
+    yield reassign_owned_transfers_every_object_of_a_user
 
 
 run_cases(cases())

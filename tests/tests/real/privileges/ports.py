@@ -101,7 +101,7 @@ def dbt_manages_grants():
         assert granted == [("alice", "OWN"), ("bob" if name == "bob" else "group analysts", "SELECT")], granted
 
 
-def a_revoke_that_takes_nothing_away_is_an_error():
+def revoking_an_inherited_privilege_is_an_error():
     admin("CREATE SCHEMA tpch")
     admin("CREATE TABLE tpch.orders USING parquet AS SELECT 1 AS id")
     assert admin("GRANT SELECT ON SCHEMA tpch TO GROUP analysts") == []
@@ -131,7 +131,7 @@ def own_cannot_be_revoked_from_a_creator():
     assert admin("SHOW GRANTS ON SCHEMA tpch") == [("admins", "OWN", "SCHEMA", "spark_catalog.tpch")]
 
 
-def names_of_groups_and_unknown_names():
+def grant_resolves_group_names_and_warns_about_unknown_names():
     for run, name in zip(USERS["admin"], ["analysts", "GROUP analysts", "group:analysts"]):
         assert run(f"grant select on tpch.orders to `{name}`") == []
         assert bob("SELECT * FROM tpch.orders") == [(1,)]
@@ -147,7 +147,7 @@ def names_of_groups_and_unknown_names():
     assert granted["to"] == "group:analysts" and "no.such.table" in granted["warnings"][0], granted
 
 
-def who_replaces_a_table_does_not_change_its_owner():
+def replacing_a_table_does_not_change_its_owner():
     alice("CREATE TABLE nightly USING parquet AS SELECT 'old' AS who")
     alice("CREATE VIEW latest AS SELECT 'old' AS who")
     alice("GRANT SELECT ON nightly TO analysts")
@@ -179,7 +179,7 @@ def who_replaces_a_table_does_not_change_its_owner():
         assert (owner, "OWN", "TABLE") in [row[:3] for row in admin("SHOW GRANTS ON altered")], change
 
 
-def a_refusal_names_the_grant_and_is_collected():
+def a_denial_names_and_records_the_missing_grant():
     file = DIRECTORY / "it's.csv"
     file.write_text("1")
     spark = session("alice")
@@ -329,7 +329,7 @@ def has_open_default(user):
     return any(it["sessionId"] == f"default@{user}" and it["state"] != "closed" for it in sessions)
 
 
-def bob_does_not_change_the_answers_of_others():
+def a_users_session_state_does_not_affect_other_users():
     """Each user has their own session `default`, because the cluster was created with a login."""
     admin("CREATE TABLE mydata USING parquet AS SELECT 'true' AS value")
     question = "SELECT value, current_schema(), current_timezone() = 'Asia/Tokyo' FROM mydata"
@@ -376,17 +376,17 @@ LONG_CASES = [
     reported_privileges_are_sufficient,
 ]
 run_cases(LONG_CASES if IS_LONG else [
-    bob_does_not_change_the_answers_of_others,
+    a_users_session_state_does_not_affect_other_users,
     grants_and_revocations_hold_on_each_port,
     listings_follow_the_grants,
     a_view_hides_columns_and_rows,
     a_revocation_holds_at_once_under_load,
     the_history_names_the_readers_of_a_table,
-    a_revoke_that_takes_nothing_away_is_an_error,
+    revoking_an_inherited_privilege_is_an_error,
     own_cannot_be_revoked_from_a_creator,
-    names_of_groups_and_unknown_names,
-    who_replaces_a_table_does_not_change_its_owner,
-    a_refusal_names_the_grant_and_is_collected,
+    grant_resolves_group_names_and_warns_about_unknown_names,
+    replacing_a_table_does_not_change_its_owner,
+    a_denial_names_and_records_the_missing_grant,
     only_a_reader_may_refresh_a_table,
     reported_privileges_are_sufficient,
     a_read_only_token_cannot_write,

@@ -50,7 +50,7 @@ def compare(user, name):
 
 
 @long_only
-def the_reasons_agree_with_what_spark_allows():
+def privilege_explanations_match_sparks_access_decisions():
     draw, kinds = random.Random(seed()), compare("admin", "admins")
     objects = [TABLE, "spark_catalog.hr", "spark_catalog", "spark_catalog.hr.salaries_2", "spark_catalog.h"]
     names = ["user:bob", "group:analysts", "group:payroll", "everyone", "user:alice"]
@@ -94,7 +94,7 @@ def all_privileges_of_a_user_are_listed():
     equal([answer["allowed"], f"Warning: {answer['warnings'][0]}"], [False, admin("SHOW GRANTS FOR USER cleo")[0][4]])
 
 
-def other_words_for_privileges():
+def grant_and_revoke_accept_privilege_aliases():
     def granted():
         return [row[1] for row in alice(f"SHOW GRANTS ON {TABLE} FOR USER bob")]
 
@@ -116,7 +116,7 @@ def other_words_for_privileges():
     equal(granted(), [])
 
 
-def one_click_grants_what_a_statement_lacked():
+def the_console_grants_a_statements_missing_privileges_in_one_click():
     sql = f"CREATE TABLE hr.copy USING parquet AS SELECT * FROM {TABLE}"
     path = "/statements/" + api("bob").run(sql)["jobId"]
     assert "<form" not in section(page("bob", path), "missing")
@@ -131,7 +131,7 @@ def one_click_grants_what_a_statement_lacked():
     eventually(lambda: ">admins<" in section(page("admin", "/table?name=hr.copy"), "used"), True, "the reader")
 
 
-def a_plan_shows_conditions_but_no_values_of_others():
+def a_profile_redacts_values_from_views_and_variables():
     alice(f"INSERT INTO {TABLE} VALUES ('bob', 20)")
     admin(f"CREATE VIEW hr.shown AS SELECT * FROM {TABLE} WHERE name != 'hidden'")
     admin("GRANT SELECT ON hr.shown TO bob")
@@ -166,9 +166,9 @@ run_cases([
     # PySpark makes a function with the first session of the process.
     code_in_spark_does_not_inherit_the_token,
     a_micro_batch_needs_only_the_privileges_of_its_stream,
-    the_reasons_agree_with_what_spark_allows,
+    privilege_explanations_match_sparks_access_decisions,
     all_privileges_of_a_user_are_listed,
-    other_words_for_privileges,
-    one_click_grants_what_a_statement_lacked,
-    a_plan_shows_conditions_but_no_values_of_others,
+    grant_and_revoke_accept_privilege_aliases,
+    the_console_grants_a_statements_missing_privileges_in_one_click,
+    a_profile_redacts_values_from_views_and_variables,
 ])

@@ -87,7 +87,7 @@ def a_running_stream_has_progress_usage_and_tables():
     equal([latest()[it] for it in ("batchId", "lagSeconds")], [0, 0])
 
 
-def lag_follows_the_time_of_events():
+def stream_lag_is_measured_in_event_time():
     late = rate(alice).selectExpr("timestamp - INTERVAL 1 HOUR AS time").withWatermark("time", "1 minute")
     query = start(late, "late", "late")
     wait_until("a lag of an hour", lambda: 3600 <= metric("lag_seconds", "late") < 3900 and metric("input_rows_per_second", "late") > 0)
@@ -117,7 +117,7 @@ def a_checkpoint_is_free_after_a_stop_or_a_failed_start():
     eventually(lambda: locks().count("checkpoint "), 1, "the locks")
 
 
-def a_batch_has_the_same_and_its_death_frees_the_checkpoint():
+def a_stream_in_a_batch_is_tracked_and_frees_its_checkpoint_on_exit():
     (FILES / "job.py").write_text(PROGRAM)
     batch = call("admin", "POST", "batches", {"file": f"{FILES}/job.py", "tags": ["batch"]})["batchId"]
     try:
@@ -142,7 +142,7 @@ def a_batch_has_the_same_and_its_death_frees_the_checkpoint():
     start(bob.readStream.schema("id LONG").parquet(f"{FILES}/input"), "batch").stop()
 
 
-def a_stream_keeps_its_session_and_a_paused_server_its_checkpoint():
+def a_checkpoint_stays_locked_while_its_server_is_paused():
     # At this sharing level, the idle timeout can be shorter than an hour.
     call("admin", "PUT", "server-groups/own", {"sharing": "server-per-user"})
     call("admin", "PUT", "pools/own", {"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "serverGroup": "own"})
@@ -176,10 +176,10 @@ def a_stream_keeps_its_session_and_a_paused_server_its_checkpoint():
 run_cases(
     [
         a_running_stream_has_progress_usage_and_tables,
-        lag_follows_the_time_of_events,
+        stream_lag_is_measured_in_event_time,
         another_user_cannot_take_a_checkpoint,
         a_checkpoint_is_free_after_a_stop_or_a_failed_start,
-        a_batch_has_the_same_and_its_death_frees_the_checkpoint,
-        a_stream_keeps_its_session_and_a_paused_server_its_checkpoint,
+        a_stream_in_a_batch_is_tracked_and_frees_its_checkpoint_on_exit,
+        a_checkpoint_stays_locked_while_its_server_is_paused,
     ]
 )

@@ -260,7 +260,7 @@ def streams():
     assert SQL["bob"]("SELECT id FROM bob.out ORDER BY id") == [(7,), (8,)]
 
 
-def streams_of_a_reader():
+def select_allows_only_read_only_streaming_until_revoked():
     """SELECT lets Bob stream Alice's table, but not remove its files, and not after a REVOKE."""
     SQL["alice"]("CREATE TABLE alice.shared USING parquet AS SELECT 1 AS id")
     SQL["alice"]("GRANT SELECT ON alice.shared TO bob")
@@ -335,7 +335,7 @@ def models():
         assert (result["state"], result["written"]) == ("cancelled", "no"), result
 
 
-def broadcasts_and_subqueries():
+def broadcasts_and_subqueries_run_with_the_callers_user_and_pool():
     query = """
         SELECT /*+ BROADCAST(b) */ b.who, (SELECT max(concat(current_user(), id)) FROM {0}.src)
         FROM {0}.src a JOIN (SELECT id, concat(current_user(), id) AS who FROM {0}.src) b USING (id) WHERE a.id = 1"""
@@ -356,7 +356,7 @@ def broadcasts_and_subqueries():
 
 
 @long_only
-def stream_that_stays():
+def a_running_stream_blocks_moving_its_session():
     start("alice", "forever", source("alice"), once=False).format("noop").start().processAllAvailable()
     stream = statement("alice", "`forever`")
     session = call("alice", "GET", f"sessions/{urllib.parse.quote(stream['sessionId'], safe='')}")
@@ -375,13 +375,13 @@ def turns():
         hostile_pipelines,
         cancelled_pipelines,
         streams,
-        streams_of_a_reader,
-        broadcasts_and_subqueries,
+        select_allows_only_read_only_streaming_until_revoked,
+        broadcasts_and_subqueries_run_with_the_callers_user_and_pool,
         reported_pipeline,
         batch_functions,
         models,
         history,
-        stream_that_stays,
+        a_running_stream_blocks_moving_its_session,
     )
 
 

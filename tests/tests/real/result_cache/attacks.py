@@ -70,7 +70,7 @@ def directory_of(table):
     return next(it[1] for it in rows(run(f"DESCRIBE EXTENDED {table}")) if it[0] == "Location").removeprefix("file:")
 
 
-def writes_are_seen_also_in_subqueries_and_functions():
+def writes_invalidate_results_that_read_through_subqueries_or_functions():
     run("CREATE TABLE parts (id BIGINT, p INT) USING parquet PARTITIONED BY (p)")
     run("CREATE TABLE spare USING parquet AS SELECT 7L AS id")
     run("CREATE FUNCTION total() RETURN (SELECT sum(id) FROM parts)")
@@ -88,7 +88,7 @@ def writes_are_seen_also_in_subqueries_and_functions():
 
 
 @long_only
-def writes_of_other_programs_and_into_shared_directories_are_seen():
+def external_and_shared_directory_writes_invalidate_results():
     run("CREATE TABLE host USING parquet AS SELECT 1L AS id")
     run("CREATE TABLE guest (id BIGINT, p INT) USING parquet PARTITIONED BY (p)")
     run(f"ALTER TABLE guest ADD PARTITION (p = 1) LOCATION '{directory_of('host')}'")
@@ -104,7 +104,7 @@ def writes_of_other_programs_and_into_shared_directories_are_seen():
             is_new(sql, [[wanted]])
 
 
-def only_the_partitions_of_the_query_are_listed():
+def a_write_to_an_unread_partition_keeps_the_cached_result():
     run("CREATE TABLE days (id BIGINT, day INT) USING parquet PARTITIONED BY (day)")
     with tempfile.TemporaryDirectory() as directory:
         run(f"ALTER TABLE days ADD PARTITION (day = 1) PARTITION (day = 2) LOCATION '{directory}'")
@@ -113,7 +113,7 @@ def only_the_partitions_of_the_query_are_listed():
         assert run("SELECT count(*) FROM days WHERE day = 1")["cache"]["hit"]
 
 
-def views_variables_parameters_and_settings_count():
+def the_cache_key_includes_views_variables_parameters_and_settings():
     for body, wanted in [("(x + 1e16) - 1e16", 0.0), ("x + (1e16 - 1e16)", 1.0)]:
         run(f"CREATE OR REPLACE VIEW brackets AS SELECT {body} AS x FROM (SELECT double(id) AS x FROM one)")
         is_new("TABLE brackets", [[wanted]])
@@ -128,7 +128,7 @@ def views_variables_parameters_and_settings_count():
 
 
 @long_only
-def comments_labels_and_unused_variables_do_not_count():
+def the_cache_key_ignores_comments_labels_and_unused_variables():
     sql = "SELECT id + 5 AS n, '-- a' FROM one"
     is_new(f"-- Metabase:: userID: 1\n{sql}", [[6, "-- a"]], "alice")
     for setting in ("libra.tags = b", "libra.pool = default", "viewer = 2", "hivevar:other = 2"):
@@ -146,7 +146,7 @@ def comments_labels_and_unused_variables_do_not_count():
 
 
 @long_only
-def hints_and_other_settings_count_and_are_named():
+def the_miss_reason_names_differing_hints_and_settings():
     sql = "SELECT id + 6 FROM one"
     run(sql)
     for hint in ("COALESCE(1)", "UNKNOWN"):
@@ -166,7 +166,7 @@ def hints_and_other_settings_count_and_are_named():
     run("RESET", "bob")
 
 
-def what_can_change_by_itself_is_refused():
+def nondeterministic_queries_are_not_cached():
     is_refused("SELECT * FROM one TABLESAMPLE (50 PERCENT)", "TABLESAMPLE")
     is_refused("SELECT 1", "no table")
     assert rows(run("SELECT TIMESTAMP'now' FROM one")) != rows(run("SELECT TIMESTAMP'now' FROM one"))
@@ -175,7 +175,7 @@ def what_can_change_by_itself_is_refused():
     run("UNCACHE TABLE one")
 
 
-def scripts_run_each_time_and_errors_stay_as_they_are():
+def caching_skips_scripts_and_does_not_change_errors():
     run("CREATE TABLE log (id BIGINT) USING parquet")
     for sql in 2 * ["BEGIN INSERT INTO log TABLE one; TABLE one; END", "FROM one INSERT INTO log SELECT id"]:
         assert not run(sql)["cache"]["hit"]
@@ -215,7 +215,7 @@ def privileges_are_checked_for_each_hit():
     assert wait_until("the hit has its tables", lambda: current(hit).get("reads")) == ["spark_catalog.default.secret"]
 
 
-def a_column_cannot_pose_as_a_hit():
+def a_crafted_column_name_cannot_fake_a_cache_hit():
     call("admin", "PATCH", "pools/low-priority", {"maxRunning": 1})
     with CoresTaken():
         waiting("core", "TABLE one", pool="low-priority", cache=False)
@@ -225,7 +225,7 @@ def a_column_cannot_pose_as_a_hit():
     call("admin", "PATCH", "pools/low-priority", {"maxRunning": None})
 
 
-def equal_queries_run_once_and_harm_no_follower():
+def identical_concurrent_queries_run_once_but_fail_independently():
     sql, failing = "SELECT id + 1 FROM one", "SELECT raise_error(string(id)) FROM one"
     run("TABLE one")
     with CoresTaken():
@@ -248,7 +248,7 @@ def equal_queries_run_once_and_harm_no_follower():
     assert sum(not it["cache"]["hit"] for it in at_once) == 1, at_once
 
 
-def a_change_during_the_run_leaves_no_result():
+def a_result_is_not_cached_if_its_inputs_change_during_execution():
     run("CREATE TABLE growing USING parquet AS TABLE one")
     sql = "SELECT count(*) FROM growing"
     with CoresTaken():
@@ -268,7 +268,7 @@ def a_change_during_the_run_leaves_no_result():
             waiting("core", "TABLE growing")
 
 
-def flight_reads_cached_results_and_cut_ones_are_refused():
+def flight_sql_gets_cache_hits_except_for_truncated_results():
     sql = "SELECT r.id FROM one, range(3000) r"
 
     def by_flight(**headers):
@@ -298,7 +298,7 @@ def caching_can_be_switched_off():
         assert run("TABLE one")["cache"]["hit"] == (value == "true")
 
 
-def people_see_it():
+def cache_hits_appear_in_usage_reports_and_metrics():
     wait_until("the usage shows it", lambda: any(it["savedCoreSeconds"] > 0 < it["cacheHits"] for it in call("bob", "GET", "usage")["usage"]))
     assert "TABLESAMPLE can give" in api("admin").page("/usage") and "TABLESAMPLE" not in api("bob").page("/usage")
     metrics = api("admin").page("/actuator/prometheus").splitlines()
@@ -327,22 +327,22 @@ def cases():
     earlier = wait_until("a hit of the rounded clock", lambda: (it := run(this_minute))["cache"]["hit"] and it)
     minute = time.time() // 60
     yield from [
-        writes_are_seen_also_in_subqueries_and_functions,
-        writes_of_other_programs_and_into_shared_directories_are_seen,
-        only_the_partitions_of_the_query_are_listed,
-        views_variables_parameters_and_settings_count,
-        comments_labels_and_unused_variables_do_not_count,
-        hints_and_other_settings_count_and_are_named,
-        what_can_change_by_itself_is_refused,
-        scripts_run_each_time_and_errors_stay_as_they_are,
+        writes_invalidate_results_that_read_through_subqueries_or_functions,
+        external_and_shared_directory_writes_invalidate_results,
+        a_write_to_an_unread_partition_keeps_the_cached_result,
+        the_cache_key_includes_views_variables_parameters_and_settings,
+        the_cache_key_ignores_comments_labels_and_unused_variables,
+        the_miss_reason_names_differing_hints_and_settings,
+        nondeterministic_queries_are_not_cached,
+        caching_skips_scripts_and_does_not_change_errors,
         each_user_gets_only_their_own_rows,
         privileges_are_checked_for_each_hit,
-        a_column_cannot_pose_as_a_hit,
-        equal_queries_run_once_and_harm_no_follower,
-        a_change_during_the_run_leaves_no_result,
-        flight_reads_cached_results_and_cut_ones_are_refused,
+        a_crafted_column_name_cannot_fake_a_cache_hit,
+        identical_concurrent_queries_run_once_but_fail_independently,
+        a_result_is_not_cached_if_its_inputs_change_during_execution,
+        flight_sql_gets_cache_hits_except_for_truncated_results,
         caching_can_be_switched_off,
-        people_see_it,
+        cache_hits_appear_in_usage_reports_and_metrics,
     ]
     wait_until("the next minute", lambda: time.time() // 60 > minute)
     assert not run(time_of_day)["cache"]["hit"] and rows(run(this_minute)) > rows(earlier)

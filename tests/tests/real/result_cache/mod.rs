@@ -24,13 +24,13 @@ async fn run_attacks(node: LibraBuilder, inline_bytes: &str, form: &str) -> Resu
 }
 
 #[tokio::test]
-async fn real_a_cached_result_is_never_stale_or_forbidden() -> Result<()> {
+async fn real_a_cached_result_is_never_stale_or_unauthorized() -> Result<()> {
     let spark = BorrowedSpark::take()?;
     run_attacks(Libra::on(&spark.address), "1KiB", "--short").await
 }
 
 #[tokio::test]
-async fn long_real_caching_is_right_with_kept_file_lists_and_without_inline_results() -> Result<()> {
+async fn long_real_results_are_correct_with_cached_file_lists_and_no_inline_results() -> Result<()> {
     let spark = SparkServer::builder()
         .conf("spark.sql.filesourceTableRelationCacheSize", "1000");
     let spark = start_at_noon(spark).await?;
@@ -57,12 +57,12 @@ async fn long_real_an_unknown_extension_prevents_caching() -> Result<()> {
 }
 
 #[tokio::test]
-async fn real_a_coordinator_hit_is_never_stale_or_forbidden() -> Result<()> {
+async fn real_a_coordinator_cache_hit_is_never_stale_or_unauthorized() -> Result<()> {
     passes("coordinator-cache", seed()).await
 }
 
 #[tokio::test]
-async fn long_real_coordinator_hits_withstand_all_attacks_and_need_no_server() -> Result<()> {
+async fn long_real_coordinator_cache_hits_are_always_correct_and_need_no_server() -> Result<()> {
     passes("coordinator-cache --only .", seed()).await
 }
 
@@ -77,7 +77,7 @@ async fn submit_waiting(api: &Api, session: &str, reason: &str) -> Result<String
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_followers_and_cached_results_outlive_their_coordinators() -> Result<()> {
+async fn long_real_deduplicated_queries_and_cached_results_survive_coordinator_kills() -> Result<()> {
     let spark = start_at_noon(SparkServer::builder()).await?;
     let cluster = Cluster::on(&spark.address()).isolated(40);
     let mut cluster = cluster.start().await?;

@@ -11,7 +11,7 @@ use crate::common::{TIME_LIMIT, begin, coordinator, finish, result, run, try_run
 const PANIC_FAILPOINT: &str = "session-actor-panic=20*off->1*panic";
 
 #[tokio::test]
-async fn real_a_panicking_session_actor_comes_back_and_its_statements_go_on() -> Result<()> {
+async fn real_a_session_actor_restarts_after_a_panic_and_its_statements_continue() -> Result<()> {
     let spark = SharedSpark::find()?;
     let libra = Libra::on(&spark.address)
         .env("FAILPOINTS", PANIC_FAILPOINT)

@@ -21,7 +21,7 @@ async fn check_large_cell(remote: &str, length: usize) -> Result<()> {
 }
 
 #[tokio::test]
-async fn real_a_cell_larger_than_a_message_is_a_result_like_any_other() -> Result<()> {
+async fn real_a_cell_larger_than_the_grpc_message_limit_is_returned() -> Result<()> {
     let address = SharedSpark::find()?.address;
     check_large_cell(
         &format!("{address}/;grpc_max_message_size=1048576"),
@@ -31,7 +31,7 @@ async fn real_a_cell_larger_than_a_message_is_a_result_like_any_other() -> Resul
 }
 
 #[tokio::test]
-async fn long_real_a_cell_larger_than_the_default_message_is_a_result_too() -> Result<()> {
+async fn long_real_a_cell_larger_than_the_default_grpc_message_limit_is_returned() -> Result<()> {
     check_large_cell(&SharedSpark::find()?.address, 140_000_000).await
 }
 
@@ -41,7 +41,7 @@ fn nested(levels: usize, wrap: impl Fn(usize, String) -> String) -> String {
 }
 
 #[tokio::test]
-async fn real_a_column_nested_50_levels_deep_reads_in_every_form() -> Result<()> {
+async fn real_a_column_nested_50_levels_deep_is_readable_in_every_format() -> Result<()> {
     let (_spark, mut libra) = coordinator().await?;
     let structs = |_, inner| format!("named_struct('s', {inner})");
     let mixed = |level, inner| match level % 3 {

@@ -32,7 +32,7 @@ async fn real_two_users_work_over_all_transports() -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_real_clients_get_the_same_as_from_sparks_thrift_server() -> Result<()> {
+async fn long_real_clients_get_the_same_results_as_from_sparks_thrift_server() -> Result<()> {
     let spark = || {
         SparkServer::builder()
             .conf("spark.sql.catalogImplementation", "hive")

@@ -84,7 +84,7 @@ def settings_name_the_pool_and_the_tags():
     fails(lambda: binary("alice", configuration={"use:database": "none"}), "SCHEMA_NOT_FOUND")
 
 
-def each_way_to_name_a_user_counts():
+def every_proxy_user_option_sets_the_session_user():
     add_user("hue")
     for account, name in ("admin", "admins"), ("hue", "hue"):
         keys = ["hive.server2.proxy.user", "set:hiveconf:kyuubi.session.proxy.user", "set:hiveconf:doAs"]
@@ -117,7 +117,7 @@ def with_overlay(cursor, sql, overlay):
     return statement_of(cursor)
 
 
-def settings_of_other_gateways_count():
+def kyuubi_and_thrift_server_settings_are_applied():
     settings = {"spark.sql.thriftserver.scheduler.pool": "low-priority", "kyuubi.client.version": "1"}
     cursor = binary("alice", configuration=settings | {"set:hivevar:x": "var", "set:hiveconf:x": "conf", "set:hivevar:größe": "9"})
     assert rows(cursor, "SELECT '${x}', ${größe}") == [("var", 9)]
@@ -148,7 +148,7 @@ def a_setting_that_libra_cannot_obey_is_refused():
     assert rows(cursor, "SELECT 1") == [(1,)]
 
 
-def each_key_of_the_peer_was_judged():
+def every_thrift_server_setting_has_a_rule():
     """A key that a new Spark adds fails this case until it has a rule."""
     keys, jars = set(), Path(find_spec("pyspark").origin).with_name("jars")
     for name in "hive-common", "hive-jdbc", "spark-catalyst", "spark-hive":
@@ -173,7 +173,7 @@ def a_queued_statement_is_polled_to_its_end():
     assert final_state(cursor) == State.FINISHED_STATE
 
 
-def listings_take_the_peers_patterns():
+def get_tables_accepts_thrift_server_name_patterns():
     cursor, schema = binary("admin"), f"s{uuid.uuid4().hex}"
     client, session = cursor._connection.client, cursor._connection.sessionHandle
     cursor.execute(f"CREATE SCHEMA {schema}")
@@ -222,7 +222,7 @@ def a_repeated_call_has_one_effect():
     cursor.execute(f"DROP TABLE {table}")
 
 
-def a_result_beyond_the_limit_is_whole_or_an_error():
+def a_result_over_the_row_limit_is_never_silently_truncated():
     for cursor in binary("alice"), http("bob"):
         assert rows(cursor, "FROM range(30000)") == [(it,) for it in range(30000)]
         again = ttypes.TFetchResultsReq(cursor._operationHandle, ttypes.TFetchOrientation.FETCH_FIRST, 1)
@@ -237,15 +237,15 @@ with ThreadPoolExecutor(3) as threads:
         lambda: each_transport_knows_its_user("bob"),
         a_wrong_login_is_refused,
         settings_name_the_pool_and_the_tags,
-        each_way_to_name_a_user_counts,
-        settings_of_other_gateways_count,
+        every_proxy_user_option_sets_the_session_user,
+        kyuubi_and_thrift_server_settings_are_applied,
         a_setting_that_libra_cannot_obey_is_refused,
-        each_key_of_the_peer_was_judged,
+        every_thrift_server_setting_has_a_rule,
         a_queued_statement_is_polled_to_its_end,
-        listings_take_the_peers_patterns,
+        get_tables_accepts_thrift_server_name_patterns,
         statements_stop,
         a_repeated_call_has_one_effect,
-        a_result_beyond_the_limit_is_whole_or_an_error,
+        a_result_over_the_row_limit_is_never_silently_truncated,
     ]
     errors = [error for it in list(map(threads.submit, cases)) if (error := it.exception())]
 if errors:

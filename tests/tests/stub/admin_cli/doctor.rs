@@ -42,7 +42,7 @@ async fn doctor_and_the_log_compare_only_keys_that_a_file_sets() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn statement_session_and_doctor_say_that_spark_is_too_old() -> Result<()> {
+async fn statements_sessions_and_doctor_report_an_unsupported_spark_version() -> Result<()> {
     const WHY: &str = "it runs Spark 3.5.10, and Libra needs Spark 4.0 or later";
     let settings = Settings {
         is_spark_3: true,
@@ -84,7 +84,7 @@ async fn statement_session_and_doctor_say_that_spark_is_too_old() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_audit_log_that_cannot_be_written_stops_the_start_or_is_a_problem() -> Result<()> {
+async fn an_unwritable_audit_log_fails_the_startup_or_the_health_check() -> Result<()> {
     let stub = StubSpark::start(Settings::default()).await?;
     let temporary = tempfile::tempdir()?;
     let directory = temporary.path().join("logs");
@@ -120,7 +120,7 @@ async fn an_audit_log_that_cannot_be_written_stops_the_start_or_is_a_problem() -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_token_needs_no_tls_and_doctor_names_tls_that_spark_lacks() -> Result<()> {
+async fn a_spark_token_is_allowed_without_tls_and_doctor_reports_a_tls_mismatch() -> Result<()> {
     for (parameters, code, words) in [
         ("token=t", 0, "sent without TLS"),
         ("token=t;use_ssl=false", 0, "is valid"),

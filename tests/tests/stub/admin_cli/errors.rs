@@ -6,7 +6,7 @@ use libra_tests::harness::{free_port, libra_on_terminal};
 use crate::support::{Admin, assert_contains, one_node};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn errors_say_what_was_wrong_and_what_to_do_next() -> Result<()> {
+async fn errors_report_the_cause_and_the_next_step() -> Result<()> {
     let (_stub, node) = one_node(&[]).await?;
     let admin = Admin::of(&node);
     let grpc = admin.endpoint.clone();

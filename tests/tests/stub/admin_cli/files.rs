@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::support::{Admin, Client, one_node, run_ok};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_restores_only_undamaged_and_into_a_new_cluster() -> Result<()> {
+async fn restore_requires_an_intact_backup_and_a_new_cluster() -> Result<()> {
     let (spark, old) = one_node(&[]).await?;
     run_ok(&old.api, "default", &Submit::sql("SELECT 1")).await?;
     let (admin, directory) = (Admin::of(&old), tempfile::tempdir()?);
@@ -73,7 +73,7 @@ async fn a_backup_restores_only_undamaged_and_into_a_new_cluster() -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restored_cluster_takes_the_same_tokens_unless_they_are_left_out() -> Result<()> {
+async fn a_restored_cluster_accepts_old_tokens_unless_they_are_excluded() -> Result<()> {
     const OLD: &str = "the-bootstrap-token-of-the-old-cluster";
     const NEW: &str = "the-bootstrap-token-of-the-new-cluster";
     let (stub, directory) = (stub().await?, tempfile::tempdir()?);

@@ -54,7 +54,7 @@ async fn says(node: &Libra, line: &str, code: i32, part: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commands_change_only_what_they_name_and_say_what_they_did() -> Result<()> {
+async fn commands_change_only_the_given_settings_and_report_the_outcome() -> Result<()> {
     let (stub, directory) = (stub().await?, tempfile::tempdir()?);
     let node = start_node(stub.connection_string(), directory.path()).await?;
     for (line, code, part) in [
@@ -89,7 +89,7 @@ async fn commands_change_only_what_they_name_and_say_what_they_did() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn operators_learn_why_a_start_has_failed_but_not_its_secrets() -> Result<()> {
+async fn a_failed_server_start_is_reported_without_secrets() -> Result<()> {
     const WHY: &str = "no login";
     let (stub, directory) = (stub().await?, tempfile::tempdir()?);
     let node = start_node(stub.connection_string(), directory.path()).await?;
@@ -133,7 +133,7 @@ async fn operators_learn_why_a_start_has_failed_but_not_its_secrets() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_equal_write_of_an_agent_is_a_retry_only_in_the_same_group() -> Result<()> {
+async fn an_agents_repeated_write_is_deduplicated_only_within_one_server_group() -> Result<()> {
     let (stub, directory) = (stub().await?, tempfile::tempdir()?);
     let node = start_node(stub.connection_string(), directory.path()).await?;
     let params = json!({"name": "execute", "arguments": {"sql": "/* stub: writes=1 */ INSERT INTO t VALUES (1)"}});

@@ -7,7 +7,7 @@ use libra_tests::load::RetryingClients;
 use super::{TIME_LIMIT, nothing_ran_twice, stub, three_nodes};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_that_try_twice_count_what_fails_twice() -> Result<()> {
+async fn retrying_clients_count_requests_that_fail_twice() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).nodes(1).start().await?;
     assert_eq!((cluster.leader().await?, cluster.running()), (1, vec![1]));

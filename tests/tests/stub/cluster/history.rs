@@ -14,7 +14,7 @@ use crate::support::run_ok;
 const EXCHANGE_DELAY: Duration = Duration::from_secs(11);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_node_finds_old_statements() -> Result<()> {
+async fn every_node_finds_statements_whose_results_have_expired() -> Result<()> {
     let stub = stub().await?;
     let few = "libra.results.retention-statements";
     let mut cluster = three_nodes(&stub).set(few, 1).start().await?;

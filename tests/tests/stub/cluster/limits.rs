@@ -63,7 +63,7 @@ async fn long_statements_of_the_maximum_length_reach_every_node() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_a_delete_every_node_lets_another_session_in_at_once() -> Result<()> {
+async fn deleting_a_session_frees_capacity_on_every_node_immediately() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).isolated(1).start().await?;
     let mut held = String::from("first");

@@ -10,7 +10,7 @@ use crate::support::Admin;
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/checks/admin_reflection.py");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn python_drives_every_call_by_reflection() -> Result<()> {
+async fn a_python_client_calls_every_admin_rpc_through_reflection() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).isolated(8).start().await?;
     let fourth = cluster.prepare_new_node().await?;

@@ -31,7 +31,7 @@ async fn stub_with_plug_in() -> Result<Arc<StubProcess>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_statement_runs_only_with_the_present_pools() -> Result<()> {
+async fn pool_changes_reach_spark_before_the_next_statement_runs() -> Result<()> {
     let stub = stub_with_plug_in().await?;
     let cluster = three_nodes(&stub).nodes(1).start().await?;
     let api = cluster.api(1)?;
@@ -110,7 +110,7 @@ impl Forger {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_cannot_speak_to_the_plug_in() -> Result<()> {
+async fn a_client_cannot_forge_calls_to_the_plug_in() -> Result<()> {
     let stub = stub_with_plug_in().await?;
     let cluster = three_nodes(&stub).nodes(1).start().await?;
     let url = format!("http://127.0.0.1:{}", cluster.node(1)?.connect());

@@ -15,7 +15,7 @@ use super::{assert_succeeded, sql, stub, three_nodes, until_running};
 const WAIT: u64 = 40;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_long_poll_and_a_submit_that_waits_end_with_the_statement_on_every_node() -> Result<()> {
+async fn a_long_poll_on_any_node_returns_when_the_statement_ends() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).start().await?;
     let (apis, before_the_wait_ends) = (cluster.apis(), Duration::from_secs(WAIT / 2));
@@ -51,7 +51,7 @@ fn events(reply: &Reply) -> Vec<(String, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_node_streams_the_events_of_a_statement_and_resumes_anothers_stream() -> Result<()> {
+async fn an_event_stream_can_be_read_and_resumed_on_every_node() -> Result<()> {
     let stub = stub().await?;
     stub.configure(json!({"progress_interval_ms": 100})).await?;
     let cluster = three_nodes(&stub).start().await?;

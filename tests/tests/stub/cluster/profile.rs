@@ -29,7 +29,7 @@ async fn is_kept(api: &Api, job: &str) -> Result<bool> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_long_statement_is_explained_after_spark_has_restarted() -> Result<()> {
+async fn the_profile_of_a_slow_statement_survives_a_spark_restart() -> Result<()> {
     let stub = stub().await?;
     let none = json!({"next": 1, "operations": {}});
     stub.configure(json!({"operations": none, "plans": plans()}))

@@ -59,7 +59,7 @@ async fn check_stale_reads(api: &Api, job: &str) -> Result<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_quorum_a_node_refuses_and_with_quorum_it_serves_again() -> Result<()> {
+async fn a_node_rejects_requests_until_the_quorum_is_restored() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).start().await?;
     let ended = run_ok(cluster.any()?, "default", &sql("rows=5")).await?;

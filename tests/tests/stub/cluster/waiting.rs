@@ -31,7 +31,7 @@ async fn until_all_report(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_node_says_why_a_statement_waits() -> Result<()> {
+async fn every_node_reports_why_a_statement_waits() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub)
         .set("libra.scheduler.slots", 1)
@@ -77,7 +77,7 @@ async fn every_node_says_why_a_statement_waits() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_waits_for_a_cancelled_statement_of_another_user_reads_so() -> Result<()> {
+async fn the_wait_reason_names_a_cancelled_statement_that_still_occupies_the_slot() -> Result<()> {
     let of = |user: &str, directive: &str| Submit {
         user: Some(user.to_owned()),
         ..sql(directive)
@@ -112,7 +112,7 @@ async fn who_waits_for_a_cancelled_statement_of_another_user_reads_so() -> Resul
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_node_says_whose_write_a_running_statement_waits_for() -> Result<()> {
+async fn every_node_reports_the_write_that_blocks_a_running_statement() -> Result<()> {
     let stub = stub().await?;
     let report = async |operations: Value| {
         let answer = json!({"next": 1, "operations": operations});

@@ -40,7 +40,7 @@ async fn forward(mut node: TcpStream, spark: SocketAddr) -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_client_is_told_to_retry_unless_that_could_double_a_write() -> Result<()> {
+async fn a_broken_call_is_retryable_unless_a_retry_could_duplicate_a_write() -> Result<()> {
     let stub = StubSpark::start(Settings::default()).await?;
     let proxy = TcpListener::bind("127.0.0.1:0").await?;
     let (spark, address) = (stub.address(), proxy.local_addr()?);

@@ -37,7 +37,7 @@ async fn check_results(cluster: &Cluster, results: &[(String, Bytes)]) -> Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_result_is_whole_though_its_writer_died_in_mid_stream() -> Result<()> {
+async fn a_result_is_complete_after_its_writer_dies_in_mid_stream() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).isolated(30).start().await?;
     let (session, victim) = session_and_victim(&cluster, Role::Owner).await?;

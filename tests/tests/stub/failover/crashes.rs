@@ -94,7 +94,7 @@ fn check_orderly_stop(node: &Libra) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_coordinator_without_its_watchdog_hands_off_and_ends() -> Result<()> {
+async fn a_coordinator_hands_off_its_sessions_and_exits_when_its_watchdog_dies() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).isolated(30);
     let mut cluster = cluster.start().await?;

@@ -47,7 +47,7 @@ impl GrowingResult {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rows_come_before_the_end_on_every_node() -> Result<()> {
+async fn every_node_streams_rows_before_the_statement_ends() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).start().await?;
     let slow = sql("rows=50 batch_rows=10 batch_delay_ms=1000");
@@ -86,7 +86,7 @@ async fn rows_come_before_the_end_on_every_node() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_download_goes_on_when_the_owner_dies() -> Result<()> {
+async fn a_download_continues_after_the_owner_dies() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).isolated(9).start().await?;
     let (session, owner) = session_and_victim(&cluster, Role::Owner).await?;
@@ -116,7 +116,7 @@ async fn a_download_goes_on_when_the_owner_dies() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_download_of_a_statement_that_fails_breaks_off() -> Result<()> {
+async fn a_download_is_aborted_when_its_statement_fails() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).isolated(9).start().await?;
     let session = session_owned_by(&cluster, 1).await?;

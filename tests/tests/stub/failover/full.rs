@@ -51,7 +51,7 @@ async fn run(cluster: &Cluster, session: &str) -> Result<Statement> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_result_that_its_owner_cannot_store_is_stored_where_there_is_room() -> Result<()> {
+async fn another_node_stores_the_result_when_the_owners_disk_is_full() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).isolated(30).start().await?;
     let (session, _) = session_and_victim(&cluster, Role::Owner).await?;

@@ -89,7 +89,7 @@ async fn clients_that_submit_while_the_leader_dies_leave_no_slots_taken() -> Res
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_slot_of_a_lost_client_is_free_soon_and_its_rows_wait_for_it() -> Result<()> {
+async fn a_disconnected_client_frees_its_slot_and_can_reattach_for_its_rows() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).start().await?;
     let client = Probe::at(&connect_url(&cluster, 1)?).await?;

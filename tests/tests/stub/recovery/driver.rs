@@ -84,7 +84,7 @@ async fn a_driver_replaced_while_the_coordinator_was_down_is_noticed() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_idle_session_whose_driver_was_replaced_fails_one_statement_and_says_why() -> Result<()>
+async fn the_first_statement_after_a_driver_restart_fails_with_session_reset() -> Result<()>
 {
     let (stub, libra) = start(Settings::default(), 2).await?;
     let first = run_directive(&libra, "rows=3").await?;

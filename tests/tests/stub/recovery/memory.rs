@@ -66,7 +66,7 @@ async fn check_dropped(settings: Settings, directive: &str, wanted: &str) -> Res
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_dropped_operation_ends_with_what_spark_remembers_of_it() -> Result<()> {
+async fn the_error_class_of_a_dropped_operation_depends_on_its_status_in_spark() -> Result<()> {
     for (tombstones, directive, class) in [
         (10_000, NEVER_ENDS, UNKNOWN),
         // Without a tombstone, Libra asks for the status.
@@ -92,7 +92,7 @@ async fn a_dropped_operation_without_a_status_does_not_run_again() -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_id_is_sent_again_only_if_spark_remembers_for_five_minutes() -> Result<()> {
+async fn an_operation_is_resent_only_if_spark_retains_ids_for_five_minutes() -> Result<()> {
     for (minutes, runs) in [(4, 0), (5, 1)] {
         let spark = Settings {
             operation_memory_ms: minutes * 60_000,
@@ -111,7 +111,7 @@ async fn an_id_is_sent_again_only_if_spark_remembers_for_five_minutes() -> Resul
 /// takes the id, and the statement cannot run later. The coordinator is killed before it has committed this.
 /// After its restart it must not take the result of the poison for that of the statement.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_poison_of_an_id_never_passes_for_its_statement() -> Result<()> {
+async fn a_fencing_query_is_not_mistaken_for_the_cancelled_statement_after_a_restart() -> Result<()> {
     let (stub, mut libra) = prepare(Settings::default(), 4).await?;
     let statement = kill_at("committed-not-sent", &mut libra, "rows=3").await?;
     assert_eq!(run_count(&stub, &statement.code), 0);
@@ -137,7 +137,7 @@ async fn the_poison_of_an_id_never_passes_for_its_statement() -> Result<()> {
 
 /// Spark's response to the poison is lost. The coordinator poisons the id again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_poison_whose_answer_was_lost_never_passes_for_its_statement() -> Result<()> {
+async fn a_fencing_query_with_a_lost_response_is_not_mistaken_for_the_statement() -> Result<()> {
     let (stub, mut libra) = prepare(Settings::default(), 4).await?;
     let statement = kill_at("committed-not-sent", &mut libra, "rows=3").await?;
     stub.net().set_mode(Mode::Refuse);

@@ -37,7 +37,7 @@ async fn a_statement_reconnects_after_a_short_refusal_or_silence() -> Result<()>
 
 /// Takes 20 s, because only the keep-alive pings of the connection can detect the silence.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_connection_that_falls_silent_is_noticed_and_the_statement_goes_on() -> Result<()> {
+async fn a_statement_survives_a_connection_that_falls_silent() -> Result<()> {
     let (stub, libra) = start(Settings::default(), 2).await?;
     let statement = submit_directive(&libra, "rows=3 delay_ms=10000").await?;
     until_running(&stub, &statement).await?;
@@ -95,7 +95,7 @@ async fn a_late_request_of_a_killed_coordinator_runs_nothing() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_spark_that_refuses_for_3_s_is_gone_and_the_slot_comes_back_with_it() -> Result<()> {
+async fn an_unreachable_spark_fails_the_statement_and_its_slot_is_freed_on_reconnect() -> Result<()> {
     let (stub, libra) = start(Settings::default(), 1).await?;
     let running = submit_directive(&libra, "hang").await?;
     until_running(&stub, &running).await?;
@@ -130,7 +130,7 @@ async fn a_spark_that_refuses_for_3_s_is_gone_and_the_slot_comes_back_with_it() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn with_spark_not_there_at_the_start_statements_wait_and_run_later() -> Result<()> {
+async fn statements_stay_queued_until_spark_first_becomes_reachable() -> Result<()> {
     let (stub, mut libra) = prepare(Settings::default(), 2).await?;
     stub.net().set_mode(Mode::Refuse);
     libra.start().await?;

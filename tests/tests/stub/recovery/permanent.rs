@@ -40,7 +40,7 @@ fn message(statement: &Statement) -> &str {
 
 /// Spark splits a large row into several messages. The stream also breaks between them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cell_larger_than_a_message_is_a_result_like_any_other() -> Result<()> {
+async fn a_cell_larger_than_the_grpc_message_limit_is_returned_intact() -> Result<()> {
     let (stub, libra) = small_messages(Profile::Spark43).await?;
     for cut_after in [3, 4] {
         stub.faults().add(Fault {

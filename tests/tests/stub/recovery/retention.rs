@@ -40,7 +40,7 @@ fn result_file_count(libra: &Libra, job: &str) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_retention_no_longer_keeps_goes_with_its_file_and_its_key() -> Result<()> {
+async fn retention_deletes_the_result_file_and_the_idempotency_key() -> Result<()> {
     let stub = StubSpark::start(Settings::default()).await?;
     let libra = Libra::on(&stub.connection_string())
         .set("libra.results.retention-statements", RETAINED_STATEMENTS)

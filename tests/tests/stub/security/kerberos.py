@@ -140,7 +140,7 @@ def only_one_offered_protection_can_be_chosen():
     fails(lambda: Connection().log_in(buffer=10), "at least 1024 bytes")
 
 
-def a_frame_without_its_protection_ends_the_connection():
+def a_tampered_or_unencrypted_sasl_frame_closes_the_connection():
     request = message("OpenSession", OPEN)
 
     def changed(it):
@@ -163,7 +163,7 @@ def a_frame_without_its_protection_ends_the_connection():
         equal(connection.input.read(), b"")
 
 
-def a_token_counts_once():
+def a_replayed_kerberos_token_is_rejected():
     token = Context().step()
     Connection().exchange(token)
     fails(lambda: Connection().exchange(token), "used before")
@@ -195,8 +195,8 @@ match sys.argv[1:]:
             (large_messages_pass_in_both_directions, AUTH),
             (large_messages_pass_in_both_directions, CONFIDENTIALITY),
             only_one_offered_protection_can_be_chosen,
-            a_frame_without_its_protection_ends_the_connection,
-            a_token_counts_once,
+            a_tampered_or_unencrypted_sasl_frame_closes_the_connection,
+            a_replayed_kerberos_token_is_rejected,
         ])
     case other:
         sys.exit(f"unknown arguments: {other}")

@@ -144,7 +144,7 @@ fn body_of(answer: &str) -> Result<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_ticket_counts_on_all_ports_and_its_cookie_on_all_nodes() -> Result<()> {
+async fn a_ticket_is_accepted_on_all_ports_and_its_cookie_on_all_nodes() -> Result<()> {
     let (stub, kdc, directory) = tokio::try_join!(stub(), Kdc::start(), Directory::start())?;
     let options = ProcessOptions {
         env: vec![("KRB5_CONFIG".to_owned(), kdc.config().display().to_string())],
@@ -381,7 +381,7 @@ async fn until_doctor_says(node: &Libra, parts: &[&str]) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_mistake_names_its_cure_and_a_new_key_needs_no_restart() -> Result<()> {
+async fn errors_suggest_a_fix_and_key_rotation_needs_no_restart() -> Result<()> {
     let (stub, mut kdc, foreign) =
         tokio::try_join!(stub(), Kdc::start(), Kdc::start_realm("OTHER.TEST"))?;
     let keytab = kdc.keytab(&SERVICES)?;
@@ -530,7 +530,7 @@ async fn only_a_node_with_kerberos_needs_the_library_and_a_keytab() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_the_end_of_a_ticket_ends_logins_and_cookies_but_no_connection() -> Result<()> {
+async fn long_ticket_expiry_invalidates_logins_and_cookies_but_keeps_connections() -> Result<()> {
     const LIFE: Duration = Duration::from_secs(90);
     let (stub, kdc) = tokio::try_join!(stub(), Kdc::start())?;
     let keytab = kdc.keytab(&SERVICES)?;

@@ -67,7 +67,7 @@ async fn handshake(node: &Libra, authorization: &str) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_password_counts_on_all_ports_and_nodes() -> Result<()> {
+async fn a_password_is_accepted_on_all_ports_and_nodes() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
     let cluster = start_cluster(&stub, &directory).await?;
     let (api, other) = (cluster.api(1)?, cluster.api(2)?);
@@ -197,7 +197,7 @@ async fn check_groups_of_both_sources(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn wrong_logins_are_refused_and_lock_nobody_out() -> Result<()> {
+async fn failed_logins_are_rate_limited_without_locking_out_the_user() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
     let node = node_without(&stub, &directory, &[".ca", ".url"])
         .set("libra.security.ldap.url", &directory.plain_url);
@@ -244,7 +244,7 @@ async fn wrong_logins_are_refused_and_lock_nobody_out() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_outage_is_no_wrong_password() -> Result<()> {
+async fn a_directory_outage_returns_503_instead_of_401() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
     let ensure_outage = async |node: &Libra, reason: &str| {
         Client::with_token(&node.api, BOOTSTRAP).get("me").await?;
@@ -280,7 +280,7 @@ async fn an_outage_is_no_wrong_password() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn names_and_groups_mean_what_the_directory_means() -> Result<()> {
+async fn user_names_and_groups_follow_the_matching_rules_of_ldap() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
     let node = node_without(&stub, &directory, &[])
         .set("libra.security.roles.admin.groups", "libra-admins")
@@ -335,7 +335,7 @@ async fn names_and_groups_mean_what_the_directory_means() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_proxy_gets_the_groups_of_single_sign_on_but_never_its_administrators() -> Result<()> {
+async fn impersonation_includes_sso_groups_and_rejects_sso_administrators() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
     let provider = IdentityProvider::start(free_port()?).await?;
     let node = node_without(&stub, &directory, &[".authentication"])
@@ -379,7 +379,7 @@ async fn a_proxy_gets_the_groups_of_single_sign_on_but_never_its_administrators(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_proxied_poll_of_livy_outlasts_a_short_outage() -> Result<()> {
+async fn a_proxy_users_livy_poll_survives_a_short_ldap_outage() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
     let cluster = start_cluster(&stub, &directory).await?;
     let token = token(cluster.node(1)?, "bob").await?;
@@ -407,7 +407,7 @@ async fn a_proxied_poll_of_livy_outlasts_a_short_outage() -> Result<()> {
 
 /// Libra asks the directory again after a minute, so this test takes that long.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_changes_in_the_directory_count_and_lock_nobody_out() -> Result<()> {
+async fn long_password_changes_and_deletions_take_effect_without_a_lockout() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
     let node =
         node_without(&stub, &directory, &[]).set("libra.security.proxy-users.bob.groups", "readers");

@@ -69,7 +69,7 @@ async fn until_audited(node: &Libra, fields: &[(&str, &str)]) -> Result<Value> {
 }
 
 #[tokio::test]
-async fn the_bootstrap_token_ends_for_good_when_an_administrator_has_a_token() -> Result<()> {
+async fn the_first_admin_token_permanently_invalidates_the_bootstrap_token() -> Result<()> {
     let (_spark, node) = one_node(&TOKENS).await?;
     let viewer = token(&node, "eve --role viewer").await?;
     Admin::with_token(&node, &viewer)
@@ -149,7 +149,7 @@ fn first_token(cluster: &Cluster) -> Result<Option<PathBuf>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_begins_with_one_token_and_a_revoked_one_opens_no_node() -> Result<()> {
+async fn a_new_cluster_issues_an_admin_token_and_all_nodes_reject_revoked_tokens() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub)
         .set("libra.security.authentication", "token")

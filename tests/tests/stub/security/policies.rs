@@ -146,7 +146,7 @@ async fn names(client: &Client, query: &str) -> Result<Vec<Value>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_policy_counts_on_all_nodes_once_and_outlasts_a_restore() -> Result<()> {
+async fn a_policy_is_created_once_reaches_all_nodes_and_survives_a_restore() -> Result<()> {
     let (stub, audit) = (stub_with_authorization().await?, NamedTempFile::new()?);
     let cluster = guarded_cluster(&stub).set("libra.authorization", "on");
     let cluster = cluster
@@ -268,7 +268,7 @@ async fn a_policy_counts_on_all_nodes_once_and_outlasts_a_restore() -> Result<()
 
 /// It is long, because usage is recorded some 10 s after a statement's end.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_nobody_learns_the_counts_of_a_bound_statement() -> Result<()> {
+async fn long_usage_counts_are_hidden_for_a_statement_under_a_row_filter() -> Result<()> {
     const COUNT: u64 = 987_654_321;
     let stub = stub_with_authorization().await?;
     let cluster = guarded_cluster(&stub)
@@ -341,7 +341,7 @@ async fn long_nobody_learns_the_counts_of_a_bound_statement() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_ownership_record_reaches_spark_before_its_answer_and_outlasts_a_restore() -> Result<()>
+async fn an_owner_change_reaches_spark_before_its_response_and_survives_a_restore() -> Result<()>
 {
     let (stub, audit) = (stub_with_authorization().await?, NamedTempFile::new()?);
     let cluster = guarded_cluster(&stub)
@@ -383,7 +383,7 @@ async fn an_ownership_record_reaches_spark_before_its_answer_and_outlasts_a_rest
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_look_up_a_grant_keeps_its_case_in_the_configured_default_catalog() -> Result<()>
+async fn an_unresolved_grant_keeps_its_case_and_uses_the_default_catalog() -> Result<()>
 {
     let stub = stub_with_authorization().await?;
     let cluster = guarded_cluster(&stub)

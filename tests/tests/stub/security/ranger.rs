@@ -98,7 +98,7 @@ async fn until_pushed(stub: &StubProcess, part: &str, text: &str) -> Result<Valu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ranger_decides_without_a_copy_and_its_last_good_copy_holds() -> Result<()> {
+async fn access_is_denied_before_the_first_download_and_failed_polls_keep_the_policies() -> Result<()> {
     let (stub, ranger) = (stub_with_authorization().await?, Ranger::new().await?);
     let cluster = ranger
         .start_nodes(guarded_cluster(&stub).nodes(1), &[1])
@@ -191,7 +191,7 @@ async fn ranger_decides_without_a_copy_and_its_last_good_copy_holds() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_rangers_copy_outlasts_leaders_and_a_restore_though_one_node_has_ranger() -> Result<()>
+async fn long_policies_downloaded_by_one_node_survive_leader_changes_and_a_restore() -> Result<()>
 {
     let (stub, ranger) = (stub_with_authorization().await?, Ranger::new().await?);
     let mut text = ranger.put("policies", policies(0))?;

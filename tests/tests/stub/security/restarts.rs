@@ -100,7 +100,7 @@ impl Driver {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restart_keeps_logs_and_files_but_no_secret_lock_or_lost_privilege() -> Result<()> {
+async fn a_batch_restart_keeps_logs_and_files_and_rechecks_privileges() -> Result<()> {
     const SUBMIT: &str =
         r#"POST batches {"file": "libra:a.py", "pool": "high-priority", "restart": "on-failure"}"#;
     let (stub, master) = (stub().await?, StubMaster::without_drivers().await?);

@@ -19,7 +19,7 @@ fn submit_to(pool: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_of_group_counts_for_the_next_request_on_every_node() -> Result<()> {
+async fn a_group_change_applies_to_the_next_request_on_every_node() -> Result<()> {
     let (stub, audit) = (stub().await?, tempfile::NamedTempFile::new()?);
     let cluster = guarded_cluster(&stub).set("libra.security.roles.admin.groups", "platform");
     let mut cluster = cluster
@@ -140,7 +140,7 @@ async fn a_change_of_group_counts_for_the_next_request_on_every_node() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_certificate_of_a_disabled_user_opens_nothing() -> Result<()> {
+async fn the_certificate_of_a_disabled_user_is_rejected_with_401() -> Result<()> {
     let (stub, certificates) = (stub().await?, Certificates::new(&["ann", "root"]).await?);
     let node = Libra::on(stub.connection_string())
         .set("libra.security.authentication", "certificate")
@@ -182,7 +182,7 @@ async fn the_certificate_of_a_disabled_user_opens_nothing() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_limits_of_the_production_guide_cannot_be_avoided() -> Result<()> {
+async fn the_pool_limits_of_the_production_guide_cannot_be_bypassed() -> Result<()> {
     let (_spark, node) = one_node(&TOKENS).await?;
     let dan = Client::with_token(&node.api, &token(&node, "dan").await?);
     let admin = Admin::with_token(&node, BOOTSTRAP);

@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_span_in_the_air_is_seen() {
+    fn a_span_with_a_missing_parent_is_detected() {
         let tree = [span("a", "client"), span("b", "a"), span("c", "b")];
         assert!(connected(&tree, "client").is_ok());
         assert!(connected(&tree[1..], "client").is_err(), "no root");

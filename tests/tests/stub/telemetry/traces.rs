@@ -54,7 +54,7 @@ async fn until_connected(collector: &Collector) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_statement_over_three_nodes_is_one_connected_tree() -> Result<()> {
+async fn the_spans_of_a_statement_on_three_nodes_form_one_tree() -> Result<()> {
     let (stub, collector) = (stub().await?, Collector::start().await?);
     let cluster = three_nodes(&stub)
         .isolated(30)
@@ -145,7 +145,7 @@ async fn one_statement_over_three_nodes_is_one_connected_tree() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_trace_goes_on_at_the_next_owner() -> Result<()> {
+async fn a_trace_continues_on_the_next_owner_after_a_failover() -> Result<()> {
     let (stub, collector) = (stub().await?, Collector::start().await?);
     let mut cluster = three_nodes(&stub)
         .isolated(30)

@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missed_goal_makes_a_report_bad() {
+    fn a_missed_goal_fails_the_report() {
         let mut report = Report::begin("test").unwrap();
         report.row("x", "direct", 1.0, "ms");
         report.row("x", "libra", 2.0, "ms");

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_target_that_takes_memory_is_caught() {
+    fn a_target_that_allocates_too_much_memory_is_caught() {
         let greedy = Target {
             name: "greedy",
             run: |bytes| {

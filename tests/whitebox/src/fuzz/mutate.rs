@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn inputs_differ_and_repeat_with_their_seed() {
+    fn mutations_are_varied_and_deterministic_for_a_seed() {
         let make = |seed| {
             let mut mutator = Mutator::new(seed, vec![b"hello".to_vec(), b"world".to_vec()]);
             (0..200).map(|_| mutator.next()).collect::<Vec<_>>()

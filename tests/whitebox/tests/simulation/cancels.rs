@@ -11,7 +11,7 @@ use super::scenarios::others;
 use super::world::World;
 
 /// One cancel is acknowledged before the leader, which owns the session, dies. The other comes after its death.
-pub(crate) async fn the_next_owner_carries_out_cancels(world: World) -> Result<()> {
+pub(crate) async fn the_next_owner_completes_cancels_after_a_failover(world: World) -> Result<()> {
     let owner = world.ready().await?;
     let session = world.session_owned_by(owner).await?;
     let at = others(owner)[0];
@@ -32,7 +32,7 @@ pub(crate) async fn the_next_owner_carries_out_cancels(world: World) -> Result<(
 
 /// A cancelled statement never reached Spark. Its owner poisons the operation id: a query of Libra takes the
 /// id, so that the statement cannot run later. Spark's response is lost, and the owner dies.
-pub(crate) async fn the_next_owner_does_not_take_a_poison_for_the_statement(
+pub(crate) async fn the_next_owner_does_not_mistake_a_fencing_query_for_the_statement(
     world: World,
 ) -> Result<()> {
     let (leader, owner, session) = world.session_of_follower().await?;

@@ -68,14 +68,14 @@ const FAULTS: [Fault; 10] = [
 
 /// Random faults: every accepted statement must succeed and run once, and all registries must be
 /// equal.
-pub(crate) async fn random_faults(world: World) -> Result<()> {
+pub(crate) async fn statements_run_once_under_random_faults(world: World) -> Result<()> {
     random_run(&world, &FAULTS).await?;
     world.owners_spoke_in_turn()
 }
 
 /// The same test with true, false and forged crash reports. It does not check the calls to Spark:
 /// an owner that was falsely reported may call Spark until it learns of the new owner.
-pub(crate) async fn random_reports(world: World) -> Result<()> {
+pub(crate) async fn statements_run_once_under_true_and_false_crash_reports(world: World) -> Result<()> {
     random_run(&world, &REPORTS).await
 }
 

@@ -103,7 +103,7 @@ pub(crate) async fn a_closed_port_does_not_confirm_termination(world: World) -> 
     .await
 }
 
-pub(crate) async fn long_writes_survive_fixed_servers(world: World) -> Result<()> {
+pub(crate) async fn long_writes_survive_random_faults_of_fixed_servers(world: World) -> Result<()> {
     let script = Script::start(world).await?;
     let second = AddServerRequest {
         connection: format!("sc://{}:{}", spark::HOST, spark::SECOND_PORT),
@@ -115,7 +115,7 @@ pub(crate) async fn long_writes_survive_fixed_servers(world: World) -> Result<()
     Box::pin(script.random_rounds()).await
 }
 
-pub(crate) async fn long_writes_survive_launched_servers(world: World) -> Result<()> {
+pub(crate) async fn long_writes_survive_random_faults_of_launched_servers(world: World) -> Result<()> {
     Box::pin(Script::start(world).await?.random_rounds()).await
 }
 

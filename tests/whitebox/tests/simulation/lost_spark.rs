@@ -30,7 +30,7 @@ const MAX_CRASH_PAUSE: Duration = Duration::from_secs(2);
 /// A statement that writes, and whether it has certainly succeeded.
 type Write = (String, bool);
 
-pub(crate) async fn spark_servers_die(world: World) -> Result<()> {
+pub(crate) async fn sessions_keep_their_state_when_spark_servers_die(world: World) -> Result<()> {
     let leader = world.ready().await?;
     for spark in world.sparks() {
         spark.configure(|settings| {

@@ -48,65 +48,65 @@ macro_rules! scripts {
 scripts! {
     server_groups::SETUP, seeds: 1;
     server_groups::a_spare_server_frees_capacity_for_another_group,
-    server_groups::only_statements_wake_a_group_and_they_say_why_they_wait,
-    server_groups::servers_come_and_go,
+    server_groups::only_statements_scale_a_group_from_zero_and_they_report_their_wait_reason,
+    server_groups::server_groups_scale_within_their_limits_under_random_load_and_faults,
 }
 
 scripts! {
     guarded_writes::FIXED, seeds: 1;
     guarded_writes::writes_survive_a_killed_server,
-    guarded_writes::long_writes_survive_fixed_servers,
+    guarded_writes::long_writes_survive_random_faults_of_fixed_servers,
 }
 
 scripts! {
     guarded_writes::LAUNCHED, seeds: 1;
     guarded_writes::a_closed_port_does_not_confirm_termination,
-    guarded_writes::long_writes_survive_launched_servers,
+    guarded_writes::long_writes_survive_random_faults_of_launched_servers,
 }
 
 scripts! {
     world::FIXED_SERVERS, seeds: RANDOM_SEEDS;
-    faults::random_faults,
-    faults::random_reports,
-    lost_spark::spark_servers_die,
+    faults::statements_run_once_under_random_faults,
+    faults::statements_run_once_under_true_and_false_crash_reports,
+    lost_spark::sessions_keep_their_state_when_spark_servers_die,
 }
 
 scripts! {
     world::FIXED_SERVERS, seeds: 1;
-    cancels::the_next_owner_carries_out_cancels,
-    cancels::the_next_owner_does_not_take_a_poison_for_the_statement,
-    deadlines::guaranteed_times_hold,
+    cancels::the_next_owner_completes_cancels_after_a_failover,
+    cancels::the_next_owner_does_not_mistake_a_fencing_query_for_the_statement,
+    deadlines::cancels_and_failovers_meet_their_guaranteed_deadlines,
     leaders::a_leader_transfer_to_an_unreachable_node_fails,
     leaders::one_cluster_forms_despite_power_cuts,
-    leaders::the_queue_and_idempotency_keys_survive_the_leader,
-    safeties::a_leader_with_sessions_is_cut_off,
-    safeties::a_session_moves_again_and_again,
-    safeties::an_owner_dies_after_the_end,
-    safeties::more_is_submitted_than_may_run,
-    safeties::the_clock_is_set_back,
+    leaders::the_queue_and_idempotency_keys_survive_a_leader_crash,
+    safeties::a_partitioned_leader_cannot_renew_its_own_lease,
+    safeties::former_owners_cannot_end_statements_after_a_session_moves,
+    safeties::results_survive_an_owner_crash_right_after_success,
+    safeties::running_statements_never_exceed_the_slots,
+    safeties::a_lease_expires_even_if_the_wall_clock_is_set_back,
     scenarios::a_write_that_spark_has_dropped_does_not_run_again_though_a_replica_is_down,
     scenarios::a_write_that_was_never_sent_runs_though_a_replica_is_down,
-    scenarios::spark_is_cut_off,
-    scenarios::the_leader_is_cut_off,
-    scenarios::the_owner_crashes,
-    scenarios::the_owner_does_not_hear,
-    scenarios::the_owner_is_cut_off_both_ways,
-    scenarios::the_owner_is_not_heard,
-    scenarios::the_power_fails,
+    scenarios::a_statement_runs_once_despite_a_partition_from_spark,
+    scenarios::a_partitioned_leader_is_replaced_and_rejects_requests,
+    scenarios::a_running_statement_continues_after_its_owner_crashes,
+    scenarios::a_session_moves_when_its_owner_cannot_receive_from_peers,
+    scenarios::a_session_moves_when_its_owner_is_partitioned_both_ways,
+    scenarios::a_session_moves_when_its_owner_cannot_send_to_peers,
+    scenarios::acknowledged_statements_survive_a_power_failure_of_all_nodes,
     writes::a_cancelled_write_writes_nothing_though_its_owner_crashes,
     writes::a_cancelled_write_writes_nothing_though_spark_is_cut_off,
 }
 
 #[test]
-fn long_random_faults_and_reports() -> Result<()> {
-    play_seeds("random_faults", LONG_SEEDS)?;
-    play_seeds("random_reports", LONG_SEEDS)
+fn long_statements_run_once_under_random_faults_and_crash_reports() -> Result<()> {
+    play_seeds("statements_run_once_under_random_faults", LONG_SEEDS)?;
+    play_seeds("statements_run_once_under_true_and_false_crash_reports", LONG_SEEDS)
 }
 
 #[test]
-fn long_spark_servers_die_come_and_go() -> Result<()> {
-    play_seeds("spark_servers_die", LONG_SEEDS)?;
-    play_seeds("servers_come_and_go", LONG_SEEDS)
+fn long_invariants_hold_while_spark_servers_crash_and_scale() -> Result<()> {
+    play_seeds("sessions_keep_their_state_when_spark_servers_die", LONG_SEEDS)?;
+    play_seeds("server_groups_scale_within_their_limits_under_random_load_and_faults", LONG_SEEDS)
 }
 
 #[test]
@@ -122,16 +122,16 @@ fn long_cancelled_writes_write_nothing() -> Result<()> {
 }
 
 #[test]
-fn the_same_seed_is_the_same_run() -> Result<()> {
-    let story = story_of("the_owner_crashes", 7)?;
+fn the_same_seed_reproduces_the_same_run() -> Result<()> {
+    let story = story_of("a_running_statement_continues_after_its_owner_crashes", 7)?;
     ensure!(story.len() > 10, "{story:?}");
-    let again = story_of("the_owner_crashes", 7)?;
+    let again = story_of("a_running_statement_continues_after_its_owner_crashes", 7)?;
     ensure!(
         again == story,
         "seed 7 told two stories: {story:#?} and {again:#?}"
     );
     ensure!(
-        story_of("the_owner_crashes", 8)? != story,
+        story_of("a_running_statement_continues_after_its_owner_crashes", 8)? != story,
         "seed 8 tells that of 7"
     );
     Ok(())
@@ -139,7 +139,7 @@ fn the_same_seed_is_the_same_run() -> Result<()> {
 
 /// Tests the tests: with each safety check turned off, a test must fail for one of the first seeds.
 #[test]
-fn each_safety_that_is_off_is_seen() -> Result<()> {
+fn disabling_a_safety_check_fails_its_simulation() -> Result<()> {
     let detections = Safety::ALL.map(|safety| std::thread::spawn(move || detect(safety)));
     for detection in detections {
         detection.join().map_err(|_| anyhow!("a panic"))??;

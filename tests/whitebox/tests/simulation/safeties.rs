@@ -29,14 +29,14 @@ const A_WHILE: Duration = Duration::from_secs(3);
 /// The test that needs a safety check, and a part of its error message without the check.
 pub(crate) fn test_for(safety: Safety) -> Option<(&'static str, &'static str)> {
     Some(match safety {
-        Safety::EpochCheck => ("a_session_moves_again_and_again", "under its old epoch"),
-        Safety::SyncBeforeAck => ("the_power_fails", "starts again"),
-        Safety::ReadIndex => ("the_leader_is_cut_off", "stale read"),
-        Safety::OperationIdFirst => ("the_owner_crashes", "outlives ran 2 times"),
-        Safety::ReplicasBeforeEnd => ("an_owner_dies_after_the_end", "has lost the result"),
-        Safety::MonotonicLease => ("the_clock_is_set_back", "still holds its lease"),
-        Safety::QuorumRenewal => ("a_leader_with_sessions_is_cut_off", "still holds its lease"),
-        Safety::SlotReferee => ("more_is_submitted_than_may_run", "run at once"),
+        Safety::EpochCheck => ("former_owners_cannot_end_statements_after_a_session_moves", "under its old epoch"),
+        Safety::SyncBeforeAck => ("acknowledged_statements_survive_a_power_failure_of_all_nodes", "starts again"),
+        Safety::ReadIndex => ("a_partitioned_leader_is_replaced_and_rejects_requests", "stale read"),
+        Safety::OperationIdFirst => ("a_running_statement_continues_after_its_owner_crashes", "outlives ran 2 times"),
+        Safety::ReplicasBeforeEnd => ("results_survive_an_owner_crash_right_after_success", "has lost the result"),
+        Safety::MonotonicLease => ("a_lease_expires_even_if_the_wall_clock_is_set_back", "still holds its lease"),
+        Safety::QuorumRenewal => ("a_partitioned_leader_cannot_renew_its_own_lease", "still holds its lease"),
+        Safety::SlotReferee => ("running_statements_never_exceed_the_slots", "run at once"),
         Safety::WriteGate | Safety::CommitBarrier => {
             ("writes_survive_a_killed_server", "has taken effect twice")
         }
@@ -51,7 +51,7 @@ pub(crate) fn test_for(safety: Safety) -> Option<(&'static str, &'static str)> {
 
 /// A session moves between nodes while its statements end. Late commands of old owners must be
 /// refused.
-pub(crate) async fn a_session_moves_again_and_again(world: World) -> Result<()> {
+pub(crate) async fn former_owners_cannot_end_statements_after_a_session_moves(world: World) -> Result<()> {
     let leader = world.ready().await?;
     let session = world.session_owned_by(others(leader)[0]).await?;
     let statements = (0..MOVES * 4).map(|number| {
@@ -83,7 +83,7 @@ pub(crate) async fn a_session_moves_again_and_again(world: World) -> Result<()> 
 
 /// The node that gets replicas of results is cut off from the owner, so another node must get them
 /// instead, which takes time. The owner dies as soon as the statements have succeeded.
-pub(crate) async fn an_owner_dies_after_the_end(world: World) -> Result<()> {
+pub(crate) async fn results_survive_an_owner_crash_right_after_success(world: World) -> Result<()> {
     let (leader, owner, session) = world.session_of_follower().await?;
     let third = others(leader)[1];
     let mut jobs = Vec::new();
@@ -121,7 +121,7 @@ pub(crate) async fn an_owner_dies_after_the_end(world: World) -> Result<()> {
 }
 
 /// An owner is cut off from the other nodes, and all wall clocks are set back.
-pub(crate) async fn the_clock_is_set_back(world: World) -> Result<()> {
+pub(crate) async fn a_lease_expires_even_if_the_wall_clock_is_set_back(world: World) -> Result<()> {
     let leader = world.ready().await?;
     let owner = others(leader)[0];
     an_owner_lets_go(&world, owner, || {
@@ -132,7 +132,7 @@ pub(crate) async fn the_clock_is_set_back(world: World) -> Result<()> {
 }
 
 /// The leader owns a session and is cut off from the other nodes. It must not renew its own lease.
-pub(crate) async fn a_leader_with_sessions_is_cut_off(world: World) -> Result<()> {
+pub(crate) async fn a_partitioned_leader_cannot_renew_its_own_lease(world: World) -> Result<()> {
     let leader = world.ready().await?;
     an_owner_lets_go(&world, leader, || {}).await
 }
@@ -162,7 +162,7 @@ async fn an_owner_lets_go(world: &World, owner: u64, meanwhile: impl FnOnce()) -
 }
 
 /// Submits more statements than there are slots. Never may more run than there are slots.
-pub(crate) async fn more_is_submitted_than_may_run(world: World) -> Result<()> {
+pub(crate) async fn running_statements_never_exceed_the_slots(world: World) -> Result<()> {
     let leader = world.ready().await?;
     let session = world.session_owned_by(leader).await?;
     let mut jobs = Vec::new();

@@ -88,6 +88,7 @@ pub(crate) fn story_of(test: &str, seed: u64) -> Result<Vec<String>> {
         "{said}{}\nreplay: {SEED}={seed} tests/run only '^{test}$'",
         String::from_utf8_lossy(&output.stderr)
     );
+    ensure!(said.contains("running 1 test"), "there is no test {test}");
     let lines = said.lines().filter_map(|line| line.strip_prefix(LINE));
     Ok(lines.map(str::to_owned).collect())
 }

@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn people_read_it_so() {
+    fn the_table_report_lists_checks_findings_and_next_steps() {
         let text = shown(&report(&[]), OutputFormat::Table);
         let end = "\
 settings  ok
@@ -205,7 +205,7 @@ note  nobody knows
     }
 
     #[test]
-    fn programs_read_it_so() {
+    fn the_json_report_has_health_checks_and_findings() {
         let text = shown(&report(&[]), OutputFormat::Json);
         let it: serde_json::Value = serde_json::from_str(&text).unwrap();
         assert_eq!(it["healthy"], false);
@@ -219,7 +219,7 @@ note  nobody knows
     }
 
     #[test]
-    fn what_is_ignored_is_said_and_does_not_count() {
+    fn an_ignored_check_is_listed_but_does_not_affect_health() {
         let report = report(&[Check::Disk]);
         assert!(report.is_healthy());
         let text = shown(&report, OutputFormat::Table);

@@ -58,7 +58,7 @@ fn check(state: BatchState, rows: &[(&str, &str, Option<Act>)]) {
 
 #[test]
 #[rustfmt::skip]
-fn a_batch_is_launched_until_a_driver_is_admitted() {
+fn a_batch_is_relaunched_until_a_driver_is_admitted() {
     let fail = |reason: &str| Some(Act::Fail(reason.to_owned()));
     check(BatchState::Starting, &[
         ("this node submits the driver", "submitting own age=99", None),
@@ -83,7 +83,7 @@ fn a_batch_is_launched_until_a_driver_is_admitted() {
 
 #[test]
 #[rustfmt::skip]
-fn a_batch_is_only_lost_if_its_driver_is_known_to_be_gone() {
+fn a_running_batch_is_lost_only_after_its_driver_is_silent_too_long() {
     let lose = |reason: &str| Some(Act::Lose(reason.to_owned()));
     check(BatchState::Running, &[
         ("it reports", "", None),
@@ -147,7 +147,7 @@ fn only_drivers_of_ended_batches_of_this_cluster_are_leftovers() {
 }
 
 #[test]
-fn pools_share_the_drivers() {
+fn queued_batches_launch_by_scheduling_order_and_pool_limits() {
     let batch = |batch: u64, pool: &str, state: BatchState| {
         let mut record = BatchRecord {
             batch,
@@ -204,7 +204,7 @@ fn drivers_leave_capacity_for_an_executor() {
 }
 
 #[test]
-fn the_memory_of_a_batch_counts_before_that_of_the_operator() {
+fn the_memory_setting_of_a_batch_overrides_the_operator_default() {
     let memory = |size: &str| BTreeMap::from([(MEMORY[1].to_owned(), size.to_owned())]);
     let large = BatchRecord {
         program: Some(BatchProgram {

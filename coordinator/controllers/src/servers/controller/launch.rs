@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_session_cannot_pass_its_settings_off_as_the_operators() {
+    fn a_session_cannot_forge_the_list_of_session_settings() {
         let own = ["spark.a", SETTINGS_OF_SESSION].map(|key| (key.to_owned(), "1".to_owned()));
         let conf = server_conf(&Config::default(), String::new(), own.into(), false);
         assert!(conf[SETTINGS_OF_SESSION].starts_with("spark.a,"));
@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     #[rustfmt::skip]
-    fn sparks_own_cluster_manager_is_asked_for_the_cores_of_all_executors() {
+    fn on_standalone_max_cores_defaults_to_the_cores_of_all_executors() {
         for (master, key, value, cores) in [
             ("spark://m:1", "spark.executor.cores", "2", Some("6")),
             ("spark://m:1", "spark.cores.max", "9", Some("9")),

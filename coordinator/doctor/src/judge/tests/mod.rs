@@ -203,7 +203,7 @@ fn rows() -> impl Iterator<Item = &'static Row> {
 }
 
 #[test]
-fn each_trouble_is_found_and_nothing_else() {
+fn each_fault_produces_exactly_its_expected_findings() {
     for (what, change, expected) in rows() {
         let mut facts = healthy(3);
         change(&mut facts);
@@ -212,7 +212,7 @@ fn each_trouble_is_found_and_nothing_else() {
 }
 
 #[test]
-fn no_check_is_without_a_row() {
+fn every_check_has_a_test_case() {
     for check in Check::value_variants() {
         let named = rows().flat_map(|(_, _, expected)| *expected);
         assert!(named.map(|row| row.0).any(|it| it == *check), "{check:?}");
@@ -220,7 +220,7 @@ fn no_check_is_without_a_row() {
 }
 
 #[test]
-fn the_worst_is_said_first() {
+fn findings_are_sorted_by_descending_severity() {
     let mut facts = healthy(4);
     make_unreachable(&mut facts, 3);
     let severities: Vec<_> = judge(&facts).iter().map(|it| it.severity).collect();
@@ -228,7 +228,7 @@ fn the_worst_is_said_first() {
 }
 
 #[test]
-fn the_advice_for_a_stuck_lock_fits_its_owner() {
+fn the_advice_for_a_stuck_lock_depends_on_its_owner() {
     for (owner, location, advice) in [
         ("sc://spark:15002", "", "restart that Spark server"),
         (
@@ -256,7 +256,7 @@ fn the_advice_for_a_stuck_lock_fits_its_owner() {
 }
 
 #[test]
-fn writers_that_suspend_cache_entries_are_named_with_their_cure() {
+fn a_writer_that_blocks_the_cache_is_reported_with_advice() {
     for (lost_with, advice) in [
         ("", "maxStalenessSeconds"),
         ("etl-1", "locks release etl-1"),
@@ -277,12 +277,12 @@ fn writers_that_suspend_cache_entries_are_named_with_their_cure() {
 }
 
 #[test]
-fn lists_read_as_sentences() {
+fn a_list_is_joined_with_commas_and_a_final_conjunction() {
     assert_eq!(listed([1, 2, 3]), "1, 2 and 3");
 }
 
 #[test]
-fn the_doctor_names_the_command_that_makes_file_and_cluster_agree() {
+fn settings_drift_is_reported_with_the_command_that_fixes_it() {
     let mut facts = healthy(3);
     let setting = |key: &str, in_force: &str, configured: &str| SettingDiagnosis {
         key: key.to_owned(),
@@ -301,7 +301,7 @@ fn the_doctor_names_the_command_that_makes_file_and_cluster_agree() {
 }
 
 #[test]
-fn a_shared_default_is_a_problem_with_authorization() {
+fn a_shared_default_session_is_a_problem_with_authorization_on() {
     let problem: Expected = &[(Check::Settings, Severity::Problem, None, "authorization is on")];
     for (level, authorization, expected) in [
         (Sharing::Shared, "on", problem),

@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_may_idle_for_minutes_but_not_within_a_head() {
+    async fn an_idle_connection_stays_open_but_incomplete_headers_time_out() {
         let mut stream = served().await;
         for body in ["first", "", "third"] {
             echo(&mut stream, body).await;

@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_idle_connection_is_kept_longer_than_its_neighbours_keep_it() {
+    async fn an_idle_connection_closes_only_at_the_idle_timeout() {
         let (mut client, mut server, exchanges) = connection();
         let mut bytes = [0; 64];
         for _ in 0..3 {
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_head_that_is_sent_byte_by_byte_is_cut_off() {
+    async fn headers_sent_byte_by_byte_time_out() {
         let (mut client, mut server, exchanges) = connection();
         drop(exchanges.begin());
         let slow = tokio::spawn(async move {
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn no_clock_runs_during_an_answer_nor_for_http2() {
+    async fn no_read_timeout_applies_during_a_response_or_to_http2() {
         let (mut client, mut server, exchanges) = connection();
         client.write_all(b"POST").await.unwrap();
         let mut bytes = [0; 64];
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_reader_that_takes_nothing_is_cut_off_and_a_slow_one_is_not() {
+    async fn a_stalled_reader_times_out_but_a_slow_reader_does_not() {
         let (client, server) = duplex(8);
         let mut server = TimedStream::new(server, Exchanges::default(), LIMIT);
         let slow = tokio::spawn(async move {

@@ -398,7 +398,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_encrypted_key_is_called_that() {
+    fn an_encrypted_private_key_is_reported_as_encrypted() {
         for text in [
             "-----BEGIN ENCRYPTED PRIVATE KEY-----\nMIIF\n-----END ENCRYPTED PRIVATE KEY-----\n",
             "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-256-CBC,00\n\nMIIF\n",

@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_without_a_request_is_closed_soon() {
+    async fn a_connection_without_a_first_request_times_out() {
         let unauthenticated = UnauthenticatedConnections::default();
         let (silent, active) = (unauthenticated.add(), unauthenticated.add());
         active.note_request();
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_connection_that_was_silent_for_the_longest_time_makes_room() {
+    fn the_longest_idle_unauthenticated_connection_is_evicted() {
         let unauthenticated = UnauthenticatedConnections::at_most(2);
         let of_user = unauthenticated.add();
         let hold = || Holder::default().hold(Limit::Connections, 1);

@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn timers_read_as_spring_prints_them() {
+    fn timers_are_reported_in_the_spring_actuator_format() {
         let metrics = Metrics::default();
         let get = http::Method::GET;
         metrics.record_request(&get, "/a", 200, Duration::from_millis(500));

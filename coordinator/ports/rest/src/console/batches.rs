@@ -240,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_output_begins_with_a_whole_line() {
+    fn truncated_output_starts_at_a_line_boundary() {
         let page = output(BatchId(1), 100, b"half a line\n<b>next</b>\n").into_string();
         assert!(page.contains("&lt;b&gt;next"), "{page}");
         assert!(!page.contains("half") && !page.contains("<b>"), "{page}");

@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_differs_was_edited() {
+    fn only_changed_form_fields_count_as_edited() {
         let fields = |text: &str| -> Vec<(String, String)> {
             let pairs = form_urlencoded::parse(text.as_bytes());
             pairs.into_owned().collect()

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mistakes_of_users_are_not_faults() {
+    fn user_errors_are_not_system_faults() {
         for (class, state, message, expected) in [
             ("PARSE_SYNTAX_ERROR", "42601", "", false),
             ("LIBRA_PERMISSION_DENIED", "42501", "", false),

@@ -584,7 +584,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_of_the_parser_are_marked_where_the_message_says() {
+    fn a_parse_error_is_highlighted_at_its_line_and_position() {
         let code = "SELECT '𝄞'\nFROM t WEHRE x";
         let marked =
             |message: &str| split_at_error(code, &error_position(code, message)?).map(|it| it.1);
@@ -605,7 +605,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_are_marked_where_spark_counts_them() {
+    fn error_ranges_are_counted_in_utf16_code_units() {
         let context = |start_index, stop_index| QueryContext {
             start_index,
             stop_index,

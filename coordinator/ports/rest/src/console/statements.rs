@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn a_form_with_empty_fields_finds_all() {
+    fn an_empty_search_form_applies_no_filter() {
         let search = read("text=&user=&state=&pool=&since=&until=&longer-than=").unwrap();
         assert_eq!(search.filter, StatementFilter::default());
         assert!(search.after.is_none() && search.view == ListView::Newest);

@@ -44,7 +44,7 @@ fn failed(code: &str) -> StatementSnapshot {
 }
 
 #[test]
-fn texts_are_shown_and_never_run() {
+fn statement_text_is_html_escaped() {
     let page = statements(&[failed(HOSTILE)]).into_string();
     let escaped = "&lt;script&gt;alert(1)&lt;/script&gt;";
     assert_eq!(page.matches(escaped).count(), 6, "{page}");
@@ -55,7 +55,7 @@ fn texts_are_shown_and_never_run() {
 }
 
 #[test]
-fn a_list_shows_the_beginning_of_long_texts_in_one_line() {
+fn a_list_truncates_long_texts_to_one_line() {
     assert_eq!(excerpt(" SELECT\n\t 1 "), "SELECT 1");
     let cut = excerpt(&"ä".repeat(1_000_000));
     assert_eq!(cut.chars().count(), 201);
@@ -68,7 +68,7 @@ fn a_list_shows_the_beginning_of_long_texts_in_one_line() {
 }
 
 #[test]
-fn an_error_is_its_class_and_first_line() {
+fn an_error_summary_shows_the_class_and_first_line() {
     let error = StatementError {
         error_class: "DIVIDE_BY_ZERO".to_owned(),
         message: "[DIVIDE_BY_ZERO] Division by zero.\n== SQL ==".to_owned(),
@@ -82,7 +82,7 @@ fn an_error_is_its_class_and_first_line() {
 }
 
 #[test]
-fn times_are_told_apart_and_readable() {
+fn queue_and_run_times_are_computed_and_formatted_with_units() {
     assert_eq!(times(&failed("").record), (2_000, 4_500));
     let words = [0, 999, 4_560, 61_000, 7_380_000].map(duration);
     assert_eq!(words, ["0 ms", "999 ms", "4.5 s", "1 min 1 s", "2 h 3 min"]);

@@ -241,7 +241,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_month_ends_where_this_one_begins() {
+    fn report_periods_align_with_calendar_weeks_and_months() {
         let today = NaiveDate::from_ymd_opt(2027, 1, 31).unwrap();
         let [_, last_week, _, this_month, last_month, _] = periods(today);
         assert_eq!([last_week.1, last_week.2], ["2027-01-18", "2027-01-25"]);

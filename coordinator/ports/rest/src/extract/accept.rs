@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn the_client_gets_what_it_prefers() {
+    fn the_most_preferred_supported_media_type_is_chosen() {
         for (accept, expected) in [
             (None, Some(JSON)),
             (Some("*/*"), Some(JSON)),

@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn an_escape_counts_as_one_byte_however_the_body_is_cut() {
+    fn an_escape_counts_as_one_byte_across_chunk_boundaries() {
         for (text, bytes) in [
             ("abc", 3),
             (r#"a\"b"#, 3),
@@ -253,13 +253,13 @@ mod tests {
     }
 
     #[test]
-    fn nesting_is_bounded() {
+    fn deeply_nested_json_is_rejected() {
         let deep = format!("{}{}", "[".repeat(100_000), "]".repeat(100_000));
         assert!(parse::<Sample>(deep.as_bytes()).is_err());
     }
 
     #[test]
-    fn broken_texts_are_refused() {
+    fn invalid_json_bodies_are_rejected() {
         for text in [
             "",
             " ",

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn every_error_names_field_value_and_what_is_allowed() {
+    fn a_body_error_names_the_field_value_and_allowed_values() {
         let fields = Allowed::one_of(&["code", "count", "conf"]);
         let table: [(&str, &str, &str, Allowed); 9] = [
             (

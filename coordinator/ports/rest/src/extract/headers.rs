@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_visible_ascii() {
+    fn an_idempotency_key_must_be_1_to_255_visible_ascii_characters() {
         let longest = "k".repeat(255);
         let too_long = "k".repeat(256);
         for (key, fine) in [
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn libra_sql_is_known_by_its_user_agent() {
+    fn the_sql_cli_is_detected_by_its_user_agent() {
         for (agent, expected) in [
             ("libra-sql/0.1.0", StatementSource::Cli),
             ("curl/8.5.0", StatementSource::Rest),

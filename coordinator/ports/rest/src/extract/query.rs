@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn seconds_are_decimal_and_bounded() {
+    fn a_seconds_parameter_accepts_only_decimals_in_range() {
         for (text, expected) in [
             ("0", Some(0)),
             ("2.5", Some(2_500)),
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_with_a_plus_is_taken_as_it_was_meant() {
+    fn an_unescaped_plus_in_a_time_zone_offset_is_accepted() {
         for text in [
             "2026-08-23T12:15:30+02:00",
             "2026-08-23T12:15:30%2B02:00",
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_whole_and_bounded() {
+    fn a_number_parameter_accepts_only_integers_in_range() {
         for (text, expected) in [
             ("0", Some(0)),
             ("1000", Some(1000)),
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_are_words() {
+    fn a_flag_accepts_only_lowercase_true_or_false() {
         for (text, expected, fine) in [
             ("stale=true", true, true),
             ("stale=false", false, true),

@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_json_csv_and_pages() {
+    fn only_json_csv_and_html_are_compressed() {
         for (kind, worth) in [
             ("application/json", true),
             ("application/problem+json", true),

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_panic_is_a_500_that_tells_nothing() {
+    async fn a_panic_returns_500_without_the_panic_message() {
         let router =
             Router::new()
                 .route("/", get(falls_over))

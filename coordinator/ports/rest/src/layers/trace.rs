@@ -96,7 +96,7 @@ mod tests {
 
     /// Without an exporter, the client's trace context is passed on, but there is no span and no `traceresponse`.
     #[tokio::test]
-    async fn a_clients_place_is_taken_over_where_nothing_is_exported_too() {
+    async fn the_client_trace_context_is_propagated_without_an_exporter() {
         let expected = (PARENT.to_owned(), false);
         assert_eq!(seen("/api/v1/pools", PARENT).await, expected);
         let none = (String::new(), false);

@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn the_pages_of_a_long_text_fit_and_have_all_of_it() {
+    fn a_long_text_is_paged_within_the_size_limit_without_loss() {
         let whole = "a, \"語\"\n".repeat(9_000);
         let text = LongText::of(&json!([[whole]]).to_string()).unwrap();
         let (mut read, mut offset) = (String::new(), Some(0));
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn every_shape_fits_shows_a_row_and_names_its_cuts() {
+    fn a_table_of_any_shape_fits_the_size_limit_and_reports_truncation() {
         for (columns, rows, chars) in [
             (1, 100, 10),
             (1, 100, 500),

@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_statement_may_show_its_parameters_as_a_list_or_as_an_object() {
+    fn the_statement_schema_allows_parameters_as_list_or_object() {
         let document = document();
         let schema = json!({ "$ref": "#/components/schemas/Statement" });
         let list = &BODIES["GET /api/v1/statements"]["200"]["application/json"];
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn the_check_sees_what_does_not_fit() {
+    fn the_schema_check_reports_missing_mistyped_and_unknown_fields() {
         let document = document();
         let schema = json!({ "$ref": "#/components/schemas/PutPoolRequest" });
         for (body, problem) in [
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn examples_of_requests_are_what_the_server_reads() {
+    fn request_examples_deserialize_into_the_request_types() {
         let request = |operation: &str| BODIES[operation]["request"]["application/json"].clone();
         let submit = request("POST /api/v1/sessions/{sessionId}/statements");
         serde_json::from_value::<SubmitRequest>(submit).unwrap();
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn every_id_in_a_path_is_described_once() {
+    fn every_path_parameter_is_documented_once() {
         let document = document();
         for (path, item) in document["paths"].as_object().unwrap() {
             let ids = path
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn every_operation_has_an_id_of_its_own() {
+    fn operation_ids_are_unique() {
         let document = document();
         let paths = document["paths"].as_object().unwrap();
         let operations = paths

@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_read_back_and_nonsense_does_not() {
+    fn event_ids_round_trip_and_malformed_ids_are_rejected() {
         let position = Position {
             rank: 2,
             cancel: true,
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn every_way_forward_is_told_once() {
+    fn each_state_or_progress_change_emits_its_events_once() {
         assert_eq!(names(position(0, 0), position(1, 0)), ["state"]);
         assert_eq!(names(position(1, 0), position(2, 3)), ["state", "progress"]);
         assert_eq!(names(position(2, 3), position(2, 4)), ["progress"]);
@@ -378,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_comes_again_after_any_event_misses_nothing() {
+    fn resuming_after_any_event_returns_all_later_events() {
         let now = Position {
             cancel: true,
             reset_ms: 9,

@@ -226,7 +226,7 @@ mod tests {
 
     /// Clients rely on these names.
     #[test]
-    fn a_full_session_has_all_fields_of_the_contract() {
+    fn session_json_has_the_field_names_of_the_api_contract() {
         let record = SessionRecord {
             incarnation: Some(Incarnation {
                 app_id: "a".to_owned(),

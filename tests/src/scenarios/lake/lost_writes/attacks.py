@@ -45,7 +45,7 @@ def attack_1_death_between_commit_and_answer(loss, format):
 
 
 @attack("pause", *COMMIT)
-def attack_3_the_old_server_wakes_after_the_second_attempt(loss, format):
+def attack_3_a_server_that_resumes_after_the_retry_duplicates_no_rows(loss, format):
     write = new_write(loss.user, format).run_to(DATA_FILE, DATA_FILE)
     yield LOST
     write.check(RAN_AGAIN)
@@ -55,7 +55,7 @@ def attack_3_the_old_server_wakes_after_the_second_attempt(loss, format):
 
 
 @attack("kill")
-def attack_5_jdbc_writes_without_asking(loss):
+def attack_5_a_crash_during_a_jdbc_write_gives_an_unknown_outcome(loss):
     table, url = Table("parquet").create(loss.user), "jdbc:derby:memory:lost;create=true"
     write = Write(loss.user, table, lambda it: it.user.spark.table(table.name).write.jdbc(url, table.id, "append"))
     write.run_to("GET .parquet$")
@@ -64,7 +64,7 @@ def attack_5_jdbc_writes_without_asking(loss):
 
 
 @attack("kill")
-def attack_5_death_during_analysis(loss):
+def attack_5_a_crash_during_analysis_gives_an_unknown_outcome(loss):
     code = "INSERT INTO {table.name} SELECT * FROM parquet.`s3a://lake/warehouse/{table.id}`"
     write = new_write(loss.user, "parquet", code).run_to("GET .parquet$")
     yield HEALED
@@ -72,7 +72,7 @@ def attack_5_death_during_analysis(loss):
 
 
 @attack("kill", "script", "multi-insert")
-def attack_6_death_between_two_commits(loss, kind):
+def attack_6_a_crash_between_two_commits_gives_an_unknown_outcome(loss, kind):
     user = User()
     first = Table("parquet").create(user)
     code = {
@@ -86,7 +86,7 @@ def attack_6_death_between_two_commits(loss, kind):
 
 
 @attack("kill", "parquet false", "delta false", "iceberg false", "parquet true")
-def attack_7_code_may_have_had_effects(loss, format, may_repeat):
+def attack_7_a_write_with_user_code_is_retried_only_after_opt_in(loss, format, may_repeat):
     user = User()
     user.sql(f"SET spark.libra.repeatQueriesWithCode = {may_repeat}")
     write = new_write(user, format, id="BIGINT(reflect('java.lang.Math', 'abs', id))").run_to(DATA_FILE)
@@ -95,7 +95,7 @@ def attack_7_code_may_have_had_effects(loss, format, may_repeat):
 
 
 @attack("kill")
-def attack_8_use_has_run_meanwhile(loss):
+def attack_8_a_write_is_not_retried_after_the_current_schema_changes(loss):
     user, schema = User(), new_name()
     table = Table("parquet").create(user)
     user.sql(f"CREATE SCHEMA {schema}")
@@ -108,7 +108,7 @@ def attack_8_use_has_run_meanwhile(loss):
 
 
 @attack("kill")
-def attack_8_the_session_is_not_fully_restored(loss):
+def attack_8_a_write_is_not_retried_in_a_partly_restored_session(loss):
     user = User()
     user.sql(f"CREATE GLOBAL TEMPORARY VIEW {new_name()} AS SELECT 1")
     write = new_write(user, "parquet").run_to(DATA_FILE)
@@ -117,7 +117,7 @@ def attack_8_the_session_is_not_fully_restored(loss):
 
 
 @attack("fence")
-def attack_8_a_lost_cache_is_no_change_of_the_session(loss):
+def attack_8_a_lost_dataframe_cache_does_not_prevent_a_retry(loss):
     user = User()
     user.spark.range(3).cache().count()
     writes = [new_write(user, "iceberg", lambda it: it.frame().writeTo(it.table.name).append()) for _ in range(2)]
@@ -129,7 +129,7 @@ def attack_8_a_lost_cache_is_no_change_of_the_session(loss):
 
 
 @attack("fence", "parquet lost", "delta lands", "delta lost", "iceberg lands", "iceberg lost")
-def attack_9_cancel_then_death(loss, format, fate):
+def attack_9_a_cancelled_write_on_a_lost_server_succeeds_only_if_committed(loss, format, fate):
     write = new_write(loss.user, format).run_to(DATA_FILE if format == "parquet" else COMMIT[format])
     yield LOST
     loss.user.cancel(write.statement)
@@ -139,7 +139,7 @@ def attack_9_cancel_then_death(loss, format, fate):
 
 
 @attack("two kills")
-def attack_10_the_write_kills_each_server(loss):
+def attack_10_a_write_that_loses_two_servers_is_not_retried_again(loss):
     writes = [new_write(loss.user, "parquet").run_to(DATA_FILE) for _ in range(2)]
     # Only a second attempt creates a job's directory from now on.
     again = [Hold(it.table, "PUT /_temporary/ !attempt_ !task_", DATA_FILE) for it in writes]
@@ -153,7 +153,7 @@ def attack_10_the_write_kills_each_server(loss):
 
 
 @attack("kill with leader")
-def attack_11_the_coordinator_of_a_dataframe_dies_too(loss):
+def attack_11_a_dataframe_write_has_a_known_outcome_if_server_and_leader_crash(loss):
     write = new_write(User(loss.node), "parquet", lambda it: it.frame().write.insertInto(it.table.name)).run_to(DATA_FILE)
     yield HEALED
     # PySpark sends its request again if it has had no response yet.
@@ -161,7 +161,7 @@ def attack_11_the_coordinator_of_a_dataframe_dies_too(loss):
 
 
 @attack("kill", "lands", "lost")
-def attack_12_delta_loses_a_version_and_tries_the_next(loss, fate):
+def attack_12_a_delta_commit_after_a_version_conflict_applies_exactly_once(loss, fate):
     write = new_write(loss.user, "delta").run_to(DATA_FILE)
     Write(loss.user, write.table).start().check(SUCCEEDED)
     write.run_to("PUT 00002.json$")
@@ -172,7 +172,7 @@ def attack_12_delta_loses_a_version_and_tries_the_next(loss, fate):
 
 
 @attack("kill")
-def attack_13_auto_compaction_commits_in_the_same_operation(loss):
+def attack_13_a_write_is_recovered_after_a_crash_during_auto_compaction(loss):
     user, table = User(), Table("delta").create(loss.user)
     for setting in ("enabled = true", "minNumFiles = 2"):
         user.sql(f"SET spark.databricks.delta.autoCompact.{setting}")
@@ -182,7 +182,7 @@ def attack_13_auto_compaction_commits_in_the_same_operation(loss):
 
 
 @attack("kill")
-def attack_14_delta_has_the_commit_of_ctas_but_the_catalog_no_table(loss):
+def attack_14_a_committed_delta_ctas_without_a_catalog_entry_has_an_unknown_outcome(loss):
     write = Write(loss.user, Table("delta"), CTAS).run_to(*AFTER_COMMIT["delta"])
     yield HEALED
     write.check(UNKNOWN, words="catalog")
@@ -201,7 +201,7 @@ def attack_15_a_commit_reaches_the_catalog_after_the_look_up(loss):
 
 
 @attack("kill with leader")
-def attack_16_the_snapshot_has_expired(loss):
+def attack_16_an_expired_snapshot_gives_an_unknown_outcome(loss):
     write, other = new_write(loss.user, "iceberg").run_to(*AFTER_COMMIT["iceberg"]), User()
     # A DELETE of whole files does not wait for the lock of the commit.
     other.sql(f"DELETE FROM {write.table.name} WHERE marker = 0")
@@ -212,7 +212,7 @@ def attack_16_the_snapshot_has_expired(loss):
 
 
 @attack("kill with leader", "delta", "iceberg")
-def attack_16_the_table_was_replaced(loss, format):
+def attack_16_a_replaced_table_gives_an_unknown_outcome(loss, format):
     write, other = new_write(loss.user, format).run_to(*AFTER_COMMIT[format]), User()
     other.sql(f"DROP TABLE {write.table.name}")
     other.sql(f"CREATE TABLE {write.table.name} (marker BIGINT) {write.table.using}")
@@ -222,14 +222,14 @@ def attack_16_the_table_was_replaced(loss, format):
 
 
 @attack("kill with leader")
-def attack_16_format_1_has_no_sequence_numbers(loss):
+def attack_16_a_lost_iceberg_v1_commit_gives_an_unknown_outcome(loss):
     write = new_write(loss.user, "iceberg", clauses="TBLPROPERTIES ('format-version' = 1)").run_to(COMMIT["iceberg"])
     yield HEALED
     write.check(UNKNOWN, words="format version 1")
 
 
 @attack("pause", "delta", "iceberg")
-def attack_17_a_merge_is_found_while_its_server_lives(loss, format):
+def attack_17_a_committed_merge_is_recovered_while_its_server_is_paused(loss, format):
     write = new_write(loss.user, format, MERGE).run_to(COMMIT[format])
     yield LOST
     land_or_lose(write, "lands")
@@ -238,7 +238,7 @@ def attack_17_a_merge_is_found_while_its_server_lives(loss, format):
 
 
 @attack("kill with leader")
-def attack_19_another_writer_comes_before_a_late_commit_of_delta(loss):
+def attack_19_a_late_delta_commit_and_a_concurrent_write_both_succeed(loss):
     write = new_write(loss.user, "delta").run_to(COMMIT["delta"])
     yield LOST
     # Waits until the session has moved. An earlier write could count as sent to the dead server.

@@ -49,7 +49,7 @@ async fn starts(registry: &Arc<MemoryRegistry>, restart_every: usize) -> Vec<u64
 }
 
 #[tokio::test(start_paused = true)]
-async fn ten_thousand_keep_their_order_over_restarts() {
+async fn scheduler_restarts_keep_the_order_of_10000_queued_statements() {
     let straight = starts(&backlog(), 0).await;
     let restarted = starts(&backlog(), 10).await;
     assert_eq!(straight, restarted);
@@ -61,7 +61,7 @@ async fn ten_thousand_keep_their_order_over_restarts() {
 
 /// `waitingFor.ahead` and the scheduler are computed by different code, but must agree.
 #[test]
-fn statements_start_in_the_order_that_users_see() {
+fn statements_start_in_the_order_of_their_reported_queue_positions() {
     let fifo = PoolRecord {
         scheduling_mode: SchedulingMode::Fifo.into(),
         ..pool("batch", 1, 0)

@@ -8,6 +8,6 @@ mod waking;
 mod watch;
 
 pub(crate) use groups::SETUP;
-pub(crate) use random_days::servers_come_and_go;
+pub(crate) use random_days::server_groups_scale_within_their_limits_under_random_load_and_faults;
 pub(crate) use spares::a_spare_server_frees_capacity_for_another_group;
-pub(crate) use waking::only_statements_wake_a_group_and_they_say_why_they_wait;
+pub(crate) use waking::only_statements_scale_a_group_from_zero_and_they_report_their_wait_reason;

@@ -17,7 +17,7 @@ use crate::world::{NODES, World};
 
 const CLIENTS: usize = 7;
 
-pub(crate) async fn servers_come_and_go(world: World) -> Result<()> {
+pub(crate) async fn server_groups_scale_within_their_limits_under_random_load_and_faults(world: World) -> Result<()> {
     let groups = Groups::start(world).await?;
     watched(&groups, Box::pin(script(&groups))).await
 }

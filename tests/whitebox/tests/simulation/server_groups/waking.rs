@@ -13,7 +13,7 @@ use crate::world::{NODES, World};
 
 const ENDLESS: &str = "/* stub: delay_ms=3600000 */ SELECT 1";
 
-pub(crate) async fn only_statements_wake_a_group_and_they_say_why_they_wait(
+pub(crate) async fn only_statements_scale_a_group_from_zero_and_they_report_their_wait_reason(
     world: World,
 ) -> Result<()> {
     let groups = Groups::start(world).await?;
