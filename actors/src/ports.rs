@@ -10,12 +10,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use libra_proto::registry::{
-    Applied, OrphanedOperationRecord, NodeRecord, Rejection, ResultManifest, SessionRecord,
+    Applied, NodeRecord, OrphanedOperationRecord, Rejection, ResultManifest, SessionRecord,
     SessionStateRecord, StatementRecord, command,
 };
 use libra_proto::trace::TraceContext;
 use libra_proto::types::{
-    Change, Epoch, JobId, NodeId, QueueEntry, QueueId, CacheRequest, ServerDemand, SessionId,
+    CacheRequest, Change, Epoch, JobId, NodeId, QueueEntry, QueueId, ServerDemand, SessionId,
 };
 use thiserror::Error;
 use tokio::sync::watch;

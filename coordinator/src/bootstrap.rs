@@ -7,34 +7,18 @@ use libra_actors::ports::{Proposed, RegistryPort};
 use libra_config::cluster_settings::{self, SettingView};
 use libra_config::{Config, Port, server_groups};
 use libra_proto::registry::{
-    AddServers, CreateSession, NodeRecord, PoolRecord, PutServerGroup, RegisterNode, Rejection,
-    RejectionCode, RemoveServer, RemoveServerGroup, SeedPools, ServerRecord, command,
+    AddServers, NodeRecord, PoolRecord, PutServerGroup, RegisterNode, RejectionCode, RemoveServer,
+    RemoveServerGroup, SeedPools, ServerRecord, command,
 };
-use libra_proto::types::{DEFAULT_GROUP, UserName};
-use libra_service::{NodeIdentity, RaftRegistry, servers_of_file};
+use libra_proto::types::DEFAULT_GROUP;
+use libra_service::{NodeIdentity, ProposalError, RaftRegistry, servers_of_file};
 use sha2::{Digest as _, Sha256};
-use thiserror::Error;
-use uuid::Uuid;
-
-/// Why the registry did not accept the start of this node.
-#[derive(Debug, Error)]
-pub enum BootstrapError {
-    /// The registry refused a command.
-    #[error("{what}: the registry refused it ({:?}: {})", rejection.code(), rejection.subject)]
-    Refused {
-        what: &'static str,
-        rejection: Box<Rejection>,
-    },
-    /// The registry did not answer in time. The command may still be applied.
-    #[error("{what}: no answer from the registry: {reason}")]
-    Unknown { what: &'static str, reason: String },
-}
 
 /// Registers this node in the registry, with its current boot id.
 pub(crate) async fn register_node(
     registry: &RaftRegistry,
     identity: &NodeIdentity,
-) -> Result<(), BootstrapError> {
+) -> Result<(), ProposalError> {
     let boot = identity.boot();
     let node = NodeRecord {
         node_id: registry.node_id().0,
@@ -60,7 +44,7 @@ pub(crate) async fn register(
     registry: &RaftRegistry,
     config: &Config,
     identity: &NodeIdentity,
-) -> Result<(), BootstrapError> {
+) -> Result<(), ProposalError> {
     register_node(registry, identity).await?;
     // No session exists before the settings. So none is created before its group has a sharing level.
     seed_server_groups(registry, config).await?;
@@ -77,37 +61,9 @@ pub(crate) async fn register(
     Ok(())
 }
 
-/// Creates the shared session, or opens it again if it is closed or has failed.
-pub(crate) async fn ensure_shared_session(
-    registry: &RaftRegistry,
-    server: &str,
-) -> Result<(), BootstrapError> {
-    let create = CreateSession {
-        session_id: libra_raft::registry::SHARED_SESSION.to_owned(),
-        user: UserName::anonymous().into(),
-        server: server.to_owned(),
-        spark_session_id: Uuid::new_v4().to_string(),
-        reopen: true,
-        ..CreateSession::default()
-    };
-    match registry.propose(command::Kind::CreateSession(create)).await {
-        Proposed::Applied(_) => Ok(()),
-        // The session exists already, or the sharing level has just been changed to `per-user`.
-        Proposed::Rejected(rejection)
-            if matches!(
-                rejection.code(),
-                RejectionCode::SessionTaken | RejectionCode::ModeShared
-            ) =>
-        {
-            Ok(())
-        }
-        other => into_result("creating the shared session", other),
-    }
-}
-
 /// Commits the settings that the cluster does not have yet. Warns if the settings in this node's configuration file
 /// differ from those of the cluster.
-async fn commit_settings(registry: &RaftRegistry, config: &Config) -> Result<(), BootstrapError> {
+async fn commit_settings(registry: &RaftRegistry, config: &Config) -> Result<(), ProposalError> {
     while let Some(command) =
         cluster_settings::next_startup_command(config, &registry.known_settings())
     {
@@ -118,7 +74,7 @@ async fn commit_settings(registry: &RaftRegistry, config: &Config) -> Result<(),
                     rejection.code(),
                     RejectionCode::SettingsVersion | RejectionCode::FeatureLevel
                 ) => {}
-            other => into_result("committing the settings", other)?,
+            other => ProposalError::check("committing the settings", other)?,
         }
     }
     warn_of_different_settings(registry, config);
@@ -127,7 +83,7 @@ async fn commit_settings(registry: &RaftRegistry, config: &Config) -> Result<(),
 
 /// Copies the addresses in this node's file to the groups that have none. A node without peers also adds and removes
 /// servers to match its file, but keeps those that a command has added. A node with peers only warns of missing ones.
-async fn seed_servers(registry: &RaftRegistry, config: &Config) -> Result<(), BootstrapError> {
+async fn seed_servers(registry: &RaftRegistry, config: &Config) -> Result<(), ProposalError> {
     let mut own = servers_of_file(config);
     own.retain(|server| {
         server.group() == DEFAULT_GROUP || registry.view(|it| it.has_addresses(server.group()))
@@ -166,7 +122,7 @@ async fn seed_servers(registry: &RaftRegistry, config: &Config) -> Result<(), Bo
                      server is kept because the group has no other"
                 )
             }
-            other => into_result("removing a server", other)?,
+            other => ProposalError::check("removing a server", other)?,
         }
         // The file may have it in another group now.
         propose(registry, "adding the servers", add.clone()).await?;
@@ -185,10 +141,7 @@ async fn seed_servers(registry: &RaftRegistry, config: &Config) -> Result<(), Bo
 
 /// Adds the server groups of this node's file that the registry lacks. A node without peers also updates and removes
 /// those that no command has changed, and updates those of another session mode.
-async fn seed_server_groups(
-    registry: &RaftRegistry,
-    config: &Config,
-) -> Result<(), BootstrapError> {
+async fn seed_server_groups(registry: &RaftRegistry, config: &Config) -> Result<(), ProposalError> {
     let own = server_groups::of_file(config, registry.view(|it| it.sharing(DEFAULT_GROUP)));
     let dropped: Vec<String> = registry.view(|registry| {
         let groups = registry
@@ -207,7 +160,7 @@ async fn seed_server_groups(
                 "the server group {name} is no longer in this node's configuration file, but is kept because it \
                  is in use"
             ),
-            other => into_result("removing a server group", other)?,
+            other => ProposalError::check("removing a server group", other)?,
         }
     }
     for (name, settings) in &own {
@@ -230,7 +183,7 @@ async fn seed_server_groups(
             };
             match registry.propose(command::Kind::PutServerGroup(put)).await {
                 Proposed::Rejected(_) => {}
-                other => into_result("seeding the server groups", other)?,
+                other => ProposalError::check("seeding the server groups", other)?,
             }
         }
         match registry.view(|it| it.group_settings(name).map(|it| it == settings)) {
@@ -323,16 +276,8 @@ async fn propose(
     registry: &RaftRegistry,
     what: &'static str,
     command: command::Kind,
-) -> Result<(), BootstrapError> {
-    into_result(what, registry.propose(command).await)
-}
-
-fn into_result(what: &'static str, proposed: Proposed) -> Result<(), BootstrapError> {
-    match proposed {
-        Proposed::Applied(_) => Ok(()),
-        Proposed::Rejected(rejection) => Err(BootstrapError::Refused { what, rejection }),
-        Proposed::Unknown(reason) => Err(BootstrapError::Unknown { what, reason }),
-    }
+) -> Result<(), ProposalError> {
+    ProposalError::check(what, registry.propose(command).await)
 }
 
 #[cfg(test)]

@@ -71,7 +71,8 @@ pub(crate) fn start(
     let raft = InterceptedService::new(services.raft, nodes_only);
     let peer = InterceptedService::new(services.peer.into_server(), nodes_only);
     let leases = InterceptedService::new(services.leases.into_server(), nodes_only);
-    let diagnostics = InterceptedService::new(DiagnosticsServer::new(services.diagnostics), nodes_only);
+    let diagnostics =
+        InterceptedService::new(DiagnosticsServer::new(services.diagnostics), nodes_only);
     let internal = Routes::new(health_server.clone())
         .add_service(Traced(raft))
         .add_service(Traced(peer))

@@ -6,21 +6,21 @@
 //!
 //! - [`cli`]: the command line. `watchdog`: the parent process of a coordinator, which reports crashes and restarts the
 //!   coordinator.
-//! - [`run()`]: the life of a coordinator, from start to stop. [`bootstrap`]: its first commands to the registry.
+//! - [`run()`]: the life of a coordinator, from start to stop. `bootstrap`: its first commands to the registry.
 //! - `grpc`: the server for other nodes and for operators. `leases`: renewals of node leases, on the leader and on the
 //!   other nodes.
 //! - [`adapters`]: implements traits of the lower crates with the registry, the disk and the connections to other
 //!   nodes.
-//! - `background`: background tasks, such as health probes and the repair of lost result replicas.
+//! - `event_log`: log lines and counters for the registry's events.
 //! - `node_metrics`, `pool_metrics`: metrics for Prometheus. [`telemetry`]: log lines and traces.
 //!
 //! **Invariant:** no other crate opens the ports of a node.
 
 pub mod adapters;
-mod background;
-pub mod bootstrap;
-mod diagnostics;
+mod bootstrap;
 pub mod cli;
+mod diagnostics;
+mod event_log;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 mod grpc;
@@ -32,6 +32,5 @@ mod run;
 pub mod telemetry;
 mod watchdog;
 
-pub use background::PortProbe;
 pub use run::{Environment, RunError, SimulatedDisk, run, run_in};
 pub use watchdog::crash_report;

@@ -16,15 +16,24 @@ pub const CONFIG_KEYS: [(&str, &str); 6] = [
     ("libra.results.sole-writer", TABLE_WRITERS),
     ("libra.rights", "libra.authorization"),
     ("libra.security.proxies", "libra.security.proxy-users"),
-    ("spark.launch.outlives-minutes", "spark.launch.orphan-timeout-minutes"),
+    (
+        "spark.launch.outlives-minutes",
+        "spark.launch.orphan-timeout-minutes",
+    ),
     ("spark.launch.refuse", "spark.launch.denied-keys"),
 ];
 
 /// Old and new keys of the plug-in.
 pub const SPARK_KEYS: [(&str, &str); 4] = [
     ("spark.libra.allWritersUsePlugin", TABLE_WRITERS),
-    ("spark.libra.reuseResults", "spark.libra.resultCache.enabled"),
-    ("spark.libra.reuseWithExtensions", "spark.libra.resultCache.trustedExtensions"),
+    (
+        "spark.libra.reuseResults",
+        "spark.libra.resultCache.enabled",
+    ),
+    (
+        "spark.libra.reuseWithExtensions",
+        "spark.libra.resultCache.trustedExtensions",
+    ),
     ("spark.libra.sharedFolder", "spark.libra.sharedDirectory"),
 ];
 
@@ -45,9 +54,20 @@ impl Command {
     /// A copy with the new names; `None` if the command cannot have an old one.
     pub fn with_new_names(&self) -> Option<Self> {
         let has_settings = match self.kind.as_ref()? {
-            Kind::Submit(it) => it.create_if_missing.as_ref().is_some_and(|it| !it.conf.is_empty() || it.new_server.is_some()),
-            Kind::Finish(it) => it.session_state.as_ref().is_some_and(|it| !it.objects.is_empty()),
-            Kind::PutSettings(_) | Kind::CreateSession(_) | Kind::NoteSessionState(_) | Kind::PutServer(_) | Kind::PutServerGroup(_) | Kind::SubmitBatch(_) => true,
+            Kind::Submit(it) => it
+                .create_if_missing
+                .as_ref()
+                .is_some_and(|it| !it.conf.is_empty() || it.new_server.is_some()),
+            Kind::Finish(it) => it
+                .session_state
+                .as_ref()
+                .is_some_and(|it| !it.objects.is_empty()),
+            Kind::PutSettings(_)
+            | Kind::CreateSession(_)
+            | Kind::NoteSessionState(_)
+            | Kind::PutServer(_)
+            | Kind::PutServerGroup(_)
+            | Kind::SubmitBatch(_) => true,
             _ => false,
         };
         let mut command = has_settings.then(|| self.clone())?;
@@ -75,8 +95,14 @@ impl Entity {
             Self::Session(it) => rename_in_conf(&mut it.conf),
             Self::SessionState(it) => rename_in_state(&mut it.objects),
             Self::Server(it) => rename_in_conf(&mut it.conf),
-            Self::ServerGroup(it) => it.settings.iter_mut().for_each(|it| rename_in_conf(&mut it.conf)),
-            Self::Batch(it) => it.program.iter_mut().for_each(|it| rename_in_conf(&mut it.conf)),
+            Self::ServerGroup(it) => it
+                .settings
+                .iter_mut()
+                .for_each(|it| rename_in_conf(&mut it.conf)),
+            Self::Batch(it) => it
+                .program
+                .iter_mut()
+                .for_each(|it| rename_in_conf(&mut it.conf)),
             _ => {}
         }
         self

@@ -3,7 +3,8 @@
 - Each relative link leads to a file or directory of the repository, and its anchor to a heading.
 - Each path in backticks exists, if it begins with a directory at the top of the repository.
 - The README links to the index, and the index to each page. So no page is more than two clicks away.
-- The README and the pictures stay small.
+- The index of `findings` links to each script.
+- The README, the map and the pictures stay small.
 """
 
 import fnmatch
@@ -17,6 +18,9 @@ import urllib.parse
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 README = "README.md"
 INDEX = "deploy/docs/README.md"
+FINDINGS = "findings/README.md"
+MAP = "ARCHITECTURE.md"
+MAX_MAP_BYTES = 20_000
 # As `wc -w` counts them.
 MAX_README_WORDS = 800
 MAX_PICTURE_BYTES = 150_000
@@ -78,18 +82,22 @@ def missing_paths(page, text, paths):
                     yield f"{page}:{line_of(match)}: {word} does not exist"
 
 
-def unlisted_pages(pages):
-    linked = {page: {target for _, target, _ in links(page, pages[page])} for page in (README, INDEX)}
+def unlisted_files(pages, paths):
+    linked = {page: {target for _, target, _ in links(page, pages[page])} for page in (README, INDEX, FINDINGS)}
     if INDEX not in linked[README]:
         yield f"{README}: add a link to {INDEX}"
     for page in sorted(pages.keys() - linked[INDEX] - {README, INDEX}):
         yield f"{INDEX}: add a link to {page}"
+    for script in sorted({*fnmatch.filter(paths, "findings/*.sh")} - linked[FINDINGS]):
+        yield f"{FINDINGS}: add a link to {script}"
 
 
 def large_files(paths):
     words = len((ROOT / README).read_text(encoding="utf-8").split())
     if words > MAX_README_WORDS:
         yield f"{README}: {words} words, but at most {MAX_README_WORDS} are allowed; move text to deploy/docs"
+    if (size := (ROOT / MAP).stat().st_size) > MAX_MAP_BYTES:
+        yield f"{MAP}: {size} bytes, but at most {MAX_MAP_BYTES} are allowed"
     for picture in sorted(fnmatch.filter(paths, "deploy/docs/*.png")):
         size = (ROOT / picture).stat().st_size
         if size > MAX_PICTURE_BYTES:
@@ -102,7 +110,7 @@ def main():
         page: blank(CODE_BLOCK, (ROOT / page).read_text(encoding="utf-8"))
         for page in sorted(fnmatch.filter(paths, "*.md"))
     }
-    problems = [*unlisted_pages(pages), *large_files(paths)]
+    problems = [*unlisted_files(pages, paths), *large_files(paths)]
     for page, text in pages.items():
         problems += [*broken_links(page, pages, paths), *missing_paths(page, text, paths)]
     if problems:

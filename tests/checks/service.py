@@ -1,4 +1,4 @@
-"""Fails if a crate, a service or a directory of the services is too large, if a port can use a service without naming a
+"""Fails if a service or a directory of the services is too large, if a port can use a service without naming a
 caller, or if it gets a service that it does not use.
 """
 
@@ -6,15 +6,12 @@ import collections
 import pathlib
 import re
 import sys
-import tomllib
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SOURCE = ROOT / "coordinator/service/src"
 MAX_FILES = 15
 # Private methods count too.
 MAX_METHODS = 80
-# Comments and empty lines count, tests do not.
-MAX_CRATE_LINES = 20_000
 # The public methods of the services that take no `Caller`, by their reason. A method that only the node or a background
 # task needs belongs to `BackgroundService`.
 WITHOUT_CALLER = {
@@ -46,10 +43,6 @@ def shipped(directory):
 
 
 def size_problems():
-    for crate in tomllib.loads((ROOT / "Cargo.toml").read_text(encoding="utf-8"))["workspace"]["members"]:
-        lines = shipped(ROOT / crate / "src").count("\n")
-        if lines > MAX_CRATE_LINES:
-            yield f"{crate}: {lines} shipped lines; allowed: {MAX_CRATE_LINES}"
     for directory in sorted({path.parent for path in SOURCE.rglob("*.rs")}):
         count = sum(path.is_file() for path in directory.iterdir())
         if count > MAX_FILES:

@@ -147,7 +147,7 @@ run_junit() {
 stage_files() {
   local check
   cargo fmt --all --check
-  for check in arrows circles features service docs reference; do python3 "tests/checks/$check.py"; done
+  for check in arrows circles features service docs reference vocabulary; do python3 "tests/checks/$check.py"; done
 }
 
 # Downloads go on beside the compilation. Later stages repeat those that have failed.

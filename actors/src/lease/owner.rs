@@ -91,8 +91,14 @@ mod tests {
         let mut lease = OwnerLease::new(ms(1_200));
         assert_eq!((lease.left(ms(50)), lease.expirations(ms(50))), (ms(0), 0));
         lease.renewed(ms(100), ms(150));
-        assert_eq!((lease.left(ms(300)), lease.expirations(ms(300))), (ms(1_000), 0));
-        assert_eq!((lease.left(ms(1_300)), lease.expirations(ms(1_300))), (ms(0), 1));
+        assert_eq!(
+            (lease.left(ms(300)), lease.expirations(ms(300))),
+            (ms(1_000), 0)
+        );
+        assert_eq!(
+            (lease.left(ms(1_300)), lease.expirations(ms(1_300))),
+            (ms(0), 1)
+        );
         lease.renewed(ms(2_000), ms(2_100));
         assert_eq!(lease.expirations(ms(2_200)), 1);
         lease.end();

@@ -336,10 +336,7 @@ mod tests {
     #[test]
     fn cached_file_lists_are_not_stale_if_the_plugin_refreshes_them() {
         for (interceptor, is_stale) in [("org.libra.spark.LibraInterceptor", false), ("", true)] {
-            let settings = [
-                (KEPT_FILE_LISTS, "1000"),
-                (INTERCEPTORS, interceptor),
-            ];
+            let settings = [(KEPT_FILE_LISTS, "1000"), (INTERCEPTORS, interceptor)];
             let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned()));
             assert_eq!(plugin_of(&settings.into()).reads_stale_files, is_stale);
         }

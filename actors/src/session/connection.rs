@@ -6,7 +6,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use libra_proto::registry::{OrphanedOperationRecord, Incarnation, SessionStateRecord, command};
+use libra_proto::registry::{Incarnation, OrphanedOperationRecord, SessionStateRecord, command};
 use libra_proto::types::JobId;
 use ractor::ActorRef;
 use tokio::task::AbortHandle;

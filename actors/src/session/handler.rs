@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use libra_proto::registry::{
-    OrphanStopped, ClientSession, FailSession, Incarnation, OpenSession, ResetSession, SessionClosed,
-    SessionState, StatementError, StatementRecord, command,
+    ClientSession, FailSession, Incarnation, OpenSession, OrphanStopped, ResetSession,
+    SessionClosed, SessionState, StatementError, StatementRecord, command,
 };
 use libra_proto::types::{ErrorClass, JobId, NodeId, UserName};
 use ractor::ActorRef;

@@ -254,7 +254,9 @@ impl PushedState {
             runs_again: access.runs_again,
         };
         if serde_json::to_vec(&caller).is_ok_and(|it| it.len() > MAX_CALLER_BYTES) {
-            caller.groups.retain(|it| self.privileges.groups.contains(*it));
+            caller
+                .groups
+                .retain(|it| self.privileges.groups.contains(*it));
             caller.has_all_groups = caller.groups.len() == access.groups.len();
         }
         json_header(CALLER_HEADER, &caller)

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use libra_proto::registry::Incarnation;
 use libra_proto::registry::CacheReport;
+use libra_proto::registry::Incarnation;
 use libra_proto::spark::get_status_request::OperationStatusRequest;
 use libra_proto::spark::get_status_response::operation_status::OperationState;
 use libra_proto::spark::interrupt_request::{Interrupt, InterruptType};

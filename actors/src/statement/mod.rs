@@ -12,19 +12,19 @@
 //! **Invariant:** a statement is sent to Spark only if it is `running` in the registry under this session's
 //! epoch. Its operation is released only after the statement's end is applied.
 
-mod orphans;
 mod effect;
 mod ending;
 mod failure;
 mod leaving;
 pub mod machine;
+mod orphans;
 mod result_cache;
 mod runner;
 pub(crate) mod spans;
 mod stop;
 mod watcher;
 
-pub(crate) use orphans::{Cleaned, clean_up};
 pub use effect::{end_of_cancelled, end_of_failed};
+pub(crate) use orphans::{Cleaned, clean_up};
 pub(crate) use runner::{Outcome, Ports, Runner};
 pub(crate) use watcher::Watcher;

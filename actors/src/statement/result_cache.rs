@@ -1,6 +1,6 @@
 //! The runner's part in the result cache. The plug-in computes keys, and the registry decides who gets a result.
 
-use libra_proto::registry::{ReportCacheLookup, CacheReport, command};
+use libra_proto::registry::{CacheReport, ReportCacheLookup, command};
 
 use super::runner::{Outcome, Runner};
 use crate::failpoint;
@@ -60,6 +60,7 @@ impl Runner {
             report: Some(report),
             unreadable_job,
         };
-        self.commit(command::Kind::ReportCacheLookup(command), None).await
+        self.commit(command::Kind::ReportCacheLookup(command), None)
+            .await
     }
 }

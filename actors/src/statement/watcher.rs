@@ -19,9 +19,9 @@ use crate::lease::{Fence, Owner};
 use crate::ports::{Proposed, ResultPart};
 use crate::spark::{Body, OperationState, SparkError, SparkErrorKind, SparkSession, StreamState};
 
-use super::orphans::{Cleaned, end_operation};
 use super::effect::{end_of_cancelled, end_of_failed};
 use super::machine::{Intents, Limits};
+use super::orphans::{Cleaned, end_operation};
 use super::runner::{Outcome, Ports};
 
 /// Interval between status requests to Spark.

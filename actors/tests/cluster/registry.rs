@@ -264,7 +264,8 @@ impl Inner {
             }
             Kind::OrphanStopped(done) => {
                 let view = self.of_epoch(done.epoch)?;
-                view.orphaned_operations.retain(|orphan| orphan.job != done.job);
+                view.orphaned_operations
+                    .retain(|orphan| orphan.job != done.job);
             }
             Kind::OpenSession(open) => {
                 let view = self.of_epoch(open.epoch)?;

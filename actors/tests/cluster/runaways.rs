@@ -1,7 +1,7 @@
 //! Tests of statements whose tasks go on in Spark after their end.
 
 use libra_proto::registry::command::Kind;
-use libra_proto::registry::{OrphanedOperationRecord, Finish, StatementState};
+use libra_proto::registry::{Finish, OrphanedOperationRecord, StatementState};
 
 use crate::cluster::node::Fixture;
 use crate::cluster::registry::{change_statement, operation};

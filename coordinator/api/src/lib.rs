@@ -15,11 +15,11 @@ mod me;
 mod moment;
 mod policy;
 mod pool;
+mod privileges;
 mod problem;
 mod profile;
 mod request;
 mod result;
-mod privileges;
 mod session;
 mod setting;
 mod size;
@@ -44,17 +44,19 @@ pub use me::{LoginToken, Me};
 pub use moment::{ALLOWED_DURATIONS, ALLOWED_TIMES, parse_duration, parse_time};
 pub use policy::{Policy, PolicyList};
 pub use pool::{Pool, PoolList, running_summary};
+pub use privileges::{Granted, PrivilegeRequest, PrivilegesOfUser, Reason, ReasonKind};
 pub use problem::{Allowed, FieldError, Problem};
 pub use profile::{PlanOperator, PlanStep, Profile, SparkStage, StageTask};
 pub use request::{CreateSessionRequest, ReassignOwnedRequest, SubmitRequest};
 pub use result::{Column, ResultPage, Rows, StatementResult};
-pub use privileges::{Granted, Reason, ReasonKind, PrivilegeRequest, PrivilegesOfUser};
 pub use session::{
     ActiveStatement, Move, MoveBlocker, Owner, Reset, Session, SessionList, StatementCounts,
 };
 pub use setting::ChangeSettingsRequest;
 pub use size::{readable_bytes, readable_count, readable_duration};
-pub use statement::{CacheLevel, CacheStatus, Error, Progress, QueryContext, Statement, WaitingFor, Written};
+pub use statement::{
+    CacheLevel, CacheStatus, Error, Progress, QueryContext, Statement, WaitingFor, Written,
+};
 pub use statement_list::StatementList;
 pub use stream::Stream;
 pub use time::Timestamp;

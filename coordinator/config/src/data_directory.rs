@@ -60,7 +60,10 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         fs::set_permissions(directory.path(), Permissions::from_mode(0o755)).unwrap();
         restrict_access(directory.path());
-        assert_eq!(fs::metadata(directory.path()).unwrap().mode() & 0o777, 0o700);
+        assert_eq!(
+            fs::metadata(directory.path()).unwrap().mode() & 0o777,
+            0o700
+        );
     }
 
     #[test]

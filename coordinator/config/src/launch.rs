@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use libra_proto::renamed::{new_spark_key, use_instead};
 use libra_config_derive::Section;
+use libra_proto::renamed::{new_spark_key, use_instead};
 
 use super::declaration::Stored;
 use super::hadoop::Hadoop;
@@ -250,7 +250,10 @@ impl Launch {
     }
 
     fn refusal_by_operator(&self, key: &str) -> Option<String> {
-        let pattern = self.denied_keys.iter().find(|pattern| matches(pattern, key))?;
+        let pattern = self
+            .denied_keys
+            .iter()
+            .find(|pattern| matches(pattern, key))?;
         Some(format!(
             "none; this key matches `{pattern}` in spark.launch.denied-keys, so remove it"
         ))

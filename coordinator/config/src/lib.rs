@@ -59,5 +59,6 @@ pub use remote::{InvalidRemote, Remote};
 pub use settings::{
     Audit, AuditedSql, Authentication, Batches, Cluster, Config, GivenKeys, History, Http, Jwt,
     Kerberos, Ldap, Limits, Lineage, Log, LogFormat, Login, McpMode, Node, Protection,
-    REDACTION_KEY, Ranger, Results, Scheduler, Secret, Security, Session, Spark, Tables, Telemetry, Tls,
+    REDACTION_KEY, Ranger, Results, Scheduler, Secret, Security, Session, Spark, Tables, Telemetry,
+    Tls,
 };

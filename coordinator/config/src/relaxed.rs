@@ -92,7 +92,9 @@ pub(super) fn replacement(name: &str) -> Option<&'static str> {
         let letters = normalized(text).replace('.', "");
         letters.trim_start_matches("libra").to_owned()
     };
-    let found = CONFIG_KEYS.iter().find(|(old, _)| letters(name).starts_with(&letters(old)));
+    let found = CONFIG_KEYS
+        .iter()
+        .find(|(old, _)| letters(name).starts_with(&letters(old)));
     found.map(|(_, new)| *new)
 }
 

@@ -19,8 +19,8 @@ pub use self::security::{
     Authentication, Jwt, Kerberos, Ldap, Login, Protection, Ranger, Secret, Security, Tls,
 };
 pub use self::spark::{REDACTION_KEY, Spark};
-pub use self::workload::{Batches, History, Limits, Results, Scheduler, Session, Tables};
 pub(super) use self::workload::TABLE_WRITERS;
+pub use self::workload::{Batches, History, Limits, Results, Scheduler, Session, Tables};
 use super::launch::{Launch, Manager};
 use super::parse::word;
 use super::ports::Port;

@@ -412,19 +412,23 @@ fn ldap_url(config: &Config) -> Option<Contradiction> {
 
 fn proxy_users(config: &Config) -> Option<Contradiction> {
     const KEY: &str = "libra.security.proxy-users";
-    config.security.proxy_users.iter().find_map(|(account, proxy)| {
-        let problem = if let Err(error) = account.parse::<UserName>() {
-            format!(
-                "`{account}` is not a valid user name; allowed: {}",
-                error.allowed
-            )
-        } else if proxy.members.users.is_empty() && proxy.members.groups.is_empty() {
-            format!("`{account}` has no users to impersonate; set `users` or `groups`")
-        } else {
-            return None;
-        };
-        contradiction(&[KEY], problem)
-    })
+    config
+        .security
+        .proxy_users
+        .iter()
+        .find_map(|(account, proxy)| {
+            let problem = if let Err(error) = account.parse::<UserName>() {
+                format!(
+                    "`{account}` is not a valid user name; allowed: {}",
+                    error.allowed
+                )
+            } else if proxy.members.users.is_empty() && proxy.members.groups.is_empty() {
+                format!("`{account}` has no users to impersonate; set `users` or `groups`")
+            } else {
+                return None;
+            };
+            contradiction(&[KEY], problem)
+        })
 }
 
 fn login(config: &Config) -> Option<Contradiction> {

@@ -361,7 +361,10 @@ mod tests {
     #[test]
     fn relinking_spark_home_removes_added_jars_and_keeps_the_originals() {
         let directory = TempDir::new().unwrap();
-        let (original, home) = (directory.path().join("pyspark"), directory.path().join("home"));
+        let (original, home) = (
+            directory.path().join("pyspark"),
+            directory.path().join("home"),
+        );
         for part in ["bin", "jars"] {
             fs::create_dir_all(original.join(part)).unwrap();
             fs::write(original.join(part).join("own"), "").unwrap();

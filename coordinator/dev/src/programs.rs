@@ -109,7 +109,13 @@ impl Pyspark {
     }
 
     /// The command for the master of a Standalone cluster.
-    pub fn master(&self, directory: &Path, port: u16, ui_port: u16, submission_port: u16) -> Command {
+    pub fn master(
+        &self,
+        directory: &Path,
+        port: u16,
+        ui_port: u16,
+        submission_port: u16,
+    ) -> Command {
         let mut command = self.daemon(MASTER_CLASS, directory, port, ui_port);
         let option = format!("-D{SUBMISSION_PORT_KEY}={submission_port}");
         command.env("SPARK_MASTER_OPTS", option);

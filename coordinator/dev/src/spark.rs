@@ -61,8 +61,8 @@ impl Spark {
         let directory = settings.data_dir.join("spark");
         let (port, ui_port) = choose_ports(&directory, options, ports)?;
         let conf = conf(settings, &directory, port, ui_port, plugin);
-        let log =
-            prepare(&directory).with_context(|| format!("cannot write to {}", directory.display()))?;
+        let log = prepare(&directory)
+            .with_context(|| format!("cannot write to {}", directory.display()))?;
         let command = pyspark.server(&directory, CONNECT_CLASS, &conf, options.has_lake())?;
         say("starting Spark Connect");
         let mut spark = Self {

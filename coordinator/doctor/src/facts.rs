@@ -1,8 +1,8 @@
 //! The facts about a cluster that the checks of `libra admin doctor` use.
 
 use libra_proto::admin::{
-    ClusterStatusResponse, DiagnoseResponse, GatherFactsResponse, LineageStatus, Node, NodeReply,
-    NodeState, PolicyStatus, Guarantee, ServerGroup, CacheBlocker, TableLock,
+    CacheBlocker, ClusterStatusResponse, DiagnoseResponse, GatherFactsResponse, Guarantee,
+    LineageStatus, Node, NodeReply, NodeState, PolicyStatus, ServerGroup, TableLock,
 };
 
 #[derive(Debug, Clone, Default)]

@@ -360,7 +360,12 @@ mod tests {
         assert!(!launcher.kill(&id, &submission).await);
         driver.wait().await.unwrap();
         assert!(launcher.kill(&id, &submission).await);
-        assert!(launcher.termination_evidence(&id, &submission).await.is_some());
+        assert!(
+            launcher
+                .termination_evidence(&id, &submission)
+                .await
+                .is_some()
+        );
         assert_eq!(files_after_clean_up(), 0);
     }
 }

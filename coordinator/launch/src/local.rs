@@ -210,6 +210,9 @@ mod tests {
             tokio::task::yield_now().await;
         }
         let elsewhere = format!("process {process} a-b-c");
-        assert_eq!(local.termination_evidence("batch-1", &elsewhere).await, None);
+        assert_eq!(
+            local.termination_evidence("batch-1", &elsewhere).await,
+            None
+        );
     }
 }

@@ -190,7 +190,10 @@ impl Group {
         self.demand_of(self.sessions.iter())
     }
 
-    pub(crate) fn demand_of<'a>(&self, sessions: impl Iterator<Item = &'a Session> + Clone) -> Demand {
+    pub(crate) fn demand_of<'a>(
+        &self,
+        sessions: impl Iterator<Item = &'a Session> + Clone,
+    ) -> Demand {
         let mut demand = Demand::default();
         for session in sessions.clone() {
             demand.servers |= u32::from(session.server.is_none());

@@ -8,7 +8,7 @@ mod history;
 mod moves;
 mod scale;
 
-pub use group::{Decision, FailedStarts, Group, Limits, Demand, Server, Session, Stage};
+pub use group::{Decision, Demand, FailedStarts, Group, Limits, Server, Session, Stage};
 
 /// Decides for one server group. A new leader begins with a new one.
 #[derive(Debug, Default)]

@@ -119,7 +119,9 @@ fn server_with_free_slots(
     // The only user of a server stays, unless it has no slot at all: others can have left long statements behind.
     let waits_for_others =
         present.taken > session.running && (outlooks[from].sessions > 1 || session.running == 0);
-    if !waits_for_others || outlooks[from].headroom(present, session) >= 0 || present.catalog.is_none()
+    if !waits_for_others
+        || outlooks[from].headroom(present, session) >= 0
+        || present.catalog.is_none()
     {
         return None;
     }

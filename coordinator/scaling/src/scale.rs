@@ -123,7 +123,9 @@ impl Rule<'_> {
         let target = at_once.max(lasting.map_or(0, |it| self.target(it)));
         let reason = |nth: u32| match lasting {
             _ if nth <= self.limits.min => format!("min is {}", self.limits.min),
-            Some(lasting) if nth > lasting => format!("spare is {}, and {demand}", self.limits.spare),
+            Some(lasting) if nth > lasting => {
+                format!("spare is {}, and {demand}", self.limits.spare)
+            }
             Some(lasting) => format!(
                 "the demand has been {} for {} s: {demand}",
                 counted(lasting, "server"),

@@ -3,8 +3,9 @@
 //! The fields of a service name the services that it uses. They are private, so a port reaches only the services that it gets.
 //! The node itself and its background tasks have a [`BackgroundService`], which can do more.
 //!
-//! Each subject has a directory: `statements`, `results`, `sessions`, `pools`, `batches`, `spark` (servers and
-//! their groups), `cluster` (use cases of operators), `users`, `auth` and `audit`. All of them use `registry` and `error`.
+//! Each subject has a directory, with its background [`tasks`]: `statements`, `results`, `sessions`, `failover` (of
+//! sessions), `writes`, `pools`, `batches`, `spark` (servers and their groups), `cluster` (use cases of operators), `users`,
+//! `auth`, `privileges`, `lineage` and `audit`. All of them use `registry` and `error`.
 //!
 //! Reads are linearizable unless the caller accepts stale data. A call that changes something returns once this node
 //! has applied the change. Every wait ends at the caller's deadline.
@@ -24,17 +25,21 @@ mod client_kind;
 pub mod clock;
 mod cluster;
 mod error;
+mod failover;
+mod lineage;
 mod options;
 pub mod plugin;
 mod pools;
+mod privileges;
 mod registry;
 mod results;
-mod privileges;
 mod sessions;
 mod snapshots;
 mod spark;
 mod statements;
+pub mod tasks;
 mod users;
+mod writes;
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -51,27 +56,28 @@ pub use audit::{check_audit_file, describe_change};
 pub use auth::authentication::Credentials;
 pub use auth::authentication::{Purpose, bearer_token, name_and_password, password_as_token};
 pub use auth::proxy_users::Created;
-pub use auth::privileges::{ALL, GrantFilter, GrantOutcome, ListedGrant, parse_grants};
 use auth::shares::Shares;
 pub use auth::shares::{Held, Holder};
 pub use auth::sign_on::AuthorizationResponse;
 pub use auth::tokens::NewToken;
-pub use auth::tokens::{
-    FIRST_ADMIN, LOGIN_NAME, READER, bootstrap_record, new_token, random_secret,
-};
+pub use auth::tokens::{LOGIN_NAME, READER, new_token, random_secret};
 pub use batches::command::{batch_application_id, batch_submit};
 pub use batches::{BatchFilter, BatchSubmission, FileStream, LogStream, NewFile, SubmittedBatch};
 pub use caller::{Caller, Identity, Role};
 pub use client_kind::client_of_statement;
 pub use cluster::diagnostics::{Diagnostics, DiagnosticsChanges};
 pub use cluster::events::EventReader;
+pub use cluster::health::kerberos::KerberosProbe;
+pub use cluster::health::probes::{PortProbe, Probes};
 pub use cluster::health::{ComponentHealth, Health, HealthProbe};
 pub use cluster::nodes::{NodeLoad, NodeWatch};
 pub use cluster::overview::Overview;
 pub use cluster::server_status::SparkServer;
 pub use error::code::{ErrorCode, ErrorKind};
+pub use error::proposal::ProposalError;
 use error::rejection::refused;
 pub use error::{Limit, ServiceError};
+pub use failover::shared_session::ensure_shared_session;
 pub use libra_actors::panic_exit::exit_on_panic;
 pub use libra_actors::spark::{NameQuery, SHOW_METADATA};
 pub use libra_api::{Allowed, FieldChanges, FieldError};
@@ -80,19 +86,19 @@ pub use libra_identity::node::{Boot, NodeIdentity};
 pub use libra_proto::canonical::body_hash;
 pub use libra_proto::types::PoolName;
 pub use libra_raft::registry::ListedStream;
-pub use libra_privileges::AskedGrant;
 pub use libra_storage::history::StatementFilter;
 pub use options::{ProcessInfo, ServiceOptions, TokenSource};
 pub use pools::PoolSnapshot;
+pub use privileges::explain::{ObjectPrivileges, PrivilegeQuestion};
+pub use privileges::grants::{ALL, GrantFilter, GrantOutcome, ListedGrant, parse_grants};
+pub use privileges::refusals::MissingPrivilege;
+pub use privileges::rules::AskedGrant;
 pub use registry::RaftRegistry;
 pub use registry::changes::VisibleChanges;
 pub use registry::waits::Waiter;
 pub use results::read_once::{OneTimeResult, already_read};
 pub use results::{OpenResult, ResultSummary, unreadable};
-pub use privileges::explain::{ObjectPrivileges, PrivilegeQuestion};
-pub use privileges::refusals::MissingPrivilege;
 pub use sessions::clients::{NewClientSession, client_session_id};
-pub use sessions::drains::can_move_while_busy;
 pub use sessions::losses::{losses, move_blockers};
 pub use sessions::moves::MoveOutcome;
 pub use sessions::{NewSession, SessionFilter, SessionPage};

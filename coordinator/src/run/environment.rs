@@ -12,16 +12,15 @@ use std::time::Duration;
 use futures::future::{BoxFuture, FutureExt};
 use libra_actors::Dial;
 use libra_config::{Address, Config, Port};
-use libra_middleware::tls::{self, Connections, Tls, UnauthenticatedConnections};
 use libra_launch::Launcher;
+use libra_middleware::tls::{self, Connections, Tls, UnauthenticatedConnections};
 use libra_raft::store::backend::StorageBackend;
 use libra_raft::{DirLock, Node, Options, StartError};
-use libra_service::PortState;
+use libra_service::{PortProbe, PortState};
 use libra_storage::Threads;
 use tokio::net::{TcpListener, TcpStream, lookup_host};
 
 use super::RunError;
-use crate::background::PortProbe;
 
 /// The listeners and connections of a coordinator. [`Environment::bind`] creates the real ones.
 pub struct Environment {

@@ -24,18 +24,17 @@ use libra_actors::spark::{AddressError, ClientError};
 use libra_config::{Config, Port, data_directory};
 use libra_middleware::Middleware;
 use libra_raft::FormError;
+use libra_service::{BackgroundService, ProposalError};
 use thiserror::Error;
 use tokio_util::sync::CancellationToken;
 
-use crate::bootstrap::BootstrapError;
 use crate::{grpc, port_services};
 use libra_middleware::tls::CertificateError;
 use libra_rest::Metrics;
-use libra_service::BackgroundService;
 use libra_storage::history::HistoryError;
 use libra_storage::peer;
 
-use crate::background::EventLog;
+use crate::event_log::EventLog;
 use crate::telemetry::TraceError;
 pub use environment::{Environment, SimulatedDisk};
 use parts::Parts;
@@ -100,7 +99,7 @@ pub enum RunError {
     Lease(#[source] std::io::Error),
     /// The registry did not accept the first commands of this node.
     #[error("cannot start")]
-    Bootstrap(#[from] BootstrapError),
+    Bootstrap(#[from] ProposalError),
     /// The actors did not start.
     #[error("cannot start the actors")]
     Actors(#[from] libra_actors::supervisor::StartError),
@@ -197,7 +196,8 @@ async fn serve(
     let lease = parts.register_metrics(&metrics)?;
     let all = &parts.service;
     let acceptor = parts.kerberos.as_ref().map(|it| it.acceptor.clone());
-    let middleware = Middleware::new(all.core.clone(), all.auth.clone(), &metrics).with_kerberos(acceptor);
+    let middleware =
+        Middleware::new(all.core.clone(), all.auth.clone(), &metrics).with_kerberos(acceptor);
     let closing = CancellationToken::new();
     let services = parts.grpc_services(raft, &middleware, closing.clone());
     let mut ports = environment.ports;

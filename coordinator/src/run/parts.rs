@@ -8,11 +8,14 @@ use libra_actors::spark::{CallObserver, ClientOptions, ServerAddress};
 use libra_actors::supervisor::{Node as Actors, NodeOptions, RestartPolicy};
 use libra_admin::AdminService;
 use libra_config::Config;
-use libra_middleware::Middleware;
 use libra_identity::kerberos::Acceptor;
 use libra_launch::{Launcher, TokenIssuer};
+use libra_middleware::Middleware;
 use libra_raft::{Handle, Node};
-use libra_service::{BackgroundService, NodeIdentity, ProcessInfo, RaftRegistry, ServerDirectory};
+use libra_service::{
+    BackgroundService, KerberosProbe, NodeIdentity, PortProbe, Probes, ProcessInfo, RaftRegistry,
+    ServerDirectory,
+};
 use libra_storage::history::History;
 use libra_storage::live::LiveStatuses;
 use libra_storage::peer::{PeerIdentity, PeerOptions, Peers};
@@ -21,8 +24,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Environment, RunError, options};
 use crate::adapters::RenewalContext;
-use crate::background::kerberos::KerberosProbe;
-use crate::background::{PortProbe, Probes};
 use crate::diagnostics::DiagnosticsService;
 use crate::grpc::Services;
 use crate::leases::{LeaseService, NodeLeases};

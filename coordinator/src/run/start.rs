@@ -13,10 +13,11 @@ use std::time::Duration;
 use libra_config::Config;
 use libra_proto::registry::Mode;
 use libra_raft::{FormError, Handle, Node};
+use libra_service::{ProposalError, ensure_shared_session};
 use tokio::time::{Instant, sleep};
 
 use super::{Parts, RunError};
-use crate::bootstrap::{self, BootstrapError};
+use crate::bootstrap;
 
 /// A node without peers gives up if a step of its start takes longer than this.
 const SINGLE_NODE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -133,7 +134,7 @@ impl<'a> Start<'a> {
         loop {
             match bootstrap::register(&self.parts.registry, self.config, &self.parts.identity).await
             {
-                Err(error @ BootstrapError::Unknown { .. }) => retries.pause(&error).await?,
+                Err(error @ ProposalError::Unknown { .. }) => retries.pause(&error).await?,
                 other => return Ok(other?),
             }
         }
@@ -165,8 +166,8 @@ impl<'a> Start<'a> {
         let server = server.map_err(|_| RunError::NoServer)?;
         let mut retries = Retries::new("the shared session to be created", self.config);
         loop {
-            match bootstrap::ensure_shared_session(&self.parts.registry, &server).await {
-                Err(error @ BootstrapError::Unknown { .. }) => retries.pause(&error).await?,
+            match ensure_shared_session(&self.parts.registry, &server).await {
+                Err(error @ ProposalError::Unknown { .. }) => retries.pause(&error).await?,
                 other => return Ok(other?),
             }
         }

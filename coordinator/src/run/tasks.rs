@@ -1,19 +1,45 @@
 //! The list of a node's background tasks.
+//!
+//! **Invariant:** a node never goes on without one of these tasks. If a task panics or returns, the process ends, and
+//! its parent process starts it again.
 
 use std::sync::Arc;
 
+use futures::FutureExt as _;
 use libra_actors::Dial;
+use libra_actors::panic_exit::exit_on_panic;
 use libra_actors::spark::ClientOptions;
 use libra_proto::registry::Members;
 use libra_raft::registry::Registry;
+use libra_service::tasks;
 use libra_storage::history;
+use tokio::task::JoinSet;
 
 use super::parts::Parts;
-use crate::background::{
-    BackgroundTasks, EventLog, batches, cleaner, cut_off, first_token, keep_shared_session,
-    leader_note, lineage, locks, ranger, read_limits, released_uploads, repair, privileges, scaling,
-    session_moves, session_state, usage, write_recovery,
-};
+use crate::event_log::EventLog;
+
+/// The background tasks of a node. They end when this value is dropped.
+#[derive(Default)]
+pub(super) struct BackgroundTasks(JoinSet<&'static str>);
+
+impl BackgroundTasks {
+    /// Starts a task that must never return.
+    fn spawn(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.0.spawn(exit_on_panic(name, task.map(move |()| name)));
+    }
+
+    /// Waits until a task has returned, and returns its name.
+    ///
+    /// # Cancel safety
+    /// Nothing is lost when the future is dropped.
+    pub(super) async fn ended(&mut self) -> &'static str {
+        match self.0.join_next().await {
+            Some(Ok(name)) => name,
+            // A panic has ended the process already, and only the shutdown of the runtime aborts a task.
+            Some(Err(_)) | None => std::future::pending().await,
+        }
+    }
+}
 
 pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> BackgroundTasks {
     let client = ClientOptions {
@@ -31,8 +57,8 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
 
     // The cluster and its users.
     tasks.spawn("event-log", event_log.run());
-    tasks.spawn("leader-note", leader_note::run(registry()));
-    tasks.spawn("first-token", first_token::run(service(), registry()));
+    tasks.spawn("leader-note", tasks::leader_note(registry()));
+    tasks.spawn("first-token", tasks::first_token(service(), registry()));
     tasks.spawn("last-uses", service().record_uses());
     if let Some(probe) = &parts.kerberos {
         tasks.spawn("kerberos", probe.clone().run());
@@ -41,37 +67,44 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
     tasks.spawn("diagnostics", service().run_diagnostics(peers));
 
     // Sessions and statements.
-    tasks.spawn("shared-session", keep_shared_session(registry(), service()));
+    tasks.spawn(
+        "shared-session",
+        tasks::shared_session(registry(), service()),
+    );
+    let leases = parts.leases.clone();
     tasks.spawn(
         "cut-off",
-        cut_off::run(registry(), parts.leases.clone(), servers()),
+        tasks::unreachable_servers(registry(), move || leases.unreachable(), servers()),
     );
     tasks.spawn(
         "session-moves",
-        session_moves::run(registry(), service(), parts.live.clone(), client),
+        tasks::session_moves(registry(), service(), parts.live.clone(), client),
     );
     tasks.spawn(
         "session-caches",
-        session_state::watch_caches(registry(), servers(), client),
+        tasks::session_caches(registry(), servers(), client),
     );
     tasks.spawn(
         "released-uploads",
-        released_uploads::run(registry(), service(), client),
+        tasks::released_uploads(registry(), service(), client),
     );
     tasks.spawn(
         "write-recovery",
-        write_recovery::run(registry(), service(), client),
+        tasks::write_recovery(registry(), service(), client),
     );
-    tasks.spawn("read-limits", read_limits::run(registry(), service()));
-    tasks.spawn("usage", usage::run(registry(), service()));
+    tasks.spawn("read-limits", tasks::read_limits(registry(), service()));
+    tasks.spawn("usage", tasks::usage(registry(), service()));
     tasks.spawn("profiles", service().keep_profiles(client));
 
     // Results and history.
-    tasks.spawn("result-cleaner", cleaner::run(registry(), results()));
+    tasks.spawn(
+        "result-cleaner",
+        tasks::result_cleaner(registry(), results()),
+    );
     let metrics = parts.results.metrics().clone();
     tasks.spawn(
         "result-repair",
-        repair::run(registry(), parts.peers.clone(), metrics),
+        tasks::result_repair(registry(), parts.peers.clone(), metrics),
     );
     tasks.spawn("history", history::record(raft(), history()));
     tasks.spawn("usage-history", history::record_usage(raft(), history()));
@@ -85,7 +118,7 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
     );
     tasks.spawn(
         "lineage",
-        lineage::run(registry(), service(), history(), parts.peers.clone()),
+        tasks::lineage(registry(), service(), history(), parts.peers.clone()),
     );
 
     // Batches.
@@ -95,19 +128,19 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
     );
     tasks.spawn(
         "batch-limits",
-        batches::run(registry(), service(), results(), history()),
+        tasks::batch_limits(registry(), service(), results(), history()),
     );
     tasks.spawn(
         "batch-files",
-        batches::clean(registry(), service(), results(), history()),
+        tasks::batch_files(registry(), service(), results(), history()),
     );
 
     // Spark servers.
-    tasks.spawn("grants", privileges::run(registry(), service(), client));
-    tasks.spawn("ranger", ranger::run(registry(), service()));
-    tasks.spawn("locks", locks::run(registry(), service(), client));
+    tasks.spawn("grants", tasks::grants(registry(), service(), client));
+    tasks.spawn("ranger", tasks::ranger(registry(), service()));
+    tasks.spawn("locks", tasks::locks(registry(), service(), client));
     tasks.spawn("spark-operations", service().watch_spark_operations(client));
-    tasks.spawn("scaling", scaling::run(registry(), service()));
+    tasks.spawn("scaling", tasks::scaling(registry(), service()));
     if let Some(issuer) = parts.issuer.clone() {
         let admins = parts.service.options().config.security.admins.clone();
         let registry = registry();
@@ -129,4 +162,17 @@ fn last_active_user(registry: &Registry, admins: &Members) -> Option<String> {
         it.last_used_at_ms != 0 && !is_admin && !it.is_disabled()
     });
     Some(users.max_by_key(|it| it.last_used_at_ms)?.user.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::BackgroundTasks;
+
+    #[tokio::test]
+    async fn an_exited_background_task_is_reported_by_name() {
+        let mut tasks = BackgroundTasks::default();
+        tasks.spawn("works", std::future::pending());
+        tasks.spawn("returns", async {});
+        assert_eq!(tasks.ended().await, "returns");
+    }
 }

@@ -43,8 +43,8 @@ pub use read::{
 };
 pub use read::{LineFormat, MAX_SHEET_ROWS, Page, ReadError, ResultReader};
 pub use render::{Column, RenderOptions};
-pub use replicate::ReplicationError;
 pub(crate) use replicate::IncomingReplica;
+pub use replicate::ReplicationError;
 pub use store::cache::file_id;
 pub use store::growth::Segment;
 pub use store::{Disk, Threads};

@@ -12,10 +12,11 @@ use libra_actors::ports::StoreError;
 use libra_proto::peer::peer_server::{Peer, PeerServer};
 use libra_proto::peer::store_result_request::Kind;
 use libra_proto::peer::{
-    Call, ReplicateFileRequest, ReplicateFileResponse, ReplicaLength, ReplicateResultRequest, ReplicateResultResponse,
-    FindResultRequest, FindResultResponse, FollowResultRequest, FollowResultResponse, Index,
+    Call, FindResultRequest, FindResultResponse, FollowResultRequest, FollowResultResponse, Index,
     LiveUpdate, ReadFileRequest, ReadFileResponse, ReadHistoryRequest, ReadHistoryResponse,
-    ReadResultRequest, ReadResultResponse, StoreResultRequest, WatchLiveRequest,
+    ReadResultRequest, ReadResultResponse, ReplicaLength, ReplicateFileRequest,
+    ReplicateFileResponse, ReplicateResultRequest, ReplicateResultResponse, StoreResultRequest,
+    WatchLiveRequest,
 };
 use libra_proto::trace;
 use libra_proto::types::{Epoch, JobId, NodeId};

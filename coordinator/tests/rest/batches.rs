@@ -3,7 +3,7 @@
 use axum::body::Body;
 use http::{Method, Request};
 use libra_proto::registry::command::Kind;
-use libra_proto::registry::{Launch, LaunchBatch, Mode, AuthorizationMode, Settings};
+use libra_proto::registry::{AuthorizationMode, Launch, LaunchBatch, Mode, Settings};
 use libra_proto::types::PLUGIN_PROTOCOL;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -441,7 +441,10 @@ async fn assert_runs_no_programs(user: &Client, reason: &str) {
 
 async fn grant_code_to_bob(admin: &Client) {
     let grant = r#"{"privilege": "CODE", "to": "user:bob"}"#;
-    admin.post("/api/v1/privileges", grant).await.assert_status(201);
+    admin
+        .post("/api/v1/privileges", grant)
+        .await
+        .assert_status(201);
 }
 
 #[tokio::test]

@@ -11,8 +11,8 @@ use libra_actors::spark::ServerAddress;
 use libra_config::{Authentication, Config};
 use libra_coordinator::port_services;
 use libra_proto::registry::{
-    Applied, Command, CreateSession, Finish, Incarnation, Mode, NodeRecord, OpenSession,
-    PoolRecord, PutSettings, RegisterNode, ResetSession, Retire, AuthorizationMode, SchedulingMode,
+    Applied, AuthorizationMode, Command, CreateSession, Finish, Incarnation, Mode, NodeRecord,
+    OpenSession, PoolRecord, PutSettings, RegisterNode, ResetSession, Retire, SchedulingMode,
     SeedPools, SessionClosed, SessionRecord, Settings, StatementError, StatementRecord,
     StatementState, applied, command::Kind,
 };

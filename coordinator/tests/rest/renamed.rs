@@ -14,10 +14,23 @@ async fn an_old_header_field_or_setting_is_rejected_with_the_new_name() {
     let (query, header) = (r#"{"code": "TABLE t"}"#, [("x-libra-reuse", "false")]);
     let session = r#"{"conf": {"spark.libra.reuseResults": "false"}}"#;
     for (answer, new) in [
-        (client.post_with(STATEMENTS, query, &header).await, "replaced by x-libra-cache"),
-        (client.post(STATEMENTS, r#"{"code": "TABLE t", "reuse": false}"#).await, "cache"),
+        (
+            client.post_with(STATEMENTS, query, &header).await,
+            "replaced by x-libra-cache",
+        ),
+        (
+            client
+                .post(STATEMENTS, r#"{"code": "TABLE t", "reuse": false}"#)
+                .await,
+            "cache",
+        ),
         (client.post("/api/v1/sessions", session).await, NEW_SWITCH),
-        (client.patch("/api/v1/settings", r#"{"rights": "on"}"#).await, "replaced by authorization"),
+        (
+            client
+                .patch("/api/v1/settings", r#"{"rights": "on"}"#)
+                .await,
+            "replaced by authorization",
+        ),
     ] {
         answer.assert_status(400).assert_contains(new);
     }
@@ -28,5 +41,7 @@ async fn set_of_an_old_key_fails_with_the_new_name() {
     let node = TestNode::isolated().await;
     let set = json!({"code": "SET spark.libra.reuseResults = false"});
     let statement = node.client.try_submit("a", set).await;
-    statement.assert_contains("CANNOT_MODIFY_STATIC_CONFIG").assert_contains(NEW_SWITCH);
+    statement
+        .assert_contains("CANNOT_MODIFY_STATIC_CONFIG")
+        .assert_contains(NEW_SWITCH);
 }

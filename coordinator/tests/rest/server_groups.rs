@@ -262,7 +262,10 @@ async fn a_group_reports_launch_progress_for_a_suspended_session() {
         json!(["bi", true])
     );
     let group = client.get(BI).await.json;
-    assert_eq!([&group["desiredServers"], &group["suspendedSessions"]], [1, 1]);
+    assert_eq!(
+        [&group["desiredServers"], &group["suspendedSessions"]],
+        [1, 1]
+    );
 
     let failing = launch(&node).await;
     node.propose(end_failed_server(

@@ -3,16 +3,16 @@
 
 mod blocks;
 mod effects;
-mod script;
 mod result_cache;
+mod script;
 
 pub(crate) use effects::words;
 pub use effects::{
     can_write, is_one_of, is_query, may_add_to_session, may_change_session, may_name_table,
     only_reads,
 };
-pub use script::{Script, split};
 pub use result_cache::{is_connection_setup, query_hash};
+pub use script::{Script, split};
 
 /// Keywords that auto-completion offers, separated by spaces.
 pub const KEYWORDS: &str = "\

@@ -41,7 +41,9 @@ impl StatementRecord {
     pub fn write_scope(&self) -> &str {
         let directory = self.written_directory.as_deref();
         // The names of a second attempt are resolved again.
-        directory.filter(|_| !self.has_run_again).unwrap_or_default()
+        directory
+            .filter(|_| !self.has_run_again)
+            .unwrap_or_default()
     }
 
     /// Whether Libra sends the statement to Spark itself, and it may change the state of its session.

@@ -63,7 +63,9 @@ impl ObjectKind {
     pub fn all_privileges(self) -> &'static [Privilege] {
         match self {
             Self::Table => &[Privilege::Select, Privilege::Modify],
-            Self::Schema | Self::Catalog => &[Privilege::Select, Privilege::Modify, Privilege::Create],
+            Self::Schema | Self::Catalog => {
+                &[Privilege::Select, Privilege::Modify, Privilege::Create]
+            }
             Self::Path => &[Privilege::Path],
             Self::Code | Self::Unspecified => &[],
         }
@@ -88,7 +90,12 @@ impl Grant {
     ///
     /// # Errors
     /// When `privilege`, `object` or `to` is not valid.
-    pub fn parse(privilege: &str, object: &str, to: &str, naming: Naming) -> Result<Self, GrantError> {
+    pub fn parse(
+        privilege: &str,
+        object: &str,
+        to: &str,
+        naming: Naming,
+    ) -> Result<Self, GrantError> {
         let error = |field, allowed| GrantError { field, allowed };
         let privilege = Privilege::parse(privilege).ok_or(error(
             "privilege",
@@ -150,7 +157,11 @@ impl Grant {
     /// When the text is neither a name nor a path.
     pub fn parse_object(object: &str, naming: Naming) -> Result<Self, GrantError> {
         let is_path = object.contains(['/', ':']) && !object.contains('`');
-        let privilege = if is_path { Privilege::Path } else { Privilege::Select };
+        let privilege = if is_path {
+            Privilege::Path
+        } else {
+            Privilege::Select
+        };
         Self::parse(privilege.label(), object, EVERYONE, naming)
     }
 

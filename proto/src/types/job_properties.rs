@@ -39,7 +39,10 @@ pub fn forbidden_key_set_by(sql: &str) -> Option<&'static str> {
         return None;
     }
     let is_set = |key: &&str| sql.match_indices(*key).any(|(at, key)| sets(sql, at, key));
-    JOB_PROPERTIES.into_iter().chain(SPARK_KEYS.map(|(old, _)| old)).find(is_set)
+    JOB_PROPERTIES
+        .into_iter()
+        .chain(SPARK_KEYS.map(|(old, _)| old))
+        .find(is_set)
 }
 
 /// Whether the setting's name `key`, which begins at byte `at`, stands between SET and `=`.

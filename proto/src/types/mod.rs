@@ -4,6 +4,7 @@ mod address;
 mod agents;
 mod attempts;
 mod change;
+mod coordinator_cache;
 mod demand;
 mod error_class;
 mod fair_share;
@@ -22,7 +23,6 @@ mod result_cache;
 mod servers;
 mod session_state;
 mod setting;
-mod coordinator_cache;
 mod streams;
 mod totals;
 mod transitions;
@@ -44,7 +44,7 @@ pub use ids::{
     BatchId, Epoch, FileName, InvalidId, JobId, NodeId, PoolName, ServerGroupName, SessionId,
     UserName,
 };
-pub use job_properties::{cannot_set, is_job_property, forbidden_key_set_by};
+pub use job_properties::{cannot_set, forbidden_key_set_by, is_job_property};
 pub use levels::*;
 pub use limits::{MAX_STATEMENT_BYTES, admin_reserve, user_share};
 pub use lineage::{LineageRun, PARENT_TAG, ParentRun};
@@ -54,7 +54,7 @@ pub use reservations::{fit_reservations, free_for_pool};
 pub use result_cache::CacheRequest;
 pub use servers::{
     AS_USER_PREFIX, DEFAULT_GROUP, FILE_HASH_KEY, MAX_FAILED_STARTS, exclusive_name, group_name,
-    suspended_server_name, session_of_server, stored_group,
+    session_of_server, stored_group, suspended_server_name,
 };
 pub use session_state::{CACHE_OBJECT, LOST_OBJECT, MAX_SESSION_STATE_BYTES, UPLOAD_OBJECT};
 pub use upload::UploadReference;

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    BatchRecord, BatchState, ContentRecord, FileRecord, Replica, LockOwner, NodeRecord, StoredFile,
+    BatchRecord, BatchState, ContentRecord, FileRecord, LockOwner, NodeRecord, Replica, StoredFile,
 };
 use libra_proto::types::{BatchId, NodeId, UserName, user_share};
 

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use libra_proto::registry::{
-    Applied, Replica, NodeRecord, NodeState, ResultManifest, StatementRecord, Unreachable,
+    Applied, NodeRecord, NodeState, Replica, ResultManifest, StatementRecord, Unreachable,
 };
 use libra_proto::types::{JobId, NodeId};
 
-use super::replica_placement::{self, ReplicaCandidates};
 use super::placement::{self, Load};
+use super::replica_placement::{self, ReplicaCandidates};
 use super::state::Registry;
 
 /// A result with too few replicas.

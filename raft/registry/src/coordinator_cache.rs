@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    ResultManifest, SessionObject, SessionRecord, SessionStateRecord, CoordinatorCacheEntry, StatementRecord,
-    Submit,
+    CoordinatorCacheEntry, ResultManifest, SessionObject, SessionRecord, SessionStateRecord,
+    StatementRecord, Submit,
 };
 use libra_proto::safety::{self, Safety};
 use libra_proto::sql::is_connection_setup;
@@ -215,7 +215,12 @@ impl Registry {
         &'a self,
         cache_key: &[u8],
     ) -> impl Iterator<Item = (&'a Arc<StatementRecord>, &'a Arc<StatementRecord>)> + use<'a> {
-        let jobs = self.index.cache_entries.get(cache_key).into_iter().flatten();
+        let jobs = self
+            .index
+            .cache_entries
+            .get(cache_key)
+            .into_iter()
+            .flatten();
         jobs.rev().take(MAX_CANDIDATES).filter_map(|job| {
             let confirmed = self.statement(*job)?;
             let source = self.statement(confirmed.cache_source().unwrap_or(*job))?;
@@ -223,8 +228,8 @@ impl Registry {
                 confirmed.cache_entry.as_ref()?.version,
                 confirmed.cache_entry_terms()?,
             );
-            let is_valid =
-                !self.has_changed_since(version, &terms.directories) && self.has_whole_result(source);
+            let is_valid = !self.has_changed_since(version, &terms.directories)
+                && self.has_whole_result(source);
             is_valid.then_some((confirmed, source))
         })
     }

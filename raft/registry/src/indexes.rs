@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use libra_proto::registry::{
-    BatchRecord, OrphanedOperationRecord, RequestRecord, SessionRecord, SessionStateRecord, StatementRecord,
-    StatementState, TokenRecord,
+    BatchRecord, OrphanedOperationRecord, RequestRecord, SessionRecord, SessionStateRecord,
+    StatementRecord, StatementState, TokenRecord,
 };
 use libra_proto::types::{BatchId, JobId};
 use prost::Message;
@@ -443,10 +443,15 @@ impl Indexes {
     }
 
     fn mark_result(&mut self, statement: &StatementRecord, present: bool) {
-        if let Some(cache_entry) = statement.cache_entry_terms().and(statement.cache_entry.as_ref()) {
-            edit_at(&mut self.cache_entries, cache_entry.cache_key.clone(), |jobs| {
-                put(jobs, JobId(statement.job), present)
-            });
+        if let Some(cache_entry) = statement
+            .cache_entry_terms()
+            .and(statement.cache_entry.as_ref())
+        {
+            edit_at(
+                &mut self.cache_entries,
+                cache_entry.cache_key.clone(),
+                |jobs| put(jobs, JobId(statement.job), present),
+            );
         }
         let inline = statement.result.as_ref().map_or(0, |it| it.inline.len());
         count(&mut self.inline_bytes, inline as u64, present);

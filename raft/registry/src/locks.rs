@@ -57,7 +57,10 @@ impl Registry {
             waits_for: self.locks_before(lock).map(name).collect(),
         });
         let has_news = versions.latest > report.known_version;
-        let changed = has_news.then_some(&versions.directories).into_iter().flatten();
+        let changed = has_news
+            .then_some(&versions.directories)
+            .into_iter()
+            .flatten();
         let changed = changed.filter(|(_, version)| **version > report.known_version);
         let refused = report.writes.iter().filter(|it| !self.allows(process, it));
         Some(LockAnswer {
@@ -66,7 +69,9 @@ impl Registry {
             sequence: report.sequence,
             locks: own.collect(),
             refused_writes: refused.map(|it| it.id).collect(),
-            versions: changed.map(|(directory, it)| (directory.clone(), *it)).collect(),
+            versions: changed
+                .map(|(directory, it)| (directory.clone(), *it))
+                .collect(),
             version_floor: versions.floor,
             listing_epoch: self.listing_epoch(),
             changing: self
@@ -126,7 +131,9 @@ impl Registry {
     pub fn is_needed(&self, owner: &LockOwner) -> bool {
         !owner.locks.is_empty()
             || self.has_open_grant(owner)
-            || self.writers_awaiting_termination().any(|it| it == server_of(owner))
+            || self
+                .writers_awaiting_termination()
+                .any(|it| it == server_of(owner))
     }
 
     /// Whether a table or a statement must wait for confirmed termination if this process is lost.

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use libra_proto::admin::{PolicyStatus, RangerStatus};
 use libra_proto::registry::{
-    Ownership, Policy, PolicyRecord, RangerCopy, RangerPolls, RangerSource, Privilege, AuthorizationMode,
+    AuthorizationMode, Ownership, Policy, PolicyRecord, Privilege, RangerCopy, RangerPolls,
+    RangerSource,
 };
 
 use super::state::Registry;

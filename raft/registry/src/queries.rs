@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    ChosenSettings, OrphanedOperationRecord, Grant, GrantRecord, Incarnation, Mode, PoolRecord,
+    ChosenSettings, Grant, GrantRecord, Incarnation, Mode, OrphanedOperationRecord, PoolRecord,
     SessionRecord, SessionStateRecord, Settings, StatementRecord, TokenRecord,
 };
 use libra_proto::types::{JobId, NodeId, SessionId};
@@ -253,7 +253,10 @@ impl Registry {
     }
 
     /// Operations of the session that may still run although their statement has ended.
-    pub fn orphaned_operations_of(&self, id: &SessionId) -> impl Iterator<Item = &OrphanedOperationRecord> + use<'_> {
+    pub fn orphaned_operations_of(
+        &self,
+        id: &SessionId,
+    ) -> impl Iterator<Item = &OrphanedOperationRecord> + use<'_> {
         let jobs = self.jobs_of(id).map(|jobs| &jobs.orphaned_operations);
         jobs.into_iter()
             .flatten()
@@ -262,7 +265,10 @@ impl Registry {
 
     /// Operations on the server that keep their slots although their statements have ended, because Spark may still
     /// run them.
-    pub fn kept_slots<'a>(&'a self, server: &'a str) -> impl Iterator<Item = &'a OrphanedOperationRecord> {
+    pub fn kept_slots<'a>(
+        &'a self,
+        server: &'a str,
+    ) -> impl Iterator<Item = &'a OrphanedOperationRecord> {
         let orphaned_operations = self.records.orphaned_operations.values();
         orphaned_operations.filter(move |orphan| orphan.server == server)
     }
@@ -337,7 +343,8 @@ impl Registry {
         let running = self.running_statements();
         let running = running.map(|statement| (statement.job, &statement.operation_id));
         let orphaned_operations = self.records.orphaned_operations.values();
-        let orphaned_operations = orphaned_operations.map(|orphan| (orphan.job, &orphan.operation_id));
+        let orphaned_operations =
+            orphaned_operations.map(|orphan| (orphan.job, &orphan.operation_id));
         let all = running.chain(orphaned_operations);
         all.filter(|(_, operation)| operations.contains(operation))
             .map(|(job, _)| JobId(job))

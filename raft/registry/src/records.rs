@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    BatchRecord, ChosenSettings, OrphanedOperationRecord, ContentRecord, FileRecord, DirectoryVersions,
-    GrantRecord, LineageProgress, LockOwner, NodeRecord, Ownership, PastKey as PastKeyRecord,
-    PolicyRecord, PoolRecord, RangerCopy, RangerPolls, RequestRecord, Revisions, ServerGroupRecord,
-    ServerRecord, SessionRecord, SessionState, SessionStateRecord, Settings, SnapshotRecord,
-    StatementRecord, StatementState, TokenRecord, UsedKerberosTokens, UserRecord,
+    BatchRecord, ChosenSettings, ContentRecord, DirectoryVersions, FileRecord, GrantRecord,
+    LineageProgress, LockOwner, NodeRecord, OrphanedOperationRecord, Ownership,
+    PastKey as PastKeyRecord, PolicyRecord, PoolRecord, RangerCopy, RangerPolls, RequestRecord,
+    Revisions, ServerGroupRecord, ServerRecord, SessionRecord, SessionState, SessionStateRecord,
+    Settings, SnapshotRecord, StatementRecord, StatementState, TokenRecord, UsedKerberosTokens,
+    UserRecord,
 };
 use libra_proto::text::hex;
 pub use libra_proto::types::FEATURE_LEVEL;

@@ -127,7 +127,11 @@ mod tests {
             [2, 3, 4],
             "the old owner drains"
         );
-        assert_eq!(choose(&draining, &[4, 2]), [2, 3, 4], "to one with a replica");
+        assert_eq!(
+            choose(&draining, &[4, 2]),
+            [2, 3, 4],
+            "to one with a replica"
+        );
         assert_eq!(
             choose(&draining, &[9, 4]),
             [2, 3, 4],

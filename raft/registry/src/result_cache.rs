@@ -61,7 +61,13 @@ impl Registry {
         &'a self,
         query: &str,
     ) -> impl Iterator<Item = (&'a str, &'a Arc<StatementRecord>)> + use<'a> {
-        let jobs = self.index.cached_results.get(query).into_iter().flatten().rev();
+        let jobs = self
+            .index
+            .cached_results
+            .get(query)
+            .into_iter()
+            .flatten()
+            .rev();
         jobs.filter_map(|job| {
             let source = self
                 .statement(*job)

@@ -229,7 +229,8 @@ impl Registry {
 
     /// Whether an ended statement must stay: it has an orphaned operation, or other statements refer to its result.
     pub(super) fn is_in_use(&self, job: JobId) -> bool {
-        self.records.orphaned_operations.contains_key(&job) || self.index.dependents.contains_key(&job.0)
+        self.records.orphaned_operations.contains_key(&job)
+            || self.index.dependents.contains_key(&job.0)
     }
 
     /// Returns a function that says whether an ended statement or session has exceeded its retention. The function

@@ -8,13 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    BatchRecord, BatchState, OrphanedOperationRecord, Incarnation, RangerCopy, Rejection, RejectionCode,
-    Restored, ServerGroupRecord, ServerRecord, ServerState, SessionRecord, SessionReset,
-    SessionState, Settings, Sharing, StatementRecord, StatementState, TokenRecord, Unreachable,
-    UserRecord, Written,
+    BatchRecord, BatchState, Incarnation, OrphanedOperationRecord, RangerCopy, Rejection,
+    RejectionCode, Restored, ServerGroupRecord, ServerRecord, ServerState, SessionRecord,
+    SessionReset, SessionState, Settings, Sharing, StatementRecord, StatementState, TokenRecord,
+    Unreachable, UserRecord, Written,
 };
 use libra_proto::types::{
-    BatchId, DEFAULT_GROUP, ErrorClass, JobId, suspended_server_name, session_of_server, sorted_names,
+    BatchId, DEFAULT_GROUP, ErrorClass, JobId, session_of_server, sorted_names,
+    suspended_server_name,
 };
 use uuid::Uuid;
 
@@ -62,7 +63,10 @@ pub(super) fn revive(
         plan,
         load: up_nodes(present),
         moved,
-        busy: orphaned_operations.values().map(|c| c.session_id.clone()).collect(),
+        busy: orphaned_operations
+            .values()
+            .map(|c| c.session_id.clone())
+            .collect(),
     };
     let mut sessions = present.sessions.clone();
     let mut servers = present.servers.clone();
@@ -245,9 +249,12 @@ fn moved_servers(
         .filter(|it| it.exclusive_server_id.is_empty() && session_of_server(&it.server).is_none());
     let suspended = shared.clone().filter_map(|session| {
         let settings = groups.get(session.group())?.settings.as_ref()?;
-        settings
-            .is_elastic()
-            .then(|| (session.server.clone(), suspended_server_name(session.group())))
+        settings.is_elastic().then(|| {
+            (
+                session.server.clone(),
+                suspended_server_name(session.group()),
+            )
+        })
     });
     let all: BTreeMap<&String, &str> = shared.map(|it| (&it.server, it.group())).collect();
     let gone = all
@@ -269,7 +276,10 @@ fn moved_servers(
 /// Returns the orphaned operations, which may still run in Spark: those in the backup, and one for each
 /// statement that was running. Operations on servers that the new cluster does not have cannot be cleaned up, so
 /// they hold no slot.
-fn orphaned_operations(backup: &Records, moved: &BTreeMap<String, String>) -> BTreeMap<JobId, OrphanedOperationRecord> {
+fn orphaned_operations(
+    backup: &Records,
+    moved: &BTreeMap<String, String>,
+) -> BTreeMap<JobId, OrphanedOperationRecord> {
     let running = backup.statements.values();
     let running = running.filter(|statement| statement.state() == StatementState::Running);
     let left = running.filter_map(|statement| {

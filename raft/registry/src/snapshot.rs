@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use libra_proto::registry::snapshot_record::Entity;
 use libra_proto::registry::{
-    self, BatchRecord, BatchState, OrphanedOperationRecord, RequestRecord, SessionRecord, SessionState,
-    SnapshotHeader, SnapshotRecord, StagedPart, StatementRecord, StatementState,
+    self, BatchRecord, BatchState, OrphanedOperationRecord, RequestRecord, SessionRecord,
+    SessionState, SnapshotHeader, SnapshotRecord, StagedPart, StatementRecord, StatementState,
 };
 use libra_proto::safety::{self, Safety};
 use libra_proto::types::{BatchId, JobId, SessionId};
@@ -42,7 +42,10 @@ impl Registry {
         let files = records.files.into_values().map(Entity::File);
         let contents = records.contents.into_values().map(Entity::Content);
         let past_keys = records.past_keys.into_iter().map(past_key);
-        let orphaned_operations = records.orphaned_operations.into_values().map(Entity::OrphanedOperation);
+        let orphaned_operations = records
+            .orphaned_operations
+            .into_values()
+            .map(Entity::OrphanedOperation);
         let requests = records.requests.into_values();
         let staged = staged_parts(records.staged).map(Entity::Staged);
         std::iter::once(header)
@@ -115,7 +118,9 @@ pub(super) fn read_records(
     known_level: u32,
     records: impl IntoIterator<Item = SnapshotRecord>,
 ) -> Result<Records, RestoreError> {
-    let mut input = records.into_iter().map(|it| SnapshotRecord { entity: it.entity.map(Entity::with_new_names) });
+    let mut input = records.into_iter().map(|it| SnapshotRecord {
+        entity: it.entity.map(Entity::with_new_names),
+    });
     let Some(SnapshotRecord {
         entity: Some(Entity::Header(header)),
     }) = input.next()
@@ -445,7 +450,11 @@ fn check_references(records: &Records) -> Result<(), RestoreError> {
         let statement = records.statements.get(&JobId(orphan.job));
         statement.is_some_and(|statement| statement.session_id == orphan.session_id)
     };
-    match records.orphaned_operations.values().find(|orphan| !belongs(orphan)) {
+    match records
+        .orphaned_operations
+        .values()
+        .find(|orphan| !belongs(orphan))
+    {
         Some(orphan) => {
             let what = format!("orphaned operation of {}", JobId(orphan.job));
             Err(inconsistent(what, "has no statement of that session"))

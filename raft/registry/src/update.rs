@@ -145,7 +145,9 @@ impl Registry {
     /// Records an orphaned operation, which holds a slot.
     pub(super) fn insert_orphan(&mut self, orphan: OrphanedOperationRecord) {
         self.mark_orphan(&orphan, true);
-        self.records.orphaned_operations.insert(JobId(orphan.job), orphan);
+        self.records
+            .orphaned_operations
+            .insert(JobId(orphan.job), orphan);
     }
 
     /// Removes an orphaned operation, which frees its slot.

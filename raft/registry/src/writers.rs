@@ -6,7 +6,7 @@
 use std::ops::Bound::{Included, Unbounded};
 
 use libra_proto::admin::CacheBlocker;
-use libra_proto::registry::{TableWriters, BatchState, LockOwner, Revisions, StatementRecord};
+use libra_proto::registry::{BatchState, LockOwner, Revisions, StatementRecord, TableWriters};
 use libra_proto::safety::{self, Safety};
 use libra_proto::types::{BatchId, JobId};
 
@@ -22,12 +22,15 @@ const LONG_RUN_MS: u64 = 60_000;
 impl Registry {
     /// Whether the setting `tables.writers` is `cluster`.
     pub(super) fn is_sole_writer(&self) -> bool {
-        self.settings().is_some_and(|it| it.table_writers() == TableWriters::Cluster)
+        self.settings()
+            .is_some_and(|it| it.table_writers() == TableWriters::Cluster)
     }
 
     /// Is new after each change of the settings: Spark may have missed a short period with `tables.writers: any`.
     pub(super) fn listing_epoch(&self) -> u64 {
-        let settings = self.settings().filter(|it| it.table_writers() != TableWriters::Any);
+        let settings = self
+            .settings()
+            .filter(|it| it.table_writers() != TableWriters::Any);
         settings.map_or(0, |it| it.version)
     }
 
@@ -39,7 +42,9 @@ impl Registry {
             revisions.catalog = revisions.latest;
             revisions.directories.clear();
         } else {
-            revisions.directories.insert(scope.to_owned(), revisions.latest);
+            revisions
+                .directories
+                .insert(scope.to_owned(), revisions.latest);
         }
     }
 
@@ -89,7 +94,8 @@ impl Registry {
             lost_with: String::new(),
         });
         let detached = self.records.revisions.detached_writers.iter();
-        let detached = detached.filter(|(_, it)| it.needs_confirmed_termination || it.until_ms > now_ms);
+        let detached =
+            detached.filter(|(_, it)| it.needs_confirmed_termination || it.until_ms > now_ms);
         let detached = detached.map(|(owner, it)| CacheBlocker {
             writer: it.name.clone(),
             lost_with: if it.needs_confirmed_termination {

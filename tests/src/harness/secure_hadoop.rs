@@ -196,7 +196,8 @@ impl SecureHadoop {
             .iter()
             .filter(|_| self.standalone.is_some())
         {
-            conf[format!("spark.{process}.extraClassPath")] = json!(self.hadoop.settings_directory());
+            conf[format!("spark.{process}.extraClassPath")] =
+                json!(self.hadoop.settings_directory());
         }
         conf
     }

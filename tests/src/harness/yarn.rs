@@ -131,7 +131,10 @@ impl Yarn {
             ("dfs.replication", "1".to_owned()),
             ("yarn.resourcemanager.webapp.address", address(self.web)),
             ("yarn.nodemanager.hostname", "127.0.0.1".to_owned()),
-            ("yarn.nodemanager.log-dirs", format!("{directory}/containers")),
+            (
+                "yarn.nodemanager.log-dirs",
+                format!("{directory}/containers"),
+            ),
             (
                 "yarn.nodemanager.disk-health-checker.enable",
                 "false".to_owned(),
@@ -290,8 +293,8 @@ async fn get(port: u16, path: &str) -> Result<Value> {
 /// The node manager starts containers with the Java of this directory.
 fn java_home() -> Result<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let java =
-        std::env::split_paths(&path).find_map(|directory| directory.join("java").canonicalize().ok());
+    let java = std::env::split_paths(&path)
+        .find_map(|directory| directory.join("java").canonicalize().ok());
     let home = java
         .as_deref()
         .and_then(Path::parent)

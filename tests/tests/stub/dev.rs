@@ -224,7 +224,8 @@ async fn dev_replaces_a_taken_port_and_prints_working_login_commands() -> Result
 }
 
 #[tokio::test]
-async fn long_real_elastic_dev_scales_to_zero_and_its_tables_survive_a_plain_restart() -> Result<()> {
+async fn long_real_elastic_dev_scales_to_zero_and_its_tables_survive_a_plain_restart() -> Result<()>
+{
     let directory = tempfile::tempdir()?;
     let (port, spark) = (free_port()?.to_string(), free_port()?.to_string());
     let grpc = format!("libra.node.grpc=127.0.0.1:{}", free_port()?);

@@ -131,7 +131,10 @@ async fn check(directory: &Path) -> Result<()> {
     };
     let (answers, empty) = (read("answers.json")?, tempfile::tempdir()?);
     let restored = node_in(empty.path()).start().await?;
-    let restore = format!("$ restore {} --yes", directory.join("libra.backup").display());
+    let restore = format!(
+        "$ restore {} --yes",
+        directory.join("libra.backup").display()
+    );
     Admin::with_token(&restored, ADMIN_TOKEN)
         .until_script(&restore)
         .await?;

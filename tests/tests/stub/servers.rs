@@ -185,8 +185,8 @@ async fn the_shared_session_leaves_a_drained_server_when_it_is_idle() -> Result<
 }
 
 #[tokio::test]
-async fn draining_moves_small_sessions_at_once_and_resets_large_ones_if_the_server_stops() -> Result<()>
-{
+async fn draining_moves_small_sessions_at_once_and_resets_large_ones_if_the_server_stops()
+-> Result<()> {
     let settings = Settings {
         plug_in: true,
         keeps_state: true,
@@ -283,8 +283,7 @@ async fn a_busy_session_moves_off_a_drained_spark_4_1_server() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_busy_session_moves_off_a_drained_server_that_forgets_operation_ids()
--> Result<()> {
+async fn a_busy_session_moves_off_a_drained_server_that_forgets_operation_ids() -> Result<()> {
     drain_under_a_busy_client(Settings {
         operation_memory_ms: 60_000,
         ..Settings::default()

@@ -106,7 +106,12 @@ impl Round {
 
     fn wanted(&self, pool: &PoolDemand) -> u32 {
         let room = PoolShare::from(pool).room(pool.running);
-        let all_reservations = self.demand.pools.iter().map(|it| it.unused_reservation).sum();
+        let all_reservations = self
+            .demand
+            .pools
+            .iter()
+            .map(|it| it.unused_reservation)
+            .sum();
         free_for_pool(self.free(), pool.unused_reservation, all_reservations)
             .min(room)
             .min(pool.eligible)

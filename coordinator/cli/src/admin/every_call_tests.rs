@@ -64,7 +64,10 @@ const CALLS: &[(&str, &str)] = &[
     ("ListGroups", "groups list"),
     ("ChangeGroup", "groups add g x y"),
     ("ListGrants", "privileges list"),
-    ("ChangeGrants", "privileges grant SELECT sales.orders --to x"),
+    (
+        "ChangeGrants",
+        "privileges grant SELECT sales.orders --to x",
+    ),
     ("ListSettings", "settings list"),
     ("ChangeSettings", "settings set session.max-sessions 50"),
     ("WatchEvents", "events --follow"),

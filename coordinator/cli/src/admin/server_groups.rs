@@ -272,7 +272,10 @@ fn facts(group: &ServerGroup) -> Vec<(&'static str, Cell)> {
         ("server group", Cell::text(&group.name)),
         ("kind", Cell::text(json_name(group.kind()))),
         ("pools", Cell::text(group.pools.join(", "))),
-        ("desired servers", Cell::text(format!("{}: {}", group.desired_servers, group.why))),
+        (
+            "desired servers",
+            Cell::text(format!("{}: {}", group.desired_servers, group.why)),
+        ),
     ];
     if let Some(it) = &group.settings {
         facts.push(("suspended sessions", Cell::text(group.suspended_sessions)));

@@ -3,8 +3,8 @@
 use chrono::{DateTime, Utc};
 use clap::{Args, Subcommand};
 use libra_proto::admin::{
-    AddServerRequest, ChangeServerRequest, ChangeServerResponse, ListGuaranteesRequest,
-    ListServersRequest, ListServersResponse, Guarantee, RemoveServerRequest, ServerState,
+    AddServerRequest, ChangeServerRequest, ChangeServerResponse, Guarantee, ListGuaranteesRequest,
+    ListServersRequest, ListServersResponse, RemoveServerRequest, ServerState,
 };
 use serde::Serialize;
 

@@ -3,8 +3,8 @@
 use chrono::{DateTime, Utc};
 use clap::Subcommand;
 use libra_proto::admin::{
-    DisableUserRequest, EnableUserRequest, GetUserRequest, GetUserResponse, ReassignOwnedRequest,
-    ReassignOwnedResponse, ListUsersRequest, ListUsersResponse, User, UserWork,
+    DisableUserRequest, EnableUserRequest, GetUserRequest, GetUserResponse, ListUsersRequest,
+    ListUsersResponse, ReassignOwnedRequest, ReassignOwnedResponse, User, UserWork,
 };
 
 use super::arguments::WatchArguments;
@@ -72,7 +72,9 @@ pub(super) async fn users(
         }
         UsersCommand::Disable { user, force, .. } => disable(client, sink, &user, force).await,
         UsersCommand::Enable { user } => enable(client, sink, &user).await,
-        UsersCommand::ReassignOwned { user, to, .. } => reassign_owned(client, sink, &user, &to).await,
+        UsersCommand::ReassignOwned { user, to, .. } => {
+            reassign_owned(client, sink, &user, &to).await
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 pub use libra_proto::admin::Setting as SettingView;
 use libra_proto::registry::{Mode, SchedulingMode, Settings};
 
-use crate::settings::{TABLE_WRITERS, AUTHORIZATION_MODES};
+use crate::settings::{AUTHORIZATION_MODES, TABLE_WRITERS};
 use crate::{Config, Key, show_bytes};
 
 /// One setting of the cluster.
@@ -47,7 +47,9 @@ pub(super) const SETTINGS: &[Setting] = &[
     }),
     setting("results.replicas", |c| c.results.replicas.to_string()),
     setting("results.cache", |c| c.results.cache.to_string()),
-    setting("tables.writers", |c| word_for(c.tables.writers, &TABLE_WRITERS)),
+    setting("tables.writers", |c| {
+        word_for(c.tables.writers, &TABLE_WRITERS)
+    }),
     setting("history.days", |c| {
         (c.history.time.as_secs() / 86_400).to_string()
     }),
@@ -79,7 +81,9 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("limits.statements-per-user", |c| {
         c.limits.statements_per_user.to_string()
     }),
-    setting("authorization", |c| word_for(c.security.authorization, &AUTHORIZATION_MODES)),
+    setting("authorization", |c| {
+        word_for(c.security.authorization, &AUTHORIZATION_MODES)
+    }),
     setting("spark.scheduler.mode", |c| {
         scheduling(c.spark.scheduler_mode)
     }),

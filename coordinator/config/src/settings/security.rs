@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use libra_config_derive::Section;
-use libra_proto::registry::{Members, RangerSource, AuthorizationMode};
+use libra_proto::registry::{AuthorizationMode, Members, RangerSource};
 use libra_proto::types::UserName;
 
 use crate::declaration::Stored;
@@ -386,7 +386,10 @@ fn insert_proxy_list(
 
 /// Parses an authorization mode. Also accepts `true` and `false`, which YAML treats as synonyms of `on` and `off`.
 fn authorization_mode(value: &str) -> Result<AuthorizationMode, Allowed> {
-    let yaml = [("true", AuthorizationMode::On), ("false", AuthorizationMode::Off)];
+    let yaml = [
+        ("true", AuthorizationMode::On),
+        ("false", AuthorizationMode::Off),
+    ];
     word(value, &yaml).or_else(|_| word(value, &AUTHORIZATION_MODES))
 }
 

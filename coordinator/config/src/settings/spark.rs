@@ -6,8 +6,8 @@ use std::path::PathBuf;
 
 use libra_config_derive::Section;
 use libra_proto::registry::{SchedulingMode, ServerGroupSettings};
-use libra_proto::secrets;
 use libra_proto::renamed::{new_spark_key, use_instead};
+use libra_proto::secrets;
 use libra_proto::types::{DEFAULT_GROUP, is_job_property};
 
 use crate::catalog::Catalog;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use libra_config_derive::Section;
-use libra_proto::registry::{TableWriters, Mode};
+use libra_proto::registry::{Mode, TableWriters};
 use libra_proto::types::{MAX_STATEMENT_BYTES, PoolName};
 
 use crate::declaration::Stored;

@@ -252,7 +252,10 @@ const FILES: &[(&str, &[&str])] = &[
         &["a full principal"],
     ),
     ("libra.security.kerberos.protection: []", &["auth-conf"]),
-    ("libra.security.proxy-users.hue.hosts: [a]", &["has no users"]),
+    (
+        "libra.security.proxy-users.hue.hosts: [a]",
+        &["has no users"],
+    ),
     (
         "libra.security.proxy-users.hue.hosts: [10.0.0.0/33]",
         &["networks"],

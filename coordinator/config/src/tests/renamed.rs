@@ -7,11 +7,17 @@ use crate::Key;
 
 #[test]
 fn an_old_key_in_the_file_or_on_the_command_line_stops_the_start() {
-    let nested = ("libra.security.proxies.hue.users", "libra.security.proxy-users");
+    let nested = (
+        "libra.security.proxies.hue.users",
+        "libra.security.proxy-users",
+    );
     let relaxed = ("libra.results.soleWriter", "libra.tables.writers");
     for (old, new) in CONFIG_KEYS.into_iter().chain([nested, relaxed]) {
         assert!(Key::find(new).is_some(), "{new}");
-        for loaded in [load(&format!("{old}: x"), &[], &[]), load("", &[], &[&format!("{old}=x")])] {
+        for loaded in [
+            load(&format!("{old}: x"), &[], &[]),
+            load("", &[], &[&format!("{old}=x")]),
+        ] {
             let error = loaded.unwrap_err();
             assert!(error.contains(&format!("was replaced by {new}")), "{error}");
         }
@@ -22,8 +28,16 @@ fn an_old_key_in_the_file_or_on_the_command_line_stops_the_start() {
 fn an_old_variable_stops_the_start_and_names_the_new_variable() {
     for (old, new, value) in [
         ("LIBRA_RIGHTS", "LIBRA_AUTHORIZATION", "off"),
-        ("LIBRA_RESULTS_SOLEWRITER", "LIBRA_TABLES_WRITERS", "cluster"),
-        ("LIBRA_SPARK_LAUNCH_REFUSE", "LIBRA_SPARK_LAUNCH_DENIED_KEYS", "spark.a"),
+        (
+            "LIBRA_RESULTS_SOLEWRITER",
+            "LIBRA_TABLES_WRITERS",
+            "cluster",
+        ),
+        (
+            "LIBRA_SPARK_LAUNCH_REFUSE",
+            "LIBRA_SPARK_LAUNCH_DENIED_KEYS",
+            "spark.a",
+        ),
     ] {
         let error = load("", &[(old, value)], &[]).unwrap_err();
         assert!(error.contains(&format!("was replaced by {new}")), "{error}");

@@ -19,7 +19,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::decide::{self, Act, Observed};
 use super::launch::{end_failed_batch, launch, put_launch};
-use super::restarts::{end_pauses, confirm_terminations};
+use super::restarts::{confirm_terminations, end_pauses};
 use crate::launches::Launches;
 
 /// Interval between two checks of all drivers.

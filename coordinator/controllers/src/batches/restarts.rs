@@ -47,7 +47,9 @@ pub(super) async fn confirm_terminations(launches: &Launches) {
                     && !submission.is_empty()
                     && silent_since.is_some_and(|it| it.elapsed() > LAST_REPORT_TIMEOUT)
             };
-            if is_suspect && let Some(evidence) = launcher.termination_evidence(&name, &submission).await {
+            if is_suspect
+                && let Some(evidence) = launcher.termination_evidence(&name, &submission).await
+            {
                 tracing::info!(
                     batch = name,
                     evidence,
@@ -62,7 +64,9 @@ pub(super) async fn confirm_terminations(launches: &Launches) {
 /// The running batches, and the ended ones whose programs may still run, and have locks or suspend the coordinator cache.
 fn awaiting_termination(registry: &Registry) -> Vec<Arc<BatchRecord>> {
     let owners = registry.lock_owners().map(|it| it.server.as_str());
-    let owners: BTreeSet<_> = owners.chain(registry.writers_awaiting_termination()).collect();
+    let owners: BTreeSet<_> = owners
+        .chain(registry.writers_awaiting_termination())
+        .collect();
     let owners = owners
         .into_iter()
         .filter_map(|it| registry.batch(it.parse().ok()?));

@@ -83,7 +83,8 @@ fn judge_ranger(ranger: &RangerStatus, findings: &mut Findings) {
     if ranger.only_reports {
         add(
             Severity::Warning,
-            "the setting `authorization` is `report`, so Ranger's policies are not enforced".to_owned(),
+            "the setting `authorization` is `report`, so Ranger's policies are not enforced"
+                .to_owned(),
             "libra admin settings set authorization on",
         );
     }

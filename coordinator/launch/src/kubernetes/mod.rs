@@ -234,7 +234,10 @@ fn refusal(status: StatusCode, message: &str) -> SubmitError {
     let text = format!("Kubernetes answers {status}: {message}");
     match status {
         StatusCode::FORBIDDEN => SubmitError::NotYet(match message.find(NO_QUOTA) {
-            Some(at) => format!("capacity for the driver and an executor: {}", &message[at..]),
+            Some(at) => format!(
+                "capacity for the driver and an executor: {}",
+                &message[at..]
+            ),
             // An administrator can still grant a missing permission, or create a missing account.
             None => format!("Kubernetes to allow the driver's pod: {message}"),
         }),

@@ -326,7 +326,8 @@ fn a_pod_on_a_silent_machine_is_not_confirmed_as_terminated() {
     let of = |name: &str, state: Value| {
         let status =
             json!({ "phase": "Failed", "containerStatuses": [{ "name": name, "state": state }] });
-        evidence(&json!({ "metadata": { "deletionTimestamp": "2026" }, "status": status })).is_some()
+        evidence(&json!({ "metadata": { "deletionTimestamp": "2026" }, "status": status }))
+            .is_some()
     };
     let ended = |reason: &str| json!({ "terminated": { "exitCode": 137, "reason": reason } });
     assert!(of(pod::CONTAINER, ended("OOMKilled")));

@@ -25,7 +25,7 @@ use std::task::{Context, Poll};
 use libra_middleware::Middleware;
 use libra_proto::admin::admin_server::{AdminServer, SERVICE_NAME};
 use libra_service::{
-    AuthService, BatchService, ClusterService, Core, PoolService, ResultService, PrivilegeService,
+    AuthService, BatchService, ClusterService, Core, PoolService, PrivilegeService, ResultService,
     ServerService, SessionService, StatementService, UserService,
 };
 use libra_storage::peer::Peers;

@@ -30,10 +30,10 @@ use tonic::body::Body;
 use super::frames::{Messages, body_of, one_message, with_prefix};
 use super::lost_writes;
 use super::operations::{OperationStream, Operations, is_reattachable};
-use super::suspended;
 use super::reads::{copied_to, is_valid_upload};
 use super::request::{Defaults, EXECUTE_PLAN, Method, RequestIds, replace_user};
 use super::status::{malformed, session_moves};
+use super::suspended;
 use super::upstreams::{Upstream, Upstreams};
 use super::watched::reattach_response;
 use super::wire::put_bytes;
@@ -165,7 +165,9 @@ impl Connect {
                 suspended::release_session(&self.services, &caller, &ids).await?,
             ));
         }
-        if let Some(answer) = suspended::answer(&self.services, &caller, method, &ids, &first).await? {
+        if let Some(answer) =
+            suspended::answer(&self.services, &caller, method, &ids, &first).await?
+        {
             return Ok(one_message(answer));
         }
         let new = NewClientSession {

@@ -19,7 +19,6 @@ mod frames;
 mod lost_writes;
 mod moved;
 mod operations;
-mod suspended;
 mod plan;
 mod plan_names;
 mod queries;
@@ -28,6 +27,7 @@ mod reads;
 mod recorded;
 mod request;
 mod status;
+mod suspended;
 mod upstreams;
 mod watched;
 mod wire;
@@ -42,7 +42,8 @@ use libra_config::Port;
 use libra_middleware::tls::Connections;
 use libra_middleware::{Middleware, PortServer, grpc_routes, serve_grpc};
 use libra_service::{
-    AuthService, Core, OperationService, PoolService, PrivilegeService, ServerService, SessionService,
+    AuthService, Core, OperationService, PoolService, PrivilegeService, ServerService,
+    SessionService,
 };
 use libra_storage::live::LiveStatuses;
 use operations::Operations;

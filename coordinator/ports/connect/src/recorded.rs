@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use libra_middleware::Failure;
+use libra_proto::renamed::new_spark_key;
 use libra_proto::spark::ConfigRequest;
 use libra_proto::spark::config_request::operation::OpType;
-use libra_proto::renamed::new_spark_key;
 use libra_proto::types::{cannot_set, is_job_property};
 use prost::Message as _;
 use tonic::body::Body;
@@ -106,7 +106,10 @@ impl Connect {
         let operation = request.operation.and_then(|it| it.op_type);
         let is_change = matches!(operation, Some(OpType::Set(_) | OpType::Unset(_)));
         if let Some(OpType::Set(set)) = operation
-            && let Some(pair) = set.pairs.iter().find(|it| is_job_property(&it.key) || new_spark_key(&it.key).is_some())
+            && let Some(pair) = set
+                .pairs
+                .iter()
+                .find(|it| is_job_property(&it.key) || new_spark_key(&it.key).is_some())
         {
             return Err(status::of_spark(&cannot_set(&pair.key)).into());
         }

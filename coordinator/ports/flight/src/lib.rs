@@ -43,7 +43,9 @@ use tower::Service as _;
 use call::Call;
 use libra_config::Port;
 use libra_middleware::tls::Connections;
-use libra_middleware::{Access, Middleware, PortServer, counted, grpc_routes, serve_grpc, until_sent};
+use libra_middleware::{
+    Access, Middleware, PortServer, counted, grpc_routes, serve_grpc, until_sent,
+};
 use libra_service::{
     AuthService, Core, Limit, PoolService, ResultService, ServiceError, SessionService,
     StatementService,
@@ -88,7 +90,11 @@ pub fn start(
 }
 
 /// Authenticates a call, and answers it.
-async fn handle(middleware: Middleware, services: Services, request: Request<Body>) -> Response<Body> {
+async fn handle(
+    middleware: Middleware,
+    services: Services,
+    request: Request<Body>,
+) -> Response<Body> {
     let (parts, body) = request.into_parts();
     let access = middleware.driver_access(&parts).await;
     let response = try_handle(services, &access, parts, body).await;

@@ -11,7 +11,7 @@ use http::request::Parts;
 use http::{Method, header};
 use libra_middleware::tls::Peer;
 use libra_middleware::{
-    Access, ForeignUsers, Middleware, LEADER_WAIT, authorization, check_header_size, check_query,
+    Access, ForeignUsers, LEADER_WAIT, Middleware, authorization, check_header_size, check_query,
     login_name, named_pool, named_user, proxied_user, statement_tags, wants_cache,
     with_leader_wait,
 };
@@ -88,8 +88,8 @@ async fn check_and_run(
     let (parts, body) = request.into_parts();
     let request = Request::from_parts(parts.clone(), body);
     let header_bytes = services.core.options().config.limits.header_bytes;
-    let checked =
-        check_header_size(&parts.headers, header_bytes).and_then(|()| middleware.check_page(&request));
+    let checked = check_header_size(&parts.headers, header_bytes)
+        .and_then(|()| middleware.check_page(&request));
     let access = match checked {
         Ok(()) => authenticate(middleware, &operation, &parts).await,
         Err(error) => middleware.no_access(operation, Peer::of(&parts).address, error),

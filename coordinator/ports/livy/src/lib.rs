@@ -32,7 +32,7 @@ use axum::middleware::from_fn_with_state;
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use libra_middleware::tls::Connections;
-use libra_middleware::{Middleware, HttpServerOptions, PortServer, serve_http};
+use libra_middleware::{HttpServerOptions, Middleware, PortServer, serve_http};
 use libra_service::{
     AuthService, BatchService, Core, ErrorCode, PoolService, ResultService, ServiceError,
     SessionService, StatementService,

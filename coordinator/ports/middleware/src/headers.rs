@@ -60,7 +60,11 @@ pub fn wants_cache(headers: &HeaderMap) -> Result<Option<bool>, ServiceError> {
     const NAME: &str = "x-libra-cache";
     if let Some(value) = headers.get(OLD_CACHE_HEADER) {
         let value = String::from_utf8_lossy(value.as_bytes());
-        return Err(ServiceError::invalid(OLD_CACHE_HEADER, value, use_instead(NAME)));
+        return Err(ServiceError::invalid(
+            OLD_CACHE_HEADER,
+            value,
+            use_instead(NAME),
+        ));
     }
     let value = headers
         .get(NAME)

@@ -24,7 +24,7 @@ pub use libra_identity::kerberos::{Accepted, Context};
 use super::headers::authorization;
 use super::pages::SEC_FETCH_SITE;
 use super::tls::Peer;
-use super::{Middleware, LEADER_WAIT};
+use super::{LEADER_WAIT, Middleware};
 
 /// Clients of HiveServer2 keep only the cookie of this name.
 const COOKIE: &str = "hive.server2.auth";

@@ -189,7 +189,10 @@ impl Middleware {
 }
 
 fn limit_rejections(metrics: &Registry) -> Result<IntCounterVec, prometheus::Error> {
-    let options = Opts::new("libra_limit_rejections_total", "Requests refused by a limit");
+    let options = Opts::new(
+        "libra_limit_rejections_total",
+        "Requests refused by a limit",
+    );
     let limit_rejections = IntCounterVec::new(options, &["limit"])?;
     for limit in Limit::ALL {
         let _ = limit_rejections.with_label_values(&[limit.setting()]);

@@ -37,7 +37,7 @@ use libra_middleware::serve_http;
 use libra_middleware::tls::Connections;
 use libra_service::{
     AuthService, BatchService, Caller, ClusterService, Core, Held, Limit, PoolService,
-    ResultService, PrivilegeService, ServerService, ServiceError, SessionService, StatementService,
+    PrivilegeService, ResultService, ServerService, ServiceError, SessionService, StatementService,
     UserService,
 };
 
@@ -88,7 +88,12 @@ struct Inner {
 }
 
 impl Api {
-    fn new(middleware: Middleware, services: Services, options: HttpOptions, metrics: Metrics) -> Self {
+    fn new(
+        middleware: Middleware,
+        services: Services,
+        options: HttpOptions,
+        metrics: Metrics,
+    ) -> Self {
         let inner = Inner {
             middleware,
             services,

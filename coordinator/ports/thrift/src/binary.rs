@@ -185,7 +185,10 @@ impl Transport {
 
     /// Checks the client's ticket, and agrees on a protection.
     async fn negotiate(&mut self) -> Result<Claims, End> {
-        let (middleware, core) = (self.thrift.middleware.clone(), self.thrift.services.core.clone());
+        let (middleware, core) = (
+            self.thrift.middleware.clone(),
+            self.thrift.services.core.clone(),
+        );
         let token = self.read_sasl().await?.into();
         let accepted = middleware.accept_ticket(token, LEADER_WAIT).await?;
         let user = middleware.user_of_principal(&accepted.client)?;

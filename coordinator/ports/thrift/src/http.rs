@@ -6,7 +6,9 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::post;
 use libra_middleware::tls::Peer;
-use libra_middleware::{ForeignUsers, LEADER_WAIT, authorization, check_query, named_user, read_body};
+use libra_middleware::{
+    ForeignUsers, LEADER_WAIT, authorization, check_query, named_user, read_body,
+};
 use libra_service::{ErrorCode, ServiceError};
 
 use crate::call::{Sender, Thrift};
@@ -18,7 +20,10 @@ pub(crate) fn router(thrift: Thrift) -> Router {
 
 async fn respond(State(thrift): State<Thrift>, request: Request) -> Response {
     let next = |request| to_response(&thrift, request);
-    thrift.middleware.negotiate(request, LEADER_WAIT, next).await
+    thrift
+        .middleware
+        .negotiate(request, LEADER_WAIT, next)
+        .await
 }
 
 async fn to_response(thrift: &Thrift, request: Request) -> Response {

@@ -33,7 +33,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::channel::mpsc;
 use libra_middleware::tls::Connections;
-use libra_middleware::{Middleware, HttpServerOptions, PortServer, serve_http};
+use libra_middleware::{HttpServerOptions, Middleware, PortServer, serve_http};
 use libra_service::{
     AuthService, Core, PoolService, ResultService, SessionService, StatementService,
 };

@@ -95,8 +95,11 @@ impl Checks {
             world.now >= world.elected_at && world.count(|it| it.is_ready() && it.taken == 0) > 0;
         for (client, times) in world.clients.iter().zip(&mut self.clients) {
             let has_work = client.unfinished() > 0;
-            let lacks_server =
-                has_work && can_start && client.server.is_none_or(|it| !world.drivers[it].has_capacity);
+            let lacks_server = has_work
+                && can_start
+                && client
+                    .server
+                    .is_none_or(|it| !world.drivers[it].has_capacity);
             times.without_server = if lacks_server {
                 times.without_server + 1
             } else {

@@ -203,8 +203,9 @@ impl World {
             server.is_outdated |= self.now - driver.since >= self.max_age;
             return;
         }
-        driver.progress +=
-            u64::from(driver.has_capacity || self.is_client_mode && server.stage == Stage::Starting);
+        driver.progress += u64::from(
+            driver.has_capacity || self.is_client_mode && server.stage == Stage::Starting,
+        );
         if server.stage == Stage::Starting && driver.progress >= START - self.warm_up {
             if driver.will_fail {
                 return self.end(index, true);

@@ -242,7 +242,10 @@ pub fn check_audit_file(file: &Path) -> io::Result<()> {
         Ok(_) => Ok(access(file, Access::WRITE_OK)?),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let directory = file.parent().filter(|it| !it.as_os_str().is_empty());
-            Ok(access(directory.unwrap_or(Path::new(".")), Access::WRITE_OK)?)
+            Ok(access(
+                directory.unwrap_or(Path::new(".")),
+                Access::WRITE_OK,
+            )?)
         }
         Err(error) => Err(error),
     }

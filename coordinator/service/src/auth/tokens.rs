@@ -19,7 +19,7 @@ const PREFIX: &str = "libra_";
 /// Id and user of the bootstrap token. Operators set this token in the configuration.
 pub(crate) const BOOTSTRAP: &str = "bootstrap";
 /// User of the first administrator's token, if there is no bootstrap token.
-pub const FIRST_ADMIN: &str = "admin";
+pub(crate) const FIRST_ADMIN: &str = "admin";
 /// User of Libra's own actions, in the registry and in Spark.
 const LIBRA: &str = "libra";
 /// Maximum length of the name of a group or a token.
@@ -100,7 +100,7 @@ pub fn random_secret() -> String {
 }
 
 /// Returns the registry's record for the bootstrap token.
-pub fn bootstrap_record(token: &str) -> TokenRecord {
+pub(crate) fn bootstrap_record(token: &str) -> TokenRecord {
     TokenRecord {
         id: BOOTSTRAP.to_owned(),
         hash: hash(token),

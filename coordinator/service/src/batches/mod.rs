@@ -13,6 +13,7 @@ mod files;
 mod lists;
 mod logs;
 mod lost;
+pub(crate) mod maintenance;
 mod restarts;
 mod submit;
 

@@ -213,7 +213,8 @@ async fn ask_node(
     node: NodeId,
     limit: Duration,
 ) -> Result<CheckNodeResponse, String> {
-    let mut client = DiagnosticsClient::new(peers.calls_channel(node).map_err(|it| it.to_string())?);
+    let mut client =
+        DiagnosticsClient::new(peers.calls_channel(node).map_err(|it| it.to_string())?);
     let call = peers.peer_identity().call(node);
     match timeout(limit, client.check_node(CheckNodeRequest { call })).await {
         Ok(Ok(response)) => Ok(response.into_inner()),

@@ -1,10 +1,11 @@
 //! Use cases of operators: nodes, health, settings, events and backups.
 
 pub(crate) mod backup;
-pub(crate) mod diagnostics;
 pub(crate) mod diagnosis;
+pub(crate) mod diagnostics;
 pub(crate) mod events;
 pub(crate) mod health;
+pub(crate) mod leader_note;
 pub(crate) mod members;
 pub(crate) mod nodes;
 pub(crate) mod overview;

@@ -1,6 +1,7 @@
 //! Errors of the service.
 
 pub(crate) mod code;
+pub(crate) mod proposal;
 pub(crate) mod rejection;
 
 use crate::clock::now_ms;

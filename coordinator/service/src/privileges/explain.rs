@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 use libra_actors::spark::GrantMessage;
-use libra_api::{Policy, Reason, PrivilegesOfUser};
+use libra_api::{Policy, PrivilegesOfUser, Reason};
 use libra_proto::registry::{Grant, GrantRecord, ObjectKind, Privilege};
 use libra_proto::types::{EVERYONE, Naming, RANGER_DECIDES};
-use libra_privileges::{Sources, gives};
 
 use super::objects::Resolved;
-use crate::auth::privileges::{is_left_to_ranger, owners_of};
 use crate::caller::forbidden;
+use crate::privileges::grants::{is_left_to_ranger, owners_of};
+use crate::privileges::rules::{Sources, gives};
 use crate::{Caller, PrivilegeService, ServiceError};
 
 const NO_OWNERS: &str = "This list omits privileges that come from ownership: no Spark server is available to look up the owners";
@@ -64,7 +64,10 @@ impl PrivilegeService {
     ) -> Result<PrivilegesOfUser, ServiceError> {
         let user = question.user.strip_prefix("user:").unwrap_or(question.user);
         let mut object = object_of(&question)?;
-        let privilege = question.privilege.and(object.as_ref()).map(Grant::privilege);
+        let privilege = question
+            .privilege
+            .and(object.as_ref())
+            .map(Grant::privilege);
         self.core.catch_up(caller).await?;
         let (mut owners, mut warnings) = match &mut object {
             Some(object) => self.owners_or_warning(object).await,
@@ -95,7 +98,8 @@ impl PrivilegeService {
                 "{RANGER_DECIDES}, so these privileges are missing here"
             )];
         }
-        let reasons = Sources::new(self.authorization_is_on(), owners, grants).reasons(user, &access);
+        let reasons =
+            Sources::new(self.authorization_is_on(), owners, grants).reasons(user, &access);
         let is_disabled = self.core.view(|registry| registry.is_disabled(user));
         let is_certain = warnings.is_empty() || !reasons.is_empty() || is_disabled;
         warnings.extend(
@@ -104,7 +108,8 @@ impl PrivilegeService {
         );
         Ok(PrivilegesOfUser {
             user: user.to_owned(),
-            allowed: (privilege.is_some() && is_certain).then_some(!reasons.is_empty() && !is_disabled),
+            allowed: (privilege.is_some() && is_certain)
+                .then_some(!reasons.is_empty() && !is_disabled),
             reasons,
             warnings,
         })
@@ -135,7 +140,11 @@ impl PrivilegeService {
         });
         let to_read = grants.iter().filter_map(|it| it.grant.clone());
         let to_read = to_read.filter(|it| gives(it, Some(Privilege::Select), None));
-        let sources = Sources::new(self.authorization_is_on(), owners.clone(), to_read.collect());
+        let sources = Sources::new(
+            self.authorization_is_on(),
+            owners.clone(),
+            to_read.collect(),
+        );
         let mut readers = match is_complete {
             true => self.reasons_of_all_users(&sources),
             false => vec![(

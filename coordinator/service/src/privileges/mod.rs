@@ -1,8 +1,12 @@
-//! Who may do what and why, policies, and the reassignment of all that a user owns. `auth/privileges.rs` grants and revokes.
+//! Who may do what and why: grants, policies, Apache Ranger, and the reassignment of all that a user owns.
 
 pub(crate) mod explain;
-pub(crate) mod reassign_owned;
+pub(crate) mod grant_requests;
+pub(crate) mod grants;
 mod objects;
 mod policies;
+pub(crate) mod ranger_poller;
+pub(crate) mod reassign_owned;
 pub(crate) mod refusals;
+pub(crate) mod rules;
 mod views;

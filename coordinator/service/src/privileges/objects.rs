@@ -4,9 +4,9 @@ use futures::future::join_all;
 use libra_actors::spark::{CatalogObject, GrantMessage};
 use libra_proto::registry::Grant;
 use libra_proto::types::{DEFAULT_CATALOG_KEY, SESSION_CATALOG};
-use libra_privileges::guess_name;
 
 use crate::PrivilegeService;
+use crate::privileges::rules::guess_name;
 
 /// The result of a look-up.
 pub(crate) struct Resolved {

@@ -6,10 +6,10 @@ use libra_proto::registry::{
     ChangePolicy, Grant, Policy, PolicyAction, PolicyRecord, Privilege, command,
 };
 use libra_proto::types::{EVERYONE, Naming, RANGER_DECIDES};
-use libra_privileges::Review;
 
-use crate::auth::privileges::{asked_by, grants_in_force, request_id};
 use crate::caller::forbidden;
+use crate::privileges::grants::{asked_by, grants_in_force, request_id};
+use crate::privileges::rules::Review;
 use crate::{Caller, PrivilegeService, ServiceError};
 
 impl PrivilegeService {
@@ -53,8 +53,9 @@ impl PrivilegeService {
                 true => self.statement_access(caller),
                 false => self.access_of(user),
             };
-            let granted = self
-                .granted(|it| it.privilege() == Privilege::Own && it.applies_to_user(user, &access.groups));
+            let granted = self.granted(|it| {
+                it.privilege() == Privilege::Own && it.applies_to_user(user, &access.groups)
+            });
             let owned = || {
                 granted
                     .iter()

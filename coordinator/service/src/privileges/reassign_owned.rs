@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use libra_actors::spark::{Client, SparkError};
 use libra_proto::admin::ReassignOwnedResponse;
-use libra_proto::registry::{Grant, GrantChange, ReassignPolicies, NoteWriter, Privilege, command};
+use libra_proto::registry::{Grant, GrantChange, NoteWriter, Privilege, ReassignPolicies, command};
 use libra_proto::safety::{self, Safety};
 use libra_proto::sql::quoted;
 use libra_proto::types::{EVERYONE, UserName};
@@ -16,7 +16,7 @@ use serde_json::json;
 use uuid::Uuid;
 
 use crate::clock::millis;
-use crate::spark::names::catalog_settings;
+use crate::sessions::conf::catalog_settings;
 use crate::{Caller, PrivilegeService, ServiceError};
 
 /// How long one server may take. It waits for the lock of each table.
@@ -70,8 +70,7 @@ impl PrivilegeService {
             old.iter()
                 .map(|it| format!("the grant OWN ON {}", it.object())),
         );
-        self.reassign_policies(caller, from, to, &mut outcome)
-            .await;
+        self.reassign_policies(caller, from, to, &mut outcome).await;
         let fields = [
             ("from", json!(from)),
             ("to", json!(to)),

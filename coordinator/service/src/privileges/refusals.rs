@@ -1,9 +1,9 @@
 //! Use case: which privileges did a refused statement lack?
 
 use libra_proto::registry::{Grant, StatementRecord};
-use libra_privileges::{GrantIndex, asks_for};
 
-use crate::auth::privileges::{grants_in_force, is_left_to_ranger};
+use crate::privileges::grants::{grants_in_force, is_left_to_ranger};
+use crate::privileges::rules::{GrantIndex, asks_for};
 use crate::{Caller, PrivilegeService};
 
 /// A privilege that a statement has lacked.

@@ -19,7 +19,7 @@ use libra_proto::registry::{
 };
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::{
-    Epoch, JobId, NodeId, QueueEntry, QueueId, CacheRequest, ServerDemand, SessionId,
+    CacheRequest, Epoch, JobId, NodeId, QueueEntry, QueueId, ServerDemand, SessionId,
 };
 use libra_raft::registry::{Registry, SHARED_SESSION, UnderReplicatedPage};
 use libra_raft::{FeedEvent, Handle, ProposeError, ReadError};
@@ -127,7 +127,7 @@ impl RaftRegistry {
 
     /// Results with too few replicas, according to the part of the registry's log that this node has applied so far. See
     /// [`Registry::under_replicated`].
-    pub fn under_replicated(
+    pub(crate) fn under_replicated(
         &self,
         from: JobId,
         max_checked: usize,
@@ -138,7 +138,7 @@ impl RaftRegistry {
 
     /// Returns the session epoch in which an ended statement's result was written. `None` if the statement has no
     /// result, or has not ended.
-    pub fn result_epoch(&self, job: JobId) -> Option<Epoch> {
+    pub(crate) fn result_epoch(&self, job: JobId) -> Option<Epoch> {
         self.view(|registry| {
             let statement = registry.statement(job)?;
             let ended = statement.state().has_ended();
@@ -147,7 +147,7 @@ impl RaftRegistry {
         })
     }
 
-    pub fn has_statement(&self, job: JobId) -> bool {
+    pub(crate) fn has_statement(&self, job: JobId) -> bool {
         self.view(|registry| registry.statement(job).is_some())
     }
 
@@ -169,7 +169,7 @@ impl RaftRegistry {
 
     /// Returns the id and the epoch of the shared session if it should move to another server. `None` if its
     /// server is not drained, if it has queued or running statements, or if it has state that would be lost.
-    pub fn shared_session_to_relocate(&self) -> Option<(String, u64)> {
+    pub(crate) fn shared_session_to_relocate(&self) -> Option<(String, u64)> {
         let id = SHARED_SESSION.parse().ok()?;
         self.view(|registry| {
             let session = registry.session(&id)?;

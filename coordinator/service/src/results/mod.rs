@@ -1,7 +1,9 @@
 //! Use cases: read the results of statements.
 
+pub(crate) mod cleaner;
 pub(crate) mod follow;
 pub(crate) mod read_once;
+pub(crate) mod repair;
 pub(crate) mod replicas;
 
 use arrow_ipc::writer::StreamWriter;

@@ -95,8 +95,11 @@ impl SessionService {
 
     /// Whether the session lives without a server, according to this node's copy of the registry.
     pub fn is_suspended(&self, id: &SessionId) -> bool {
-        self.core
-            .view(|registry| registry.session(id).is_some_and(SessionRecord::is_suspended))
+        self.core.view(|registry| {
+            registry
+                .session(id)
+                .is_some_and(SessionRecord::is_suspended)
+        })
     }
 
     /// Whether the session is open, and its Spark session is still `lives_in`.
@@ -148,7 +151,9 @@ impl SessionService {
                     let message = format!("session `{id}` was closed");
                     return Err(ServiceError::new(ErrorCode::SessionClosed, message));
                 }
-                SessionState::Starting if found.is_suspended() && !needs_server => return Ok(found),
+                SessionState::Starting if found.is_suspended() && !needs_server => {
+                    return Ok(found);
+                }
                 SessionState::Unspecified | SessionState::Starting => {}
             }
             if !matches!(timeout_at(until, waiter.changed()).await, Ok(Ok(()))) {
@@ -186,7 +191,8 @@ impl SessionService {
         if !errors.is_empty() {
             return Err(ServiceError::invalid_fields(errors));
         }
-        self.privileges.check_locked_settings(caller, new.conf.keys())?;
+        self.privileges
+            .check_locked_settings(caller, new.conf.keys())?;
         let user = &caller.user;
         let mut create = self.create_command(id.to_string(), user, &group, new.conf, idle)?;
         let host = if sharing == Sharing::ServerPerUser {

@@ -7,10 +7,10 @@
 
 use std::collections::BTreeMap;
 
-use libra_config::{BatchKey, Launch, Spark, ignored_commit_protocol};
+use libra_config::{BatchKey, Config, Launch, Spark, ignored_commit_protocol};
 use libra_proto::registry::Sharing;
 use libra_proto::renamed::{new_spark_key, use_instead};
-use libra_proto::types::is_job_property;
+use libra_proto::types::{DEFAULT_CATALOG_KEY, is_job_property};
 
 use crate::{Caller, FieldError, SessionService};
 
@@ -200,6 +200,15 @@ fn refusal(key: &str, launch: Option<&Launch>) -> Option<String> {
         return None;
     };
     Some(allowed)
+}
+
+/// The part of `spark.config` that defines catalogs. Libra's own short sessions need it too.
+pub(crate) fn catalog_settings(config: &Config) -> BTreeMap<String, String> {
+    let mut settings = config.spark.conf.clone();
+    // Spark lets no session change the default database of its own catalog.
+    settings.remove("spark.sql.catalog.spark_catalog.defaultDatabase");
+    settings.retain(|key, _| key == DEFAULT_CATALOG_KEY || key.starts_with("spark.sql.catalog."));
+    settings
 }
 
 #[cfg(test)]

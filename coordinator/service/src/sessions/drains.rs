@@ -15,7 +15,7 @@ const MAX_WAIT: Duration = Duration::from_secs(1);
 
 /// Whether the session can move while its statements run. For that, Spark must say which of them it has received.
 /// Spark 4.1 cannot, nor can a server that forgets operation ids.
-pub fn can_move_while_busy(session: &SessionRecord) -> bool {
+pub(crate) fn can_move_while_busy(session: &SessionRecord) -> bool {
     let incarnation = session.incarnation.as_ref();
     incarnation.is_some_and(|it| it.remembers_operations && supports_operation_status(it))
 }

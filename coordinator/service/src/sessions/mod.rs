@@ -113,7 +113,8 @@ impl SessionService {
             &new,
             self.servers.is_exclusive(group).then_some(&config.spark),
         )?;
-        self.privileges.check_locked_settings(caller, new.conf.keys())?;
+        self.privileges
+            .check_locked_settings(caller, new.conf.keys())?;
         if self.mode(caller).await? != Mode::Isolated {
             return Err(ServiceError::mode_shared());
         }

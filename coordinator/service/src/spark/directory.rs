@@ -10,7 +10,7 @@ use std::sync::Arc;
 use libra_actors::spark::{AddressError, CallObserver, ServerAddress, Unusable};
 use libra_config::Config;
 use libra_proto::registry::{Driver, Members, ServerRecord, ServerState};
-use libra_proto::types::{DEFAULT_GROUP, MAX_FAILED_STARTS, suspended_server_name, stored_group};
+use libra_proto::types::{DEFAULT_GROUP, MAX_FAILED_STARTS, stored_group, suspended_server_name};
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
 use parking_lot::Mutex;
@@ -142,12 +142,12 @@ impl ServerDirectory {
     }
 
     /// The ids of all fixed servers.
-    pub fn fixed(&self) -> Vec<String> {
+    pub(crate) fn fixed(&self) -> Vec<String> {
         self.names_where(|_, it| it.is_fixed())
     }
 
     /// [`Self::names`], and the names of the exclusive servers that have a session and accept calls.
-    pub fn with_exclusive(&self) -> Vec<String> {
+    pub(crate) fn with_exclusive(&self) -> Vec<String> {
         let mut names = self.names();
         self.0.raft.view(|registry| {
             let ready = registry
@@ -163,7 +163,7 @@ impl ServerDirectory {
     }
 
     /// Whether `default` launches its servers, and its starts do not keep failing. Then it needs no running server.
-    pub fn can_launch(&self) -> bool {
+    pub(crate) fn can_launch(&self) -> bool {
         self.0.raft.view(|registry| {
             let failed = registry
                 .server_group(DEFAULT_GROUP)
@@ -175,7 +175,7 @@ impl ServerDirectory {
 
     /// Counts exclusive servers: those of sessions, how many of these are ready, and the warm spare ones. `None` unless
     /// the group `default` is exclusive.
-    pub fn exclusive_servers(&self) -> Option<[usize; 3]> {
+    pub(crate) fn exclusive_servers(&self) -> Option<[usize; 3]> {
         self.0.raft.view(|registry| {
             let owned = || registry.servers().filter(|it| !it.session_id.is_empty());
             let ready = owned().filter(|it| it.state() == ServerState::Ready);
@@ -304,11 +304,11 @@ impl ServerDirectory {
 
     /// Records the result of the last attempt to connect to a server. Returns true if the result differs from the
     /// previous result, or if this attempt was the first.
-    pub fn set_port(&self, name: &str, port: PortState) -> bool {
+    pub(crate) fn set_port(&self, name: &str, port: PortState) -> bool {
         self.0.ports.lock().insert(name.to_owned(), port) != Some(port)
     }
 
-    pub fn accepts_connections(&self, name: &str) -> bool {
+    pub(crate) fn accepts_connections(&self, name: &str) -> bool {
         self.0.ports.lock().get(name) == Some(&PortState::Open)
     }
 
@@ -328,7 +328,7 @@ impl ServerDirectory {
 
     /// Where the next session of the server `name` can continue, in the same group. `None` if nowhere. `arriving` has
     /// the destination of each session that is on its way.
-    pub fn other_than(&self, name: &str, arriving: &[&str]) -> Option<String> {
+    pub(crate) fn other_than(&self, name: &str, arriving: &[&str]) -> Option<String> {
         let group = self
             .0
             .raft
@@ -368,7 +368,7 @@ impl ServerDirectory {
 
     /// Records why a server runs nothing although it accepts connections; `None` if the server works. Returns
     /// true if the reason has changed.
-    pub fn set_dead(&self, name: &str, reason: Option<&Defect>) -> bool {
+    pub(crate) fn set_dead(&self, name: &str, reason: Option<&Defect>) -> bool {
         let mut dead = self.0.dead.lock();
         let before = match reason {
             Some(reason) => dead.insert(name.to_owned(), reason.clone()),

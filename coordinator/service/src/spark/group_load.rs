@@ -103,7 +103,8 @@ impl GroupLoad {
 
     /// Whether Spark's cluster has no resources for the server.
     pub fn lacks_capacity(server: &ServerRecord, now_ms: u64) -> bool {
-        !server.waits_for().is_empty() && now_ms.saturating_sub(server.since_ms) >= NO_CAPACITY_AFTER_MS
+        !server.waits_for().is_empty()
+            && now_ms.saturating_sub(server.since_ms) >= NO_CAPACITY_AFTER_MS
     }
 }
 

@@ -75,7 +75,9 @@ fn shrunk_slot_reservations(registry: &Registry, server: &str) -> Option<Guarant
     let reservations = registry.slot_reservations(server).into_iter();
     let shrunk: Vec<String> = reservations
         .filter(|(pool, reservation)| *reservation < pool.reserved_slots)
-        .map(|(pool, reservation)| format!("{reservation} of {} for {}", pool.reserved_slots, pool.name))
+        .map(|(pool, reservation)| {
+            format!("{reservation} of {} for {}", pool.reserved_slots, pool.name)
+        })
         .collect();
     let slots = registry.slots_of(server);
     (!shrunk.is_empty()).then(|| GuaranteeReport {

@@ -9,13 +9,13 @@ use std::time::Duration;
 use libra_actors::spark::{
     Client, ClientOptions, NameQuery, SparkError, SparkErrorKind, SparkSession,
 };
-use libra_config::Config;
 use libra_proto::registry::StatementAccess;
-use libra_proto::types::{DEFAULT_CATALOG_KEY, SessionId};
+use libra_proto::types::SessionId;
 use libra_storage::texts;
 use tokio::time::timeout;
 use uuid::Uuid;
 
+use crate::sessions::conf::catalog_settings;
 use crate::{Caller, ErrorCode, ServiceError, SessionService};
 
 /// Maximum number of concurrent queries for names on one node. Without this limit, queries would pile up when Spark's
@@ -66,7 +66,10 @@ impl SessionService {
         };
         let client = Client::new(&address, ClientOptions::default());
         let client = client.map_err(ServiceError::internal)?;
-        let user = (caller.user.as_str(), &self.privileges.statement_access(caller));
+        let user = (
+            caller.user.as_str(),
+            &self.privileges.statement_access(caller),
+        );
         let names = match incarnation {
             Some(incarnation) => query_names(&client.session(incarnation), user, names).await,
             None => {
@@ -89,15 +92,6 @@ impl SessionService {
             }
         })
     }
-}
-
-/// The part of `spark.config` that defines catalogs. Libra's own short sessions need it too.
-pub(crate) fn catalog_settings(config: &Config) -> BTreeMap<String, String> {
-    let mut settings = config.spark.conf.clone();
-    // Spark lets no session change the default database of its own catalog.
-    settings.remove("spark.sql.catalog.spark_catalog.defaultDatabase");
-    settings.retain(|key, _| key == DEFAULT_CATALOG_KEY || key.starts_with("spark.sql.catalog."));
-    settings
 }
 
 fn no_answer() -> ServiceError {

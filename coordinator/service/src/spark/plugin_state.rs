@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use libra_actors::spark::{
-    GrantMessage, PushedPool, PushedRanger, PushedPrivileges, PushedState, PushedUser, Revision,
+    GrantMessage, PushedPool, PushedPrivileges, PushedRanger, PushedState, PushedUser, Revision,
     StateSource,
 };
-use libra_proto::registry::{Grant, Members, AuthorizationMode};
+use libra_proto::registry::{AuthorizationMode, Grant, Members};
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
-use libra_privileges::ranger;
 use parking_lot::Mutex;
+
+use crate::privileges::rules::ranger;
 
 /// Reads the state from this node's copy of the registry.
 pub(crate) struct PluginState {

@@ -5,11 +5,12 @@ pub(crate) mod dbt;
 pub(crate) mod history;
 pub(crate) mod operations;
 pub(crate) mod profile;
+pub(crate) mod read_limits;
 pub(crate) mod result_cache;
-mod second_attempt;
 pub(crate) mod submit;
 pub(crate) mod tags;
 pub(crate) mod usage;
+pub(crate) mod usage_recorder;
 pub(crate) mod waiting;
 
 use std::sync::Arc;

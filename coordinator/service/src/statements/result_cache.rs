@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use libra_actors::ports::ResultStorePort as _;
 use libra_api::SubmitRequest;
-use libra_proto::registry::{CacheLookup, StatementRecord, StatementSource, StatementState, Submit};
+use libra_proto::registry::{
+    CacheLookup, StatementRecord, StatementSource, StatementState, Submit,
+};
 use libra_proto::sql::{is_query, may_name_table, query_hash};
 use libra_proto::types::JobId;
 use serde_json::json;
@@ -99,7 +101,10 @@ impl StatementService {
                 summary.hits += u64::from(query.cache_source().is_some());
                 summary.saved_core_ms += query.usage.unwrap_or_default().saved_core_ms;
                 summary.coordinator_hits += u64::from(query.is_coordinator_hit());
-                if let Some(reason) = query.spark_miss_reason().or(query.coordinator_miss_reason()) {
+                if let Some(reason) = query
+                    .spark_miss_reason()
+                    .or(query.coordinator_miss_reason())
+                {
                     *refusals.entry(reason.to_owned()).or_default() += 1;
                 }
             }

@@ -5,12 +5,14 @@
 use std::collections::BTreeMap;
 
 use libra_proto::admin::{WaitReason, WaitingFor};
-use libra_proto::registry::{OrphanedOperationRecord, SessionRecord, StatementRecord, StatementState};
+use libra_proto::registry::{
+    OrphanedOperationRecord, SessionRecord, StatementRecord, StatementState,
+};
 use libra_proto::types::{JobId, NodeId, SessionId};
 use libra_raft::registry::{self, Registry, holds_slot};
 
 use crate::spark::group_load::GroupLoad;
-use crate::spark::locks::{describe_wait, waiting_for_recovery};
+use crate::writes::locks::{describe_wait, waiting_for_recovery};
 use crate::{BackgroundService, StatementService};
 
 impl StatementService {
@@ -257,7 +259,9 @@ fn with_kept_slots(registry: &Registry, job: JobId, waiting_for: WaitingFor) -> 
     }
 }
 
-fn job_ids<'a>(orphaned_operations: impl Iterator<Item = &'a OrphanedOperationRecord>) -> Vec<String> {
+fn job_ids<'a>(
+    orphaned_operations: impl Iterator<Item = &'a OrphanedOperationRecord>,
+) -> Vec<String> {
     orphaned_operations
         .map(|orphan| JobId(orphan.job).to_string())
         .collect()

@@ -7,8 +7,8 @@ use libra_proto::registry::{ChangeGroup, GroupSource, command};
 use libra_proto::types::sorted_names;
 use libra_raft::registry::Registry;
 
-use crate::auth::privileges::grants_in_force;
 use crate::auth::tokens::{name_error, user_name_error};
+use crate::privileges::grants::grants_in_force;
 use crate::{Caller, ErrorCode, FieldError, Role, ServiceError, UserService};
 
 const MAX_USERS_PER_CALL: usize = 1_000;

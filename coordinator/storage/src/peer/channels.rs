@@ -11,10 +11,10 @@ use std::time::Duration;
 use futures::TryFutureExt as _;
 use libra_proto::peer::peer_client::PeerClient;
 use libra_proto::peer::{
-    BatchFileId, ReplicateFileRequest, ReplicaLength, ReplicateResultRequest, FileId, FindResultRequest,
-    FollowResultRequest, FollowResultResponse, LiveUpdate, ReadFileRequest, ReadFileResponse,
-    ReadHistoryRequest, ReadHistoryResponse, ReadPosition, ReadResultRequest, ReadResultResponse,
-    StoreResultRequest, WatchLiveRequest,
+    BatchFileId, FileId, FindResultRequest, FollowResultRequest, FollowResultResponse, LiveUpdate,
+    ReadFileRequest, ReadFileResponse, ReadHistoryRequest, ReadHistoryResponse, ReadPosition,
+    ReadResultRequest, ReadResultResponse, ReplicaLength, ReplicateFileRequest,
+    ReplicateResultRequest, StoreResultRequest, WatchLiveRequest,
 };
 use libra_proto::registry::Replica;
 use libra_proto::trace::{self, TraceContext};
@@ -285,7 +285,12 @@ impl Peers {
         let client = self.rows(node)?;
         let mut client =
             client.max_decoding_message_size(2 * libra_proto::types::MAX_STATEMENT_BYTES);
-        within(node, self.replication_timeout(), client.read_history(request)).await
+        within(
+            node,
+            self.replication_timeout(),
+            client.read_history(request),
+        )
+        .await
     }
 
     /// Reads the next bytes of a batch's file from `node`.

@@ -121,7 +121,10 @@ impl ResultStore {
         match source {
             Source::Here(serving) => Ok(serving.next().await?),
             Source::There(node, stream) => {
-                let limit = self.peers().ok_or(ReplicationError::Alone)?.response_timeout();
+                let limit = self
+                    .peers()
+                    .ok_or(ReplicationError::Alone)?
+                    .response_timeout();
                 let next = next_within(*node, limit, stream).await?;
                 Ok(next.map(|next| next.data))
             }

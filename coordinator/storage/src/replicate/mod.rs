@@ -9,11 +9,11 @@
 //! lists a replica only when the whole file is durable. A replica that makes no progress within the timeout is given
 //! up.
 
-mod replica_file;
 mod fetch;
 mod frames;
 mod pump;
 mod receive;
+mod replica_file;
 mod search;
 mod set;
 

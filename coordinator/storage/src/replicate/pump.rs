@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_proto::peer::store_result_request::Kind;
-use libra_proto::peer::{AppendReplica, ReplicaLength, OpenReplica, StoreResultRequest};
+use libra_proto::peer::{AppendReplica, OpenReplica, ReplicaLength, StoreResultRequest};
 use libra_proto::trace::TraceContext;
 use libra_proto::types::{Epoch, JobId, NodeId};
 use tokio::sync::{mpsc, watch};
@@ -125,8 +125,8 @@ impl Pump {
     ) -> Result<Self, Failure> {
         let node = task.node;
         // The other node reads its whole replica before it answers, so the timeout depends on the length.
-        let limit =
-            task.peers.replication_timeout() + Duration::from_secs(written / MIN_HASHED_BYTES_PER_SECOND);
+        let limit = task.peers.replication_timeout()
+            + Duration::from_secs(written / MIN_HASHED_BYTES_PER_SECOND);
         let (requests, receiver) = mpsc::channel(1);
         let open = Kind::Open(OpenReplica {
             call: task.peers.peer_identity().call(node),

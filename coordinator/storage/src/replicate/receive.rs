@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_actors::ports::StoreError;
-use libra_proto::peer::{AppendReplica, ReplicaLength, FileId};
+use libra_proto::peer::{AppendReplica, FileId, ReplicaLength};
 use libra_proto::safety::{self, Safety};
 use libra_proto::types::{Epoch, JobId};
 
@@ -47,8 +47,8 @@ impl ResultStore {
             }
         };
         let opened = tokio::time::timeout(BUSY_LIMIT, opening).await;
-        let file =
-            opened.unwrap_or_else(|_| Err(StoreError::io(job, "another writer has the replica")))?;
+        let file = opened
+            .unwrap_or_else(|_| Err(StoreError::io(job, "another writer has the replica")))?;
         let replicated = file.replicated();
         let receiving = IncomingReplica {
             store: self.clone(),

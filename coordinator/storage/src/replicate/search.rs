@@ -74,7 +74,11 @@ impl ResultStore {
         // and best if it already has the right epoch.
         replicas.sort_by_key(|replica| {
             let here = replica.node.is_none();
-            (replica.file.length, here, here && replica.file.epoch == epoch.0)
+            (
+                replica.file.length,
+                here,
+                here && replica.file.epoch == epoch.0,
+            )
         });
         for replica in replicas.into_iter().rev() {
             if replica.node.is_none() && replica.file.epoch == epoch.0 {

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::pump::{self, ReplicaState, ReplicationTask, Goal};
+use super::pump::{self, Goal, ReplicaState, ReplicationTask};
 use crate::peer::Peers;
 use crate::store::ResultStore;
 
@@ -145,7 +145,9 @@ impl ReplicaSet {
         self.update_replicas();
         let needed = len.saturating_sub(MAX_BYTES_BEHIND);
         let needed = needed.min(self.goal.borrow().written);
-        let lacking = |replica: &OutgoingReplica| replica.caught_up && replica.state.borrow().durable < needed;
+        let lacking = |replica: &OutgoingReplica| {
+            replica.caught_up && replica.state.borrow().durable < needed
+        };
         if self.replicas.iter().any(lacking) {
             self.flush();
             self.wait(needed, false).await;
@@ -166,8 +168,12 @@ impl ReplicaSet {
         let needed = self.goal.borrow().written;
         let replaced = self.wait(needed, is_last).await;
         if is_last && replaced {
-            self.wait_at_most(needed, self.replication_timeout(), self.replication_timeout())
-                .await;
+            self.wait_at_most(
+                needed,
+                self.replication_timeout(),
+                self.replication_timeout(),
+            )
+            .await;
         }
     }
 

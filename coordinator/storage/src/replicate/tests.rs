@@ -260,8 +260,14 @@ async fn a_replica_rejects_appends_with_a_wrong_offset_hash_or_epoch() {
         restart: false,
     };
     let replicated = replica.append(part(0, 80, hash(0))).await.unwrap().unwrap();
-    assert_eq!(replicated.length, 32, "the header is whole, the record is not");
-    assert!(replica.append(part(81, 110, hash(81))).await.is_err(), "a gap");
+    assert_eq!(
+        replicated.length, 32,
+        "the header is whole, the record is not"
+    );
+    assert!(
+        replica.append(part(81, 110, hash(81))).await.is_err(),
+        "a gap"
+    );
     drop(replica);
     let (mut replica, replicated) = nodes[1].store.receive(JOB, ONE).await.unwrap();
     assert_eq!(
@@ -397,7 +403,9 @@ async fn a_new_owner_waits_a_limited_time_for_a_silent_replica() {
 
     // The answer of a node that comes back in time is used.
     let replication = on(&[1, 2], false);
-    let opening = nodes[0].store.replicated_writer(JobId(9), TWO, &replication);
+    let opening = nodes[0]
+        .store
+        .replicated_writer(JobId(9), TWO, &replication);
     let (opened, ()) = tokio::join!(opening, async {
         tokio::time::sleep(Duration::from_millis(1_500)).await;
         nodes[1].link.freeze(false);

@@ -61,9 +61,16 @@ impl ResultStorePort for ResultStore {
     }
 }
 
-fn target(store: &ResultStore, job: JobId, epoch: Epoch, replication: &ReplicationOptions) -> Target {
+fn target(
+    store: &ResultStore,
+    job: JobId,
+    epoch: Epoch,
+    replication: &ReplicationOptions,
+) -> Target {
     let (mut limits, max_inline_bytes) = store.limits();
-    limits.max_rows = limits.max_rows.min(replication.max_rows.unwrap_or(u64::MAX));
+    limits.max_rows = limits
+        .max_rows
+        .min(replication.max_rows.unwrap_or(u64::MAX));
     Target {
         path: store.path(job, epoch),
         job,

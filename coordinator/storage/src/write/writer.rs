@@ -91,7 +91,8 @@ impl Writer {
         if let Some(shared) = file.shared() {
             let (store, replication) = (&self.store, &self.replication);
             let written = file.written();
-            self.replicas = ReplicaSet::begin(store, self.job, self.epoch, replication, shared, written);
+            self.replicas =
+                ReplicaSet::begin(store, self.job, self.epoch, replication, shared, written);
         }
     }
 
@@ -131,7 +132,10 @@ impl Writer {
 
     /// Returns an error if another node has become the writer, with a newer epoch.
     fn check_epoch(&self) -> Result<(), StoreError> {
-        let elsewhere = self.replicas.as_ref().is_some_and(ReplicaSet::is_superseded);
+        let elsewhere = self
+            .replicas
+            .as_ref()
+            .is_some_and(ReplicaSet::is_superseded);
         let (job, epoch) = (self.job, self.epoch);
         if elsewhere || !self.store.fence().accepts(job, epoch) {
             return Err(StoreError::Superseded { job, epoch });

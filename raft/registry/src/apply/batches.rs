@@ -169,7 +169,9 @@ impl Step<'_> {
             if is_new {
                 self.note_writers_stopped(&id.to_string());
                 self.registry.update_batch(id, |batch| {
-                    batch.termination_evidence.clone_from(&command.termination_evidence)
+                    batch
+                        .termination_evidence
+                        .clone_from(&command.termination_evidence)
                 });
                 self.batch_changed(id);
             }
@@ -195,7 +197,9 @@ impl Step<'_> {
         };
         self.registry.update_batch(id, |batch| {
             if is_terminated {
-                batch.termination_evidence.clone_from(&command.termination_evidence);
+                batch
+                    .termination_evidence
+                    .clone_from(&command.termination_evidence);
             }
             batch.exit_code = command.exit_code;
             batch.usage = command.usage.or(batch.usage);

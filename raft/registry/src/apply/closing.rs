@@ -2,8 +2,8 @@
 
 use libra_proto::events::{SessionEnded, event};
 use libra_proto::registry::{
-    OrphanedOperationRecord, CloseSession, FailSession, Mode, RejectionCode, SessionClosed, SessionState,
-    StatementError, StatementState,
+    CloseSession, FailSession, Mode, OrphanedOperationRecord, RejectionCode, SessionClosed,
+    SessionState, StatementError, StatementState,
 };
 use libra_proto::types::{ErrorClass, JobId};
 

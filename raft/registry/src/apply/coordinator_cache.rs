@@ -1,7 +1,7 @@
 //! Makes coordinator cache entries from statements that Spark has confirmed, and answers the statements that hit one.
 
 use libra_proto::registry::{
-    Finish, CacheReport, SessionStateRecord, CacheEntryTerms, StatementRecord, StatementState,
+    CacheEntryTerms, CacheReport, Finish, SessionStateRecord, StatementRecord, StatementState,
 };
 use libra_proto::sql::is_connection_setup;
 use libra_proto::types::JobId;
@@ -26,8 +26,7 @@ impl Step<'_> {
         // That saves the later `RecordUsage`, and a second write to the history.
         if source.usage_at_ms != 0 {
             let usage = statement.usage.get_or_insert_default();
-            (usage.cache_hits, usage.saved_core_ms) =
-                (1, source.usage.unwrap_or_default().core_ms);
+            (usage.cache_hits, usage.saved_core_ms) = (1, source.usage.unwrap_or_default().core_ms);
             statement.reads.clone_from(&source.reads);
             statement.policies.clone_from(&source.policies);
             statement.usage_at_ms = self.now;
@@ -69,7 +68,11 @@ impl Step<'_> {
 
     /// Records what the owner says about a statement that is about to end.
     pub(super) fn confirm_at_end(&mut self, job: JobId, command: &Finish) {
-        let Some(statement) = self.statement(job).ok().filter(|it| it.cache_entry.is_some()) else {
+        let Some(statement) = self
+            .statement(job)
+            .ok()
+            .filter(|it| it.cache_entry.is_some())
+        else {
             return;
         };
         if !is_connection_setup(&statement.code) {
@@ -129,8 +132,11 @@ impl Step<'_> {
         self.registry.update_statement(job, |statement| {
             let cache_entry = statement.cache_entry.get_or_insert_default();
             if miss_reason.is_empty() {
-                (cache_entry.terms, cache_entry.state, cache_entry.environment) =
-                    (terms, state, environment);
+                (
+                    cache_entry.terms,
+                    cache_entry.state,
+                    cache_entry.environment,
+                ) = (terms, state, environment);
             } else {
                 (cache_entry.terms, cache_entry.miss_reason) = (None, miss_reason);
             }

@@ -2,7 +2,7 @@
 
 use libra_proto::events::{self, StatementAccepted, StatementEnded, StatementStarted, event};
 use libra_proto::registry::{
-    OrphanStopped, Finish, Rejection, RejectionCode, ResultManifest, Retire, StatementError,
+    Finish, OrphanStopped, Rejection, RejectionCode, ResultManifest, Retire, StatementError,
     StatementRecord, StatementState, Written,
 };
 use libra_proto::types::{BatchId, ErrorClass, JobId};

@@ -2,7 +2,7 @@
 
 use libra_proto::registry::put_file_replicas::Of;
 use libra_proto::registry::{
-    FileRecord, PutFileReplicas, PutFile, Rejection, RejectionCode, RemoveFiles, StoredFile,
+    FileRecord, PutFile, PutFileReplicas, Rejection, RejectionCode, RemoveFiles, StoredFile,
 };
 use libra_proto::types::BatchId;
 

@@ -4,8 +4,8 @@
 //! of the directories that it has changed.
 
 use libra_proto::registry::{
-    Termination, DirectoryVersions, FreeLocks, GuardedWrite, Lock, LockOwner, RecordTermination, StatementError,
-    StatementRecord, SyncLocks,
+    DirectoryVersions, FreeLocks, GuardedWrite, Lock, LockOwner, RecordTermination, StatementError,
+    StatementRecord, SyncLocks, Termination,
 };
 use libra_proto::types::{BatchId, ErrorClass, JobId};
 use prost::Message as _;
@@ -217,8 +217,9 @@ impl Step<'_> {
 
     pub(super) fn free_locks(&mut self, command: &FreeLocks) -> Outcome {
         let owner = self.registry.lock_owner(&command.process);
-        let is_dead =
-            owner.is_some_and(|it| it.termination.is_some() && Some(it.sequence) == command.silent_since);
+        let is_dead = owner.is_some_and(|it| {
+            it.termination.is_some() && Some(it.sequence) == command.silent_since
+        });
         if is_dead && command.have_requests_ended {
             self.free_locks_of_dead(&command.process, |_| false);
             return Ok(done(true));

@@ -94,7 +94,7 @@ impl Step<'_> {
         Ok(done(changed))
     }
 
-    /// Removes the record of a node. Results may still name this node as one that has a replica. `background/repair` makes
+    /// Removes the record of a node. Results may still name this node as one that has a replica. `results/repair` makes
     /// new replicas on other nodes.
     pub(super) fn remove_node(&mut self, command: &RemoveNode) -> Outcome {
         let node_id = command.node_id;

@@ -4,8 +4,8 @@
 
 use libra_proto::events::{PolicyChanged, event};
 use libra_proto::registry::{
-    ChangePolicy, ReassignPolicies, Policy, PolicyAction, PolicyKind, PolicyRecord, Rejection,
-    RejectionCode, AuthorizationMode,
+    AuthorizationMode, ChangePolicy, Policy, PolicyAction, PolicyKind, PolicyRecord,
+    ReassignPolicies, Rejection, RejectionCode,
 };
 use libra_proto::types::RANGER_DECIDES;
 use prost::Message as _;
@@ -145,7 +145,10 @@ impl Step<'_> {
     }
 
     /// Refuses a setting with which Spark would ignore the policies.
-    pub(super) fn check_authorization_mode(&self, wanted: AuthorizationMode) -> Result<(), Rejection> {
+    pub(super) fn check_authorization_mode(
+        &self,
+        wanted: AuthorizationMode,
+    ) -> Result<(), Rejection> {
         match self.registry.policies().next() {
             Some(first) if wanted != AuthorizationMode::On => Err(conflict(format!(
                 "The setting `authorization` must stay `on` while there are policies, such as {}. SHOW POLICIES lists them. Remove each with DROP POLICY first",

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use libra_proto::registry::{
-    PutResultReplicas, PutReplicas, Rejection, RejectionCode, ResultManifest, StatementState,
+    PutReplicas, PutResultReplicas, Rejection, RejectionCode, ResultManifest, StatementState,
 };
 use libra_proto::types::JobId;
 

@@ -4,7 +4,8 @@
 //! holds no slot, and follows only a statement that holds one.
 
 use libra_proto::registry::{
-    ReportCacheLookup, ResultManifest, CacheLookup, CacheReport, StatementRecord, StatementState, Submit,
+    CacheLookup, CacheReport, ReportCacheLookup, ResultManifest, StatementRecord, StatementState,
+    Submit,
 };
 use libra_proto::types::JobId;
 use xxhash_rust::xxh3::xxh3_128;

@@ -12,8 +12,8 @@ use libra_proto::registry::{
     ServerGroupSample, ServerKind, ServerRecord, ServerState,
 };
 use libra_proto::types::{
-    Change, DEFAULT_GROUP, ErrorClass, JobId, MAX_FAILED_STARTS, ServerGroupName, suspended_server_name,
-    stored_group,
+    Change, DEFAULT_GROUP, ErrorClass, JobId, MAX_FAILED_STARTS, ServerGroupName, stored_group,
+    suspended_server_name,
 };
 
 use super::ends::End;
@@ -502,7 +502,9 @@ impl Step<'_> {
 /// Keeps two samples of each minute: the highest values, and the latest ones.
 fn push_sample(samples: &mut Vec<ServerGroupSample>, sample: ServerGroupSample) {
     match samples.as_mut_slice() {
-        [.., last] if (last.desired_servers, last.servers) == (sample.desired_servers, sample.servers) => {}
+        [.., last]
+            if (last.desired_servers, last.servers) == (sample.desired_servers, sample.servers) => {
+        }
         [.., highest, last] if highest.at_ms / MINUTE_MS == sample.at_ms / MINUTE_MS => {
             highest.desired_servers = highest.desired_servers.max(last.desired_servers);
             highest.servers = highest.servers.max(last.servers);

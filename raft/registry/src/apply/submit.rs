@@ -9,11 +9,11 @@ use libra_proto::types::JobId;
 use super::pools::DEFAULT_POOL;
 use super::sessions::refuse_ended;
 use super::{Outcome, Step, malformed};
+use crate::coordinator_cache::Lookup;
 use crate::error::{over_limit, reject};
 use crate::indexes::Target;
 use crate::lost_state;
 use crate::records::{Submission, forwarded_key, is_open};
-use crate::coordinator_cache::Lookup;
 
 /// Maximum lengths of the W3C trace headers, in bytes. Longer headers are invalid and are not stored.
 const MAX_TRACEPARENT_BYTES: usize = 55;

@@ -5,7 +5,7 @@ use libra_proto::registry::{
     SessionStateRecord, Submit, TakeUploads,
 };
 use libra_proto::types::{
-    UPLOAD_OBJECT, group_name, suspended_server_name, session_of_server, stored_group,
+    UPLOAD_OBJECT, group_name, session_of_server, stored_group, suspended_server_name,
 };
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 

@@ -24,7 +24,8 @@ impl Step<'_> {
         if request.asks_for_grant && safety::is_off(Safety::RevisionAtEnd) {
             return self.registry.raise_revision(EVERYTHING);
         }
-        let is_directory = request.directory.ends_with('/') && request.directory.len() <= MAX_DIRECTORY_BYTES;
+        let is_directory =
+            request.directory.ends_with('/') && request.directory.len() <= MAX_DIRECTORY_BYTES;
         // A pipeline starts streams, but is none.
         if is_directory
             && statement.written_directory.is_none()
@@ -112,7 +113,13 @@ impl Step<'_> {
     }
 
     /// Lets ended work count as a writer. `owner` is its server or batch.
-    fn detach_writer(&mut self, owner: String, name: String, scope: &str, needs_confirmed_termination: bool) {
+    fn detach_writer(
+        &mut self,
+        owner: String,
+        name: String,
+        scope: &str,
+        needs_confirmed_termination: bool,
+    ) {
         if !self.registry.is_sole_writer() {
             return;
         }
@@ -178,7 +185,9 @@ impl Step<'_> {
     pub(super) fn expire_writers(&mut self) {
         let writers = &mut self.registry.records.revisions.detached_writers;
         let ended: Vec<_> = writers
-            .extract_if(.., |_, it| !it.needs_confirmed_termination && it.until_ms <= self.now)
+            .extract_if(.., |_, it| {
+                !it.needs_confirmed_termination && it.until_ms <= self.now
+            })
             .collect();
         for (_, writer) in ended {
             self.registry.raise_revision(&writer.scope);

@@ -1,7 +1,7 @@
 //! A registry for tests, which checks the invariants after every command.
 
-use libra_proto::registry::TableWriters;
 use libra_proto::events::Event;
+use libra_proto::registry::TableWriters;
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
 use libra_proto::types::{Change, JobId, SessionId};

@@ -1,7 +1,7 @@
 //! Hits without Spark. The numbers are those of the attacks in `ARCHITECTURE.md`.
 
-use libra_proto::registry::TableWriters;
 use libra_proto::registry::StatementState::{Failed, Succeeded};
+use libra_proto::registry::TableWriters;
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
 use libra_proto::sql::{is_query, only_reads};
@@ -21,7 +21,9 @@ const VALID_FOR_MS: u64 = 3_600_000;
 fn bench() -> Bench {
     let mut bench = Bench::new(Mode::Isolated, 10);
     bench.register(&[1]);
-    bench.change_settings(|it| (it.result_cache, it.table_writers) = (true, TableWriters::Cluster.into()));
+    bench.change_settings(|it| {
+        (it.result_cache, it.table_writers) = (true, TableWriters::Cluster.into())
+    });
     bench.done(put_pool(PoolRecord {
         max_staleness_seconds: 60,
         ..pool("stale", 0)
@@ -356,7 +358,12 @@ fn attacks_25_and_27_cache_entries_survive_a_snapshot_but_not_a_backup_restore()
     };
     let records = &bench.registry.records;
     let (restored, _) = revive(records, records.clone(), &plan).unwrap();
-    assert!(restored.statements.values().all(|it| it.cache_entry.is_none()));
+    assert!(
+        restored
+            .statements
+            .values()
+            .all(|it| it.cache_entry.is_none())
+    );
 
     bench.change_settings(|it| it.set_authorization(AuthorizationMode::On));
     for hits in [false, true] {
@@ -428,7 +435,9 @@ fn the_source_of_a_cache_entry_does_not_hold_up_the_cleanup_of_the_history() {
 #[test]
 fn a_suspended_session_gets_cache_hits_without_a_server() {
     let mut bench = server_groups::bench();
-    bench.change_settings(|it| (it.result_cache, it.table_writers) = (true, TableWriters::Cluster.into()));
+    bench.change_settings(|it| {
+        (it.result_cache, it.table_writers) = (true, TableWriters::Cluster.into())
+    });
     bench.add_ready_server();
     let connects = |bench: &mut Bench, id: &str| {
         ["SELECT 1", "USE x", QUERY].map(|code| {

@@ -177,7 +177,13 @@ fn an_evicted_directory_never_gets_an_earlier_version() {
     let after = answer(&bench, "b");
     assert!(after.versions.len() < 3_000);
     for (version, directory) in (1..).zip(&directories) {
-        assert!(*after.versions.get(directory).unwrap_or(&after.version_floor) >= version);
+        assert!(
+            *after
+                .versions
+                .get(directory)
+                .unwrap_or(&after.version_floor)
+                >= version
+        );
     }
 }
 

@@ -288,7 +288,11 @@ impl Move {
     fn orphan_stopped(&self, registry: &Registry) -> Kind {
         let held: Vec<u64> = ["default", "a", "b", "c"]
             .iter()
-            .flat_map(|id| registry.orphaned_operations_of(&sid(id)).map(|orphan| orphan.job))
+            .flat_map(|id| {
+                registry
+                    .orphaned_operations_of(&sid(id))
+                    .map(|orphan| orphan.job)
+            })
             .collect();
         let job = held.first().copied().unwrap_or(1);
         let (_, epoch) = owner_and_epoch(registry, JobId(job));

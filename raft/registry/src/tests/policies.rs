@@ -142,7 +142,11 @@ fn policies_exist_only_while_authorization_is_on() {
     bench.done(change(Drop, &filter("eu")));
     for mode in [AuthorizationMode::Off, AuthorizationMode::Report] {
         bench.change_settings(|it| it.set_authorization(mode));
-        conflicts(&mut bench, change(Create, &filter("eu")), "authorization on");
+        conflicts(
+            &mut bench,
+            change(Create, &filter("eu")),
+            "authorization on",
+        );
     }
 }
 

@@ -45,7 +45,12 @@ fn reached<'a>(before: &Records, after: &'a Records, command: &Command) -> Vec<&
             .any(|it| it.request_id == command.request_id),
     );
     note("of the leader", command.leader_term != 0);
-    names.extend(after.orphaned_operations.keys().map(|_| "orphaned operation"));
+    names.extend(
+        after
+            .orphaned_operations
+            .keys()
+            .map(|_| "orphaned operation"),
+    );
     names.extend(after.nodes.values().map(|it| it.state().as_str_name()));
     let errors = after.statements.values().filter_map(|it| it.error.as_ref());
     names.extend(errors.map(|it| it.error_class.as_str()));

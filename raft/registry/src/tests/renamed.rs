@@ -14,7 +14,9 @@ const OLD_SWITCH: &str = "spark.libra.reuseResults";
 const NEW_SWITCH: &str = "spark.libra.resultCache.enabled";
 
 fn conf(keys: &[&str]) -> BTreeMap<String, String> {
-    keys.iter().map(|it| ((*it).to_owned(), "false".to_owned())).collect()
+    keys.iter()
+        .map(|it| ((*it).to_owned(), "false".to_owned()))
+        .collect()
 }
 
 fn old_conf() -> BTreeMap<String, String> {
@@ -26,31 +28,54 @@ fn chosen(values: [(&str, &str); 3]) -> Option<ChosenSettings> {
         let (value, from_file) = (value.to_owned(), false);
         (name.to_owned(), ChosenSetting { value, from_file })
     });
-    Some(ChosenSettings { values: values.into() })
+    Some(ChosenSettings {
+        values: values.into(),
+    })
 }
 
 fn old_settings() -> Option<ChosenSettings> {
-    chosen([("rights", "on"), ("results.reuse", "false"), ("results.sole-writer", "true")])
+    chosen([
+        ("rights", "on"),
+        ("results.reuse", "false"),
+        ("results.sole-writer", "true"),
+    ])
 }
 
 fn after_old_log() -> Bench {
     let mut bench = bench();
     let present = *bench.registry.settings().unwrap();
-    bench.done(Kind::PutSettings(PutSettings { settings: Some(present), expected_version: present.version, chosen: old_settings() }));
-    bench.done(Kind::CreateSession(CreateSession { conf: old_conf(), ..create_session("b", "spark-b") }));
+    bench.done(Kind::PutSettings(PutSettings {
+        settings: Some(present),
+        expected_version: present.version,
+        chosen: old_settings(),
+    }));
+    bench.done(Kind::CreateSession(CreateSession {
+        conf: old_conf(),
+        ..create_session("b", "spark-b")
+    }));
     let mut state = change(0, &[], &[1]);
     state.objects[0].kind = "setting".to_owned();
     state.objects[0].name = OLD_SWITCH.to_owned();
     bench.done(note(state));
     bench.done(Kind::PutServerGroup(PutServerGroup {
         name: "bi".to_owned(),
-        settings: Some(ServerGroupSettings { max: 1, slots: 2, sharing: Sharing::PerUser.into(), conf: old_conf(), ..ServerGroupSettings::default() }),
+        settings: Some(ServerGroupSettings {
+            max: 1,
+            slots: 2,
+            sharing: Sharing::PerUser.into(),
+            conf: old_conf(),
+            ..ServerGroupSettings::default()
+        }),
         ..PutServerGroup::default()
     }));
     bench.done(Kind::SubmitBatch(SubmitBatch {
         user: "ann".to_owned(),
         pool: "default".to_owned(),
-        program: Some(BatchProgram { file: "a.py".to_owned(), conf: old_conf(), ..BatchProgram::default() }),
+        program: Some(BatchProgram {
+            file: "a.py".to_owned(),
+            conf: old_conf(),
+            ..BatchProgram::default()
+        }),
         ..SubmitBatch::default()
     }));
     bench
@@ -59,7 +84,11 @@ fn after_old_log() -> Bench {
 #[test]
 fn old_keys_in_the_log_are_stored_under_their_new_names() {
     let records = after_old_log().registry.records;
-    let expected = [("authorization", "on"), ("results.cache", "false"), ("tables.writers", "cluster")];
+    let expected = [
+        ("authorization", "on"),
+        ("results.cache", "false"),
+        ("tables.writers", "cluster"),
+    ];
     assert_eq!(records.chosen_settings, chosen(expected));
     assert_eq!(records.session_states["a"].objects[0].name, NEW_SWITCH);
     let batch = records.batches.values().next().unwrap();
@@ -81,7 +110,9 @@ fn a_snapshot_with_old_keys_gives_the_same_state_as_its_log() {
             Entity::Header(it) => it.chosen_settings = old_settings(),
             Entity::Session(it) if it.session_id == "b" => it.conf = old_conf(),
             Entity::SessionState(it) => it.objects[0].name = OLD_SWITCH.to_owned(),
-            Entity::ServerGroup(it) if it.name == "bi" => it.settings.as_mut().unwrap().conf = old_conf(),
+            Entity::ServerGroup(it) if it.name == "bi" => {
+                it.settings.as_mut().unwrap().conf = old_conf()
+            }
             Entity::Batch(it) => it.program.as_mut().unwrap().conf = old_conf(),
             _ => {}
         }

@@ -62,7 +62,10 @@ fn the_owner_can_change_the_replicas_of_a_running_statement() {
 #[test]
 fn the_manifest_lists_the_replicas_of_a_sealed_result() {
     let mut bench = bench();
-    bench.rejects(put_result_replicas(1, HASH, &[1]), RejectionCode::IllegalTransition);
+    bench.rejects(
+        put_result_replicas(1, HASH, &[1]),
+        RejectionCode::IllegalTransition,
+    );
     bench.done(Kind::Finish(succeeds(&[1, 2])));
     assert_eq!(
         (held(&bench, 1), held(&bench, 2), held(&bench, 3)),
@@ -82,9 +85,15 @@ fn the_manifest_lists_the_replicas_of_a_sealed_result() {
         put_result_replicas(1, HASH + 1, &[1]),
         RejectionCode::IllegalTransition,
     );
-    bench.rejects(put_result_replicas(2, HASH, &[1]), RejectionCode::UnknownJob);
+    bench.rejects(
+        put_result_replicas(2, HASH, &[1]),
+        RejectionCode::UnknownJob,
+    );
     for list in [vec![], vec![0], vec![2, 2]] {
-        bench.rejects(put_result_replicas(1, HASH, &list), RejectionCode::Malformed);
+        bench.rejects(
+            put_result_replicas(1, HASH, &list),
+            RejectionCode::Malformed,
+        );
     }
     bench.done(retire(&[1]));
     assert_eq!(held(&bench, 3), [0_u64; 0]);

@@ -159,7 +159,11 @@ fn a_restore_reopens_sessions_and_fails_unfinished_statements() {
         assert_eq!(new.statement(job).completed_at_ms, 500_000);
     }
     // Statements that ran may still run, so they keep their slots until they are cleaned up.
-    let kept: Vec<u64> = new.registry.orphaned_operations_of(&sid("a")).map(|c| c.job).collect();
+    let kept: Vec<u64> = new
+        .registry
+        .orphaned_operations_of(&sid("a"))
+        .map(|c| c.job)
+        .collect();
     assert_eq!(kept, [2, 3]);
     assert_eq!(new.registry.demand(SERVER).taken, 2);
     let owned = new.registry.settings().unwrap();

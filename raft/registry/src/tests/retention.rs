@@ -93,7 +93,10 @@ fn retiring_a_statement_deletes_its_operation_id_and_idempotency_key() {
         "it runs, the session is open"
     );
     bench.done(ends_unknown(1));
-    assert!(!bench.changed(retire(&[1])), "an orphaned operation still needs it");
+    assert!(
+        !bench.changed(retire(&[1])),
+        "an orphaned operation still needs it"
+    );
     bench.done(orphan_stopped(1, 1));
     assert!(bench.changed(retire_with_sessions(&[1], &["a"])));
     assert_eq!(bench.registry.statement(JobId(1)), None);

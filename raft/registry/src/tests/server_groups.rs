@@ -510,7 +510,10 @@ fn the_history_of_a_group_stays_small() {
     let group = bench.registry.server_group("bi").unwrap();
     assert_eq!((group.changes.len(), group.samples.len()), (100, 26));
     assert_eq!(
-        [group.samples[24].desired_servers, group.samples[25].desired_servers],
+        [
+            group.samples[24].desired_servers,
+            group.samples[25].desired_servers
+        ],
         [6, 299 % 7]
     );
 }

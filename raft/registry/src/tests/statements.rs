@@ -28,7 +28,11 @@ fn a_start_command_never_exceeds_the_free_slots() {
     assert_eq!(bench.statement(3).started_at_ms, 1_234);
     assert_eq!(bench.statement(3).spark_session_id, "spark-a");
     bench.done(ends_unknown(1));
-    assert_eq!(bench.jobs(start(&[2])), [0; 0], "an orphaned operation holds the slot");
+    assert_eq!(
+        bench.jobs(start(&[2])),
+        [0; 0],
+        "an orphaned operation holds the slot"
+    );
     bench.done(ends(3, Succeeded));
     assert_eq!(bench.jobs(start(&[2, 4])), [2]);
     bench.done(orphan_stopped(1, 1));

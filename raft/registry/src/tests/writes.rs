@@ -274,10 +274,17 @@ fn a_write_with_unknown_outcome_awaits_the_termination_of_its_original_server() 
         } else {
             bench.resolves(1, Outcome::Unknown("why".to_owned()));
         }
-        assert_eq!(Vec::from_iter(bench.registry.writers_awaiting_termination()), [SERVER]);
+        assert_eq!(
+            Vec::from_iter(bench.registry.writers_awaiting_termination()),
+            [SERVER]
+        );
         bench.done(termination());
         assert!(
-            bench.registry.writers_awaiting_termination().next().is_none()
+            bench
+                .registry
+                .writers_awaiting_termination()
+                .next()
+                .is_none()
                 && bench.registry.has_detached_writer(SERVER)
         );
     }

@@ -69,7 +69,8 @@ pub(super) fn clock_library() -> Option<String> {
         "lib",
         "lib64",
     ];
-    let installed = directories.map(|directory| format!("/usr/{directory}/faketime/libfaketimeMT.so.1"));
+    let installed =
+        directories.map(|directory| format!("/usr/{directory}/faketime/libfaketimeMT.so.1"));
     let named = std::env::var("LIBRA_TEST_FAKETIME").ok();
     named
         .into_iter()

@@ -32,7 +32,10 @@ impl Program {
     /// If there is no JDK.
     pub fn compile() -> Result<Self> {
         let directory = tempfile::tempdir()?;
-        let (classes, notes) = (directory.path().join("classes"), directory.path().join("notes"));
+        let (classes, notes) = (
+            directory.path().join("classes"),
+            directory.path().join("notes"),
+        );
         let jar = directory.path().join("once.jar");
         fs::create_dir_all(&notes)?;
         let script = directory.path().join("counts.py");

@@ -44,8 +44,11 @@ impl Scenario for Commits {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
         let directory = tempfile::tempdir()?;
         let catalog = Catalog::start(self.lake).await?;
-        let (files_port, proxy_port, spark_ready) =
-            (free_port()?, free_port()?, directory.path().join("spark.json"));
+        let (files_port, proxy_port, spark_ready) = (
+            free_port()?,
+            free_port()?,
+            directory.path().join("spark.json"),
+        );
         let count = options.count(30, 300);
         let mut setup = json!({
             "seed": options.seed, "count": count, "short": options.short, "only": self.only,
@@ -99,7 +102,10 @@ impl Scenario for Commits {
             .conf("spark.sql.codegen.wholeStage", "false")
             .conf("spark.sql.codegen.factoryMode", "NO_CODEGEN");
         let spark = spark.start().await?;
-        let node = Libra::on(&spark.address()).set("libra.tables.writers", "plugin").start().await?;
+        let node = Libra::on(&spark.address())
+            .set("libra.tables.writers", "plugin")
+            .start()
+            .await?;
         let ports = json!({
             "rest": node.api.base(), "connect": node.connect(), "flight": node.flight(), "thrift": node.thrift(),
         });

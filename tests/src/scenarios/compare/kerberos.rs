@@ -33,7 +33,8 @@ pub(super) async fn compare(options: &Options, first: u32, report: &mut Report) 
         for (key, value) in SETTINGS {
             conf[key] = value.into();
         }
-        let mut node = Libra::on(NOWHERE).set("libra.tables.writers", writers)
+        let mut node = Libra::on(NOWHERE)
+            .set("libra.tables.writers", writers)
             .with_logins()
             .process_options(hadoop.process_options()?);
         for (key, value) in hadoop.settings()? {

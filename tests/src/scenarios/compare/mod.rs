@@ -31,9 +31,9 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::{Options, Scenario};
-use crate::harness::{LibraBuilder, 
-    ADMIN_TOKEN, Catalog, GroupProcess, Libra, ObjectStore, SparkBuilder, SparkServer,
-    libra_binary, pyspark, run_users, tokens_of_users,
+use crate::harness::{
+    ADMIN_TOKEN, Catalog, GroupProcess, Libra, LibraBuilder, ObjectStore, SparkBuilder,
+    SparkServer, libra_binary, pyspark, run_users, tokens_of_users,
 };
 use crate::report::Report;
 
@@ -129,7 +129,11 @@ impl Outcome {
 
 /// The value of `tables.writers` in the run of a seed.
 fn table_writers(seed: u64) -> &'static str {
-    if seed.is_multiple_of(2) { "any" } else { "plugin" }
+    if seed.is_multiple_of(2) {
+        "any"
+    } else {
+        "plugin"
+    }
 }
 
 /// Each seed has one value of `tables.writers`. A full run takes the next seed too, and so has both.
@@ -196,11 +200,7 @@ struct Servers {
 
 impl Servers {
     /// `jar` replaces the plug-in of the source tree.
-    async fn start(
-        table_writers: &'static str,
-        jar: Option<&Path>,
-        on_lake: bool,
-    ) -> Result<Self> {
+    async fn start(table_writers: &'static str, jar: Option<&Path>, on_lake: bool) -> Result<Self> {
         let catalog = Catalog::start(on_lake).await?;
         let server = || -> SparkBuilder {
             let server = match &catalog {
@@ -213,8 +213,7 @@ impl Servers {
         };
         let with_plugin = || {
             // As in the image and in `libra dev`.
-            let server = server()
-                .conf("spark.sql.optimizer.singleTaskExecution.enabled", "true");
+            let server = server().conf("spark.sql.optimizer.singleTaskExecution.enabled", "true");
             match jar {
                 Some(jar) => server.with_plugin_jar(jar).start(),
                 None => server.start(),

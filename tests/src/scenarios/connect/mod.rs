@@ -115,7 +115,12 @@ impl Scenario for Connect {
 }
 
 /// Starts unmodified PySpark with `notebook.py`.
-fn open_notebook(number: usize, seed: u64, ports: &[u16], directory: &Path) -> Result<GroupProcess> {
+fn open_notebook(
+    number: usize,
+    seed: u64,
+    ports: &[u16],
+    directory: &Path,
+) -> Result<GroupProcess> {
     let mut addresses: Vec<_> = ports
         .iter()
         .map(|port| format!("127.0.0.1:{port}"))

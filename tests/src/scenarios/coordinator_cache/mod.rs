@@ -106,7 +106,10 @@ impl Scenario for CoordinatorCache {
         report.require("attacks", 1);
         report.require("queries", count);
         if self.only.is_none() {
-            report.require("coordinator cache hits", report.count("queries").div_ceil(3));
+            report.require(
+                "coordinator cache hits",
+                report.count("queries").div_ceil(3),
+            );
         }
         Ok(())
     }
@@ -178,10 +181,7 @@ impl Site {
         if let Some(jar) = jar {
             spark = spark.with_plugin_jar(jar);
         }
-        let spark = spark
-            .conf("spark.driver.memory", "3g")
-            .start()
-            .await?;
+        let spark = spark.conf("spark.driver.memory", "3g").start().await?;
         let parent = std::process::id().to_string();
         let env = [
             ("SPARK_LOCAL_IP", "127.0.0.1"),
@@ -244,8 +244,11 @@ impl Site {
         order["directory"] = json!(directory.path());
         let mut command = pyspark()?;
         command.arg(SCRIPT).arg(order.to_string());
-        let mut script =
-            GroupProcess::start("coordinator-cache", command, &directory.path().join("coordinator-cache.log"))?;
+        let mut script = GroupProcess::start(
+            "coordinator-cache",
+            command,
+            &directory.path().join("coordinator-cache.log"),
+        )?;
         ensure!(
             script.ended(TIME_LIMIT).await?.success(),
             "{}",

@@ -44,7 +44,8 @@ impl Site {
                 .fold(lake.spark(), |it, (key, value)| it.conf(key, value))
         };
         let (first, second) = try_join(spark().start(), spark().start()).await?;
-        let cluster = Cluster::on(&format!("{},{}", first.address(), second.address())).set("libra.tables.writers", "plugin");
+        let cluster = Cluster::on(&format!("{},{}", first.address(), second.address()))
+            .set("libra.tables.writers", "plugin");
         let cluster = of_libra
             .iter()
             .fold(cluster, |it, (key, value)| it.set(key, value));

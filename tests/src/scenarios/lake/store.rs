@@ -162,7 +162,8 @@ pub(super) async fn committers(site: &Site, report: &mut Report) -> Result<()> {
     let jar = std::env::var("LIBRA_TEST_CLOUD_COMMITTERS")?;
     let server = || site.lake.spark().class_path(Path::new(&jar)).start();
     let (one, other) = try_join(server(), server()).await?;
-    let node = Libra::on(&format!("{},{}", one.address(), other.address())).set("libra.tables.writers", "plugin")
+    let node = Libra::on(&format!("{},{}", one.address(), other.address()))
+        .set("libra.tables.writers", "plugin")
         .set("spark.server-groups.default.sharing", "per-user")
         .start()
         .await?;

@@ -72,7 +72,10 @@ impl Scenario for Restarts {
         let fault = async |turn: usize, dice: &mut Dice| {
             kill(&mut cluster, directory, turn, dice, &mut kills).await
         };
-        let mut source = [Source { directory, files: 0 }];
+        let mut source = [Source {
+            directory,
+            files: 0,
+        }];
         options
             .fault_loop((5, 20), 1)
             .run(&mut source, fault, report)
@@ -99,7 +102,9 @@ impl Scenario for Restarts {
         if directory.join("overlap").exists() {
             report.broken("a program has begun before the end of its predecessor");
         }
-        report.check_writes(serde_json::from_slice(&fs::read(directory.join("counts"))?)?);
+        report.check_writes(serde_json::from_slice(&fs::read(
+            directory.join("counts"),
+        )?)?);
         Ok(())
     }
 }
@@ -213,7 +218,10 @@ impl Client for Source<'_> {
             .map(|row| format!("{file}-{row}"))
             .collect();
         fs::write(directory.join("next"), rows.join(",9.99\n") + ",9.99")?;
-        fs::rename(directory.join("next"), directory.join(format!("input/{file}")))?;
+        fs::rename(
+            directory.join("next"),
+            directory.join(format!("input/{file}")),
+        )?;
         for row in rows {
             report.wrote(row, true);
         }

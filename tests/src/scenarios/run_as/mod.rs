@@ -54,7 +54,10 @@ impl Scenario for RunAs {
         let mut hadoop = SecureHadoop::start(self.on, life).await?;
         if has(Part::Directories) || has(Part::Drivers) || has(Part::Renewal) {
             let mut site = Site::start(&mut hadoop, self.on, life, has(Part::Renewal)).await?;
-            for (part, group) in [(Part::Directories, "directories"), (Part::Drivers, "drivers")] {
+            for (part, group) in [
+                (Part::Directories, "directories"),
+                (Part::Drivers, "drivers"),
+            ] {
                 if has(part) {
                     note_end(&format!("cases of {group}"), site.run(group).await, report);
                 }

@@ -311,7 +311,9 @@ impl Site {
 
     /// The processes of a server group whose command line has this class.
     fn processes_of(&self, group: &str, class: &str) -> Result<Vec<u32>> {
-        let scratch = scratch_of(self.directory.path(), group).display().to_string();
+        let scratch = scratch_of(self.directory.path(), group)
+            .display()
+            .to_string();
         let processes = self.spark.processes(&scratch)?.into_iter();
         Ok(processes
             .filter(|(_, command)| command.contains(class))

@@ -58,7 +58,12 @@ impl Resources {
         self.period = Some(began..now);
         let mut add =
             |name: String, is_steady: bool, processes: Vec<u32>, directory: Option<PathBuf>| {
-                let mut figures = [0.0, 0.0, 0.0, directory.map_or(0.0, |it| megabytes_below(&it))];
+                let mut figures = [
+                    0.0,
+                    0.0,
+                    0.0,
+                    directory.map_or(0.0, |it| megabytes_below(&it)),
+                ];
                 for pid in &processes {
                     for (sum, more) in figures.iter_mut().zip(figures_of(*pid)) {
                         *sum += more;

@@ -52,7 +52,11 @@ impl Scenario for Thrift {
         for (user, driver, transport) in CLIENTS {
             let mut java = driver.java("src/scenarios/thrift/Load.java")?;
             java.args([&format!("jdbc:hive2://{address}/{transport}"), user]);
-            clients.push(GroupProcess::start(user, java, &directory.path().join(user))?);
+            clients.push(GroupProcess::start(
+                user,
+                java,
+                &directory.path().join(user),
+            )?);
         }
         let fault = async |turn: usize, dice: &mut Dice| {
             let (call, loses_answer) = (CALLS[turn / 2 % CALLS.len()], turn.is_multiple_of(2));

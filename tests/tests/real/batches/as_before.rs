@@ -73,7 +73,10 @@ fn write_files(directory: &Path) -> Result<()> {
     fs::write(directory.join("my_helper.py"), "")?;
     fs::create_dir(directory.join("bin"))?;
     fs::write(directory.join("bin/python"), PYTHON)?;
-    fs::set_permissions(directory.join("bin/python"), fs::Permissions::from_mode(0o755))?;
+    fs::set_permissions(
+        directory.join("bin/python"),
+        fs::Permissions::from_mode(0o755),
+    )?;
     for command in [
         ["tar", "czf", "my env.tar.gz", "bin"],
         ["jar", "cf", "my modules.zip", "my_helper.py"],

@@ -85,7 +85,10 @@ fn publish_package(ivy: &Path) -> Result<()> {
         fs::create_dir_all(directory.join(part))?;
     }
     fs::write(directory.join("ivys/ivy.xml"), module)?;
-    Ok(fs::write(directory.join("jars/package.jar"), jar("package")?)?)
+    Ok(fs::write(
+        directory.join("jars/package.jar"),
+        jar("package")?,
+    )?)
 }
 
 async fn upload(api: &Api, name: &str, content: impl Into<Body>) -> Result<()> {
@@ -136,7 +139,10 @@ async fn start_reader() -> Result<SparkServer> {
 
 /// Runs two programs with all kinds of files. One writes a table that the reader has read, and the other one fails.
 async fn run_python_programs(cluster: &Cluster, reader: &SparkServer) -> Result<()> {
-    let reader = Libra::on(&reader.address()).set("libra.tables.writers", "plugin").start().await?;
+    let reader = Libra::on(&reader.address())
+        .set("libra.tables.writers", "plugin")
+        .start()
+        .await?;
 
     let directory = tempfile::tempdir()?;
     let table = directory.path().join("numbers").display().to_string();
@@ -208,8 +214,8 @@ async fn run_python_programs(cluster: &Cluster, reader: &SparkServer) -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_programs_run_once_despite_a_lost_response_and_driver_and_leader_kills()
--> Result<()> {
+async fn real_programs_run_once_despite_a_lost_response_and_driver_and_leader_kills() -> Result<()>
+{
     let program = Program::compile()?;
     let spark = Standalone::start(8, 8).await?;
     let (proxy, address) = Balancer::start(vec![spark.submission_port()]).await?;

@@ -53,7 +53,8 @@ fn has_replaced_files(table: &Path) -> Result<bool> {
 }
 
 #[tokio::test]
-async fn long_real_an_incomplete_commit_blocks_its_table_until_the_lock_is_released() -> Result<()> {
+async fn long_real_an_incomplete_commit_blocks_its_table_until_the_lock_is_released() -> Result<()>
+{
     let (classes, mut metastore) = (compile_file_system()?, Metastore::start().await?);
     let start = || on_file_system(metastore.spark(SparkServer::builder()), &classes).start();
     let (mut dying, other) = tokio::try_join!(start(), start())?;
@@ -61,7 +62,10 @@ async fn long_real_an_incomplete_commit_blocks_its_table_until_the_lock_is_relea
         dying.address(),
         Path::new(&metastore.warehouse()).join("pay"),
     );
-    let node = Libra::on(&dead).set("libra.tables.writers", "plugin").start().await?;
+    let node = Libra::on(&dead)
+        .set("libra.tables.writers", "plugin")
+        .start()
+        .await?;
     let api = &node.api;
     let write = begin_slow_commit(api, &directory).await?;
     dying.kill()?;

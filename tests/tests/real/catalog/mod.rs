@@ -25,7 +25,8 @@ const LAUNCH_LIMIT: Duration = Duration::from_secs(300);
 const CASES: &str = "real/catalog/tables.py";
 
 #[tokio::test]
-async fn long_real_servers_share_tables_without_row_loss_and_survive_a_metastore_outage() -> Result<()> {
+async fn long_real_servers_share_tables_without_row_loss_and_survive_a_metastore_outage()
+-> Result<()> {
     let (classes, mut metastore) = (compile_file_system()?, Metastore::start().await?);
     let start = || server(&metastore, &classes).start();
     let (one, other) = tokio::try_join!(start(), start())?;
@@ -39,7 +40,8 @@ async fn long_real_servers_share_tables_without_row_loss_and_survive_a_metastore
     let launched = json!({"spark.driver.memory": "1g"});
     let cluster = metastore
         .configure_exclusive_servers(cluster)
-        .set("spark.launch.config", launched).set("libra.tables.writers", "plugin")
+        .set("spark.launch.config", launched)
+        .set("libra.tables.writers", "plugin")
         .process_options(1, options);
     let cluster = cluster.nodes(1).start().await?;
     let node = cluster.node(1)?;

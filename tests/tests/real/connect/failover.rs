@@ -52,8 +52,7 @@ async fn real_a_query_and_a_write_continue_after_their_coordinator_is_killed() -
 }
 
 #[tokio::test]
-async fn long_real_a_query_continues_after_a_spark_pause_breaks_its_connection() -> Result<()>
-{
+async fn long_real_a_query_continues_after_a_spark_pause_breaks_its_connection() -> Result<()> {
     let spark = SparkServer::builder().with_plugin().start().await?;
     let (_cluster, mut notebook) = start_with_notebook(Cluster::on(&spark.address())).await?;
     let (marker, rest) = (Marker::new(), spark.rest()?);

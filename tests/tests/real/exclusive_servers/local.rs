@@ -38,7 +38,10 @@ async fn start(orphan_timeout_minutes: f64) -> Result<Libra> {
         .set("spark.launch.master", "local[2]")
         .set("spark.launch.spark-home", home)
         .set("spark.launch.config", r#"{"spark.driver.memory": 700m}"#)
-        .set("spark.launch.orphan-timeout-minutes", orphan_timeout_minutes)
+        .set(
+            "spark.launch.orphan-timeout-minutes",
+            orphan_timeout_minutes,
+        )
         // Relative to the working directory.
         .set("libra.node.data-dir", "my data, #1 [ü]%20")
         .env("SPARK_LOCAL_IP", "127.0.0.1")

@@ -159,7 +159,12 @@ async fn use_tables(
     );
     sql("CREATE TEMPORARY VIEW v AS SELECT id FROM t").await?;
     std::fs::write(directory.join("job.py"), BATCH)?;
-    expect(libra(directory, &format!("submit --url {url} job.py"))?, 0, "").await?;
+    expect(
+        libra(directory, &format!("submit --url {url} job.py"))?,
+        0,
+        "",
+    )
+    .await?;
     if is_elastic {
         until("the last server to end", LIMIT, || async {
             let group: Value = api.get("server-groups/default").await?.json(&[200])?;

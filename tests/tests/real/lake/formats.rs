@@ -23,17 +23,22 @@ fn quick_spark(lake: &Lake) -> SparkBuilder {
 
 /// Returns the node, and the tokens of the scripts' users.
 async fn start_with_authorization(node: LibraBuilder) -> Result<(Libra, String)> {
-    let node = node.with_logins().set("libra.authorization", "on").start().await?;
+    let node = node
+        .with_logins()
+        .set("libra.authorization", "on")
+        .start()
+        .await?;
     let tokens = tokens_of_users(&node, ADMIN_TOKEN).await?;
     Ok((node, tokens))
 }
 
 #[tokio::test]
-async fn real_authorization_cancels_and_commit_recovery_work_on_delta_and_iceberg()
--> Result<()> {
+async fn real_authorization_cancels_and_commit_recovery_work_on_delta_and_iceberg() -> Result<()> {
     let lake = Lake::start().await?;
     let mut spark = policies::with_ranger(quick_spark(&lake))?.start().await?;
-    let (node, tokens) = start_with_authorization(Libra::on(&spark.address()).set("libra.tables.writers", "plugin")).await?;
+    let (node, tokens) =
+        start_with_authorization(Libra::on(&spark.address()).set("libra.tables.writers", "plugin"))
+            .await?;
     run_users("real/lake/privileges.py", &node, &[&tokens, "short"]).await?;
     policies::check_briefly(&node, &tokens, &["parquet", "delta", "iceberg"]).await?;
     drop(node);
@@ -45,8 +50,8 @@ async fn real_authorization_cancels_and_commit_recovery_work_on_delta_and_iceber
 }
 
 #[tokio::test]
-async fn long_real_commands_pipelines_and_streams_on_lake_tables_require_privileges()
--> Result<()> {
+async fn long_real_commands_pipelines_and_streams_on_lake_tables_require_privileges() -> Result<()>
+{
     let lake = Lake::start().await?;
     let spark = quick_spark(&lake).start().await?;
     let (node, tokens) = start_with_authorization(Libra::on(&spark.address())).await?;
@@ -80,7 +85,8 @@ async fn long_real_two_servers_a_batch_and_dbt_share_tables() -> Result<()> {
     let (one, other) = tokio::try_join!(spark().start(), spark().start())?;
     let mut of_batches: BTreeMap<_, _> = lake.spark_settings().into_iter().collect();
     of_batches.insert("spark.driver.extraClassPath".to_owned(), lake.jars.clone());
-    let node = Libra::on(&format!("{},{}", one.address(), other.address())).set("libra.tables.writers", "plugin")
+    let node = Libra::on(&format!("{},{}", one.address(), other.address()))
+        .set("libra.tables.writers", "plugin")
         .set("spark.catalog.metastore", lake.metastore.uri())
         .set("spark.catalog.warehouse", "s3a://lake/warehouse")
         .set("spark.launch.master", "local[2]")

@@ -50,7 +50,10 @@ async fn kill_servers(moves: usize, outages: &[Duration], form: &str) -> Result<
         [node.connect(), node.flight(), node.thrift(), node.livy()]
             .map(|port| format!("127.0.0.1:{port}")),
     );
-    command.arg(directory.path()).arg(losses.to_string()).arg(form);
+    command
+        .arg(directory.path())
+        .arg(losses.to_string())
+        .arg(form);
     let mut users = GroupProcess::start("users", command, &directory.path().join("log"))?;
     until_printed(&mut users, "busy", 1).await?;
 

@@ -4,7 +4,7 @@ use anyhow::Result;
 use libra_tests::harness::{BorrowedSpark, Libra, SparkServer};
 use libra_tests::scenarios;
 
-use crate::privileges::{launching_node, run_with_logins, run_with_authorization};
+use crate::privileges::{launching_node, run_with_authorization, run_with_logins};
 
 const SCRIPT: &str = "real/mcp/tools.py";
 
@@ -20,7 +20,9 @@ async fn long_real_agents_work_on_exclusive_servers() -> Result<()> {
     let node = launching_node()?
         .set("libra.session.mode", "ISOLATED")
         .set("libra.mcp", "write");
-    run_with_authorization(node, SCRIPT, &["repeats"]).await.map(drop)
+    run_with_authorization(node, SCRIPT, &["repeats"])
+        .await
+        .map(drop)
 }
 
 #[tokio::test]

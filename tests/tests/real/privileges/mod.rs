@@ -87,7 +87,8 @@ async fn real_privileges_hold_on_all_ports_and_after_a_restore() -> Result<()> {
             .set("spark.config.spark.sql.columnNameOfCorruptRecord", "bad")
             .set("spark.config.spark.sql.catalog.unused.sesame", "MARKED")
     };
-    let (old, tokens) = run_with_authorization(node(), "real/privileges/ports.py", &["--short"]).await?;
+    let (old, tokens) =
+        run_with_authorization(node(), "real/privileges/ports.py", &["--short"]).await?;
     let directory = tempfile::tempdir()?;
     let file = directory.path().join("backup").display().to_string();
     let said = admin(&old, &format!("backup {file}")).await?;
@@ -110,7 +111,12 @@ async fn real_privileges_hold_on_all_ports_and_after_a_restore() -> Result<()> {
         ("reasons.py", "--short"),
         ("threads.py", "--short"),
     ] {
-        let ended = run_users(&format!("real/privileges/{script}"), &new, &[&tokens, argument]).await;
+        let ended = run_users(
+            &format!("real/privileges/{script}"),
+            &new,
+            &[&tokens, argument],
+        )
+        .await;
         errors.extend(ended.err().map(|error| format!("{script}: {error:#}")));
     }
     ensure!(errors.is_empty(), "{}", errors.join("\n"));
@@ -121,7 +127,8 @@ async fn real_privileges_hold_on_all_ports_and_after_a_restore() -> Result<()> {
 async fn long_real_privileges_hold_for_many_revocations_and_each_kind_of_statement() -> Result<()> {
     let spark = start_spark().await?;
     let node = Libra::on(&spark.address());
-    let (node, tokens) = run_with_authorization(node, "real/privileges/ports.py", &["--long"]).await?;
+    let (node, tokens) =
+        run_with_authorization(node, "real/privileges/ports.py", &["--long"]).await?;
     run_users("real/privileges/kinds.py", &node, &[&tokens, "--long"]).await
 }
 
@@ -137,7 +144,8 @@ async fn long_real_authorization_denies_nothing_in_the_pyspark_test_suite() -> R
 async fn long_real_work_on_other_threads_belongs_to_its_user() -> Result<()> {
     let mut spark = start_spark().await?;
     let node = Libra::on(&spark.address());
-    let (node, tokens) = run_with_authorization(node, "real/privileges/threads.py", &["--long"]).await?;
+    let (node, tokens) =
+        run_with_authorization(node, "real/privileges/threads.py", &["--long"]).await?;
     spark.kill()?;
     run_users("real/privileges/threads.py", &node, &[&tokens, "killed"]).await
 }
@@ -153,7 +161,10 @@ async fn long_real_path_privileges_and_the_result_cache_work_on_hdfs() -> Result
         .conf("spark.sql.warehouse.dir", &format!("{files}/warehouse"))
         // Spark only warns of an extension whose class is missing.
         .conf("spark.sql.extensions", "org.example.Shapes")
-        .conf("spark.libra.resultCache.trustedExtensions", "org.example.Shapes");
+        .conf(
+            "spark.libra.resultCache.trustedExtensions",
+            "org.example.Shapes",
+        );
     let spark = spark.start().await?;
     run_with_authorization(
         Libra::on(&spark.address()),
@@ -165,18 +176,23 @@ async fn long_real_path_privileges_and_the_result_cache_work_on_hdfs() -> Result
 }
 
 #[tokio::test]
-async fn long_real_ownership_changes_apply_and_reported_privileges_match_enforcement() -> Result<()> {
+async fn long_real_ownership_changes_apply_and_reported_privileges_match_enforcement() -> Result<()>
+{
     let spark = SparkServer::builder()
         .with_plugin()
         .runs_python()
         .token("sesame");
     // With these settings, a session keeps the tables that it has read.
-    let spark = spark
-        .conf("spark.sql.filesourceTableRelationCacheSize", "100");
+    let spark = spark.conf("spark.sql.filesourceTableRelationCacheSize", "100");
     let spark = spark.start().await?;
-    let node = Libra::on(&format!("{}/;token=sesame", spark.address())).set("libra.tables.writers", "plugin");
-    let (node, tokens) =
-        run_with_authorization(node, "real/privileges/owners.py", &["spark_catalog:parquet"]).await?;
+    let node = Libra::on(&format!("{}/;token=sesame", spark.address()))
+        .set("libra.tables.writers", "plugin");
+    let (node, tokens) = run_with_authorization(
+        node,
+        "real/privileges/owners.py",
+        &["spark_catalog:parquet"],
+    )
+    .await?;
     run_users(
         "real/privileges/reasons.py",
         &node,

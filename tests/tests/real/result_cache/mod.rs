@@ -2,8 +2,8 @@
 
 use anyhow::{Result, ensure};
 use libra_tests::dice::seed;
-use libra_tests::harness::{LibraBuilder, 
-    Api, BorrowedSpark, Cluster, Libra, SparkBuilder, SparkServer, Submit, until,
+use libra_tests::harness::{
+    Api, BorrowedSpark, Cluster, Libra, LibraBuilder, SparkBuilder, SparkServer, Submit, until,
 };
 use libra_tests::scene::{TIME_LIMIT, session_owned_by};
 
@@ -30,9 +30,9 @@ async fn real_a_cached_result_is_never_stale_or_unauthorized() -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_real_results_are_correct_with_cached_file_lists_and_no_inline_results() -> Result<()> {
-    let spark = SparkServer::builder()
-        .conf("spark.sql.filesourceTableRelationCacheSize", "1000");
+async fn long_real_results_are_correct_with_cached_file_lists_and_no_inline_results() -> Result<()>
+{
+    let spark = SparkServer::builder().conf("spark.sql.filesourceTableRelationCacheSize", "1000");
     let spark = start_at_noon(spark).await?;
     let node = Libra::on(&spark.address()).set("libra.tables.writers", "plugin");
     run_attacks(node, "0", "--long").await
@@ -77,7 +77,8 @@ async fn submit_waiting(api: &Api, session: &str, reason: &str) -> Result<String
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_deduplicated_queries_and_cached_results_survive_coordinator_kills() -> Result<()> {
+async fn long_real_deduplicated_queries_and_cached_results_survive_coordinator_kills() -> Result<()>
+{
     let spark = start_at_noon(SparkServer::builder()).await?;
     let cluster = Cluster::on(&spark.address()).isolated(40);
     let mut cluster = cluster.start().await?;
@@ -114,7 +115,10 @@ async fn long_real_deduplicated_queries_and_cached_results_survive_coordinator_k
     }
     api.cancel(&first, &blocker).await?;
     let ended = api.ended(&follower, TIME_LIMIT).await?;
-    ensure!(ended.cache.source_job_id.as_ref() == Some(&source), "{ended:?}");
+    ensure!(
+        ended.cache.source_job_id.as_ref() == Some(&source),
+        "{ended:?}"
+    );
     let rows = api.csv(&source).await?;
     ensure!(rows.lines().count() == 5001);
 
@@ -128,10 +132,7 @@ async fn long_real_deduplicated_queries_and_cached_results_survive_coordinator_k
     let session = session_owned_by(&cluster, victim).await?;
     let job = api.submit(&session, &Submit::sql(QUERY)).await?.job_id;
     until("the hit", TIME_LIMIT, || async {
-        Ok(api
-            .statement(&job)
-            .await
-            .is_ok_and(|it| it.cache.hit))
+        Ok(api.statement(&job).await.is_ok_and(|it| it.cache.hit))
     })
     .await?;
     let hit = api.statement(&job).await?;

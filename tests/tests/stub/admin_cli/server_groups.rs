@@ -13,7 +13,8 @@ use crate::support::{Admin, scrape, until_logged};
 
 /// Starts a node whose pool `reports` has the group `bi`, and whose `spark-submit` fails.
 async fn start_node(spark: &str, directory: &Path) -> Result<Libra> {
-    let [submit, pools, jar] = ["bin/spark-submit", "pools.xml", "a.jar"].map(|it| directory.join(it));
+    let [submit, pools, jar] =
+        ["bin/spark-submit", "pools.xml", "a.jar"].map(|it| directory.join(it));
     fs::create_dir(directory.join("bin"))?;
     fs::write(
         &submit,
@@ -160,7 +161,11 @@ async fn an_agents_repeated_write_is_deduplicated_only_within_one_server_group()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_of_another_session_mode_is_refused_by_exclusive_servers() -> Result<()> {
     let (spark, directory) = (stub().await?, tempfile::tempdir()?);
-    let file = directory.path().join("isolated.backup").display().to_string();
+    let file = directory
+        .path()
+        .join("isolated.backup")
+        .display()
+        .to_string();
     let old = Libra::on(spark.connection_string())
         .set("libra.session.mode", "ISOLATED")
         .start()

@@ -84,8 +84,7 @@ async fn a_driver_replaced_while_the_coordinator_was_down_is_noticed() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_first_statement_after_a_driver_restart_fails_with_session_reset() -> Result<()>
-{
+async fn the_first_statement_after_a_driver_restart_fails_with_session_reset() -> Result<()> {
     let (stub, libra) = start(Settings::default(), 2).await?;
     let first = run_directive(&libra, "rows=3").await?;
     stub.restart_driver();

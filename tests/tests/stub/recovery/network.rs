@@ -95,7 +95,8 @@ async fn a_late_request_of_a_killed_coordinator_runs_nothing() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unreachable_spark_fails_the_statement_and_its_slot_is_freed_on_reconnect() -> Result<()> {
+async fn an_unreachable_spark_fails_the_statement_and_its_slot_is_freed_on_reconnect() -> Result<()>
+{
     let (stub, libra) = start(Settings::default(), 1).await?;
     let running = submit_directive(&libra, "hang").await?;
     until_running(&stub, &running).await?;

@@ -29,8 +29,7 @@ fn coordinator_pids(libra: &Libra) -> Result<Vec<u32>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn libra_serve_starts_immediately_after_each_kill_of_its_watchdog() -> Result<()>
-{
+async fn libra_serve_starts_immediately_after_each_kill_of_its_watchdog() -> Result<()> {
     let stub = StubSpark::start(Settings::default()).await?;
     let mut libra = Libra::on(&stub.connection_string())
         .watchdog(true)

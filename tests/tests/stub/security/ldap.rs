@@ -293,7 +293,8 @@ async fn user_names_and_groups_follow_the_matching_rules_of_ldap() -> Result<()>
     );
 
     // The administrator writes her name as the directory does, before she has ever logged in.
-    let grant = json!({"privilege": "SELECT", "object": "spark_catalog.a.b", "to": "user:Carol.Smith"});
+    let grant =
+        json!({"privilege": "SELECT", "object": "spark_catalog.a.b", "to": "user:Carol.Smith"});
     admin
         .answers(&format!("POST privileges {grant}"), 201, "carol.smith")
         .await?;
@@ -409,8 +410,8 @@ async fn a_proxy_users_livy_poll_survives_a_short_ldap_outage() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_password_changes_and_deletions_take_effect_without_a_lockout() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
-    let node =
-        node_without(&stub, &directory, &[]).set("libra.security.proxy-users.bob.groups", "readers");
+    let node = node_without(&stub, &directory, &[])
+        .set("libra.security.proxy-users.bob.groups", "readers");
     let node = node.start().await?;
     let api = &node.api;
     let (old, proxy) = (&user(api, "alice"), user(api, "bob"));

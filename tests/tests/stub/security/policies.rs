@@ -46,7 +46,10 @@ async fn until_statement(
 }
 
 /// The privileges that Spark has once it has run another statement of this client.
-pub(super) async fn privileges_of_next_statement(stub: &StubProcess, client: &Client) -> Result<Value> {
+pub(super) async fn privileges_of_next_statement(
+    stub: &StubProcess,
+    client: &Client,
+) -> Result<Value> {
     let submitted = submit(client, "rows=1").await?;
     until_statement(client, &submitted, |it| it["state"] == "succeeded").await?;
     Ok(stub.pushed_state().await?["privileges"].take())
@@ -174,7 +177,8 @@ async fn a_policy_is_created_once_reaches_all_nodes_and_survives_a_restore() -> 
     for (round, api) in apis.iter().enumerate() {
         stored["expression"] = json!(format!("id > {round}"));
         ask(&stub, &format!("round-{round}"), "REPLACE", stored.clone()).await?;
-        let privileges = privileges_of_next_statement(&stub, &Client::with_token(api, &bob)).await?;
+        let privileges =
+            privileges_of_next_statement(&stub, &Client::with_token(api, &bob)).await?;
         assert_eq!(privileges["policies"], json!([stored]));
     }
 
@@ -341,8 +345,7 @@ async fn long_usage_counts_are_hidden_for_a_statement_under_a_row_filter() -> Re
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_owner_change_reaches_spark_before_its_response_and_survives_a_restore() -> Result<()>
-{
+async fn an_owner_change_reaches_spark_before_its_response_and_survives_a_restore() -> Result<()> {
     let (stub, audit) = (stub_with_authorization().await?, NamedTempFile::new()?);
     let cluster = guarded_cluster(&stub)
         .nodes(1)
@@ -383,8 +386,7 @@ async fn an_owner_change_reaches_spark_before_its_response_and_survives_a_restor
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unresolved_grant_keeps_its_case_and_uses_the_default_catalog() -> Result<()>
-{
+async fn an_unresolved_grant_keeps_its_case_and_uses_the_default_catalog() -> Result<()> {
     let stub = stub_with_authorization().await?;
     let cluster = guarded_cluster(&stub)
         .nodes(1)

@@ -11,8 +11,8 @@ use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
 use super::policies::{
-    ask, change_leader, filter, metrics, restored, privileges_of_next_statement, stub_with_authorization,
-    submit, table_page,
+    ask, change_leader, filter, metrics, privileges_of_next_statement, restored,
+    stub_with_authorization, submit, table_page,
 };
 use super::{BOOTSTRAP, guarded_cluster, token};
 use crate::support::{Admin, Client, assert_contains};
@@ -41,7 +41,10 @@ impl Ranger {
         let mut command = Command::new(python);
         command.arg(SCRIPT).arg(self.port.to_string());
         command.args(["node-1", "node-1-key"].map(|it| self.certificates.file(it)));
-        Ok(command.arg(self.directory.path()).kill_on_drop(true).spawn()?)
+        Ok(command
+            .arg(self.directory.path())
+            .kill_on_drop(true)
+            .spawn()?)
     }
 
     /// Starts a cluster in which these nodes have Ranger.
@@ -98,7 +101,8 @@ async fn until_pushed(stub: &StubProcess, part: &str, text: &str) -> Result<Valu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn access_is_denied_before_the_first_download_and_failed_polls_keep_the_policies() -> Result<()> {
+async fn access_is_denied_before_the_first_download_and_failed_polls_keep_the_policies()
+-> Result<()> {
     let (stub, ranger) = (stub_with_authorization().await?, Ranger::new().await?);
     let cluster = ranger
         .start_nodes(guarded_cluster(&stub).nodes(1), &[1])
@@ -145,12 +149,16 @@ async fn access_is_denied_before_the_first_download_and_failed_polls_keep_the_po
         "{why}"
     );
     assert_eq!(
-        root.get("privileges/reasons?user=bob&privilege=CODE").await?["allowed"],
+        root.get("privileges/reasons?user=bob&privilege=CODE")
+            .await?["allowed"],
         true
     );
     assert_contains(&table_page(&root).await?, &["Ranger decides"]);
     let pushed = until_pushed(&stub, "policies", &first).await?;
-    ensure!(pushed["privileges"]["ranger"].get("tags").is_none(), "{pushed}");
+    ensure!(
+        pushed["privileges"]["ranger"].get("tags").is_none(),
+        "{pushed}"
+    );
 
     // New policies must not count without their roles.
     ranger.put("roles", "<html>Login</html>")?;
@@ -191,8 +199,7 @@ async fn access_is_denied_before_the_first_download_and_failed_polls_keep_the_po
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_policies_downloaded_by_one_node_survive_leader_changes_and_a_restore() -> Result<()>
-{
+async fn long_policies_downloaded_by_one_node_survive_leader_changes_and_a_restore() -> Result<()> {
     let (stub, ranger) = (stub_with_authorization().await?, Ranger::new().await?);
     let mut text = ranger.put("policies", policies(0))?;
     let mut running = ranger.start()?;
@@ -223,7 +230,8 @@ async fn long_policies_downloaded_by_one_node_survive_leader_changes_and_a_resto
         .until_prints("doctor", "still enforced. The last poll has failed")
         .await?;
     for api in cluster.apis() {
-        let privileges = privileges_of_next_statement(&stub, &Client::with_token(&api, BOOTSTRAP)).await?;
+        let privileges =
+            privileges_of_next_statement(&stub, &Client::with_token(&api, BOOTSTRAP)).await?;
         assert_eq!(
             (&privileges["mode"], &privileges["ranger"]["policies"]),
             (&json!("ON"), &json!(text))

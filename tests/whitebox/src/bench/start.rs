@@ -45,7 +45,10 @@ pub async fn run(options: &Options) -> Result<Report> {
     // The archive's Java knows the plug-in by this name.
     let plugin = directory.path().join("libra-spark.jar");
     std::fs::copy(build_plugin(directory.path())?, &plugin)?;
-    let java = make_archive(&plugin, options.cache.as_deref().unwrap_or(directory.path()))?;
+    let java = make_archive(
+        &plugin,
+        options.cache.as_deref().unwrap_or(directory.path()),
+    )?;
     let metastore = Metastore::start().await?;
     let builder = |side| {
         let spark = metastore

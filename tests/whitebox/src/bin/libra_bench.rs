@@ -10,7 +10,9 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
-use libra_whitebox::bench::{cluster, failover, policies, reservations, result_cache, scale, start, thrift};
+use libra_whitebox::bench::{
+    cluster, failover, policies, reservations, result_cache, scale, start, thrift,
+};
 use tokio::runtime::Runtime;
 
 /// Measures Libra.

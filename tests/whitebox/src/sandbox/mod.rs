@@ -9,5 +9,7 @@ mod requests;
 mod spark;
 
 pub use registry::{Committed, MemoryRegistry};
-pub use requests::{cancel, orphan_stopped, finish, open_session, pool, put_pool, settings, submit};
+pub use requests::{
+    cancel, finish, open_session, orphan_stopped, pool, put_pool, settings, submit,
+};
 pub use spark::PretendSpark;

@@ -2,7 +2,7 @@
 
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{
-    Cancel, OrphanStopped, CreateSession, Finish, Incarnation, Mode, OpenSession, PoolRecord,
+    Cancel, CreateSession, Finish, Incarnation, Mode, OpenSession, OrphanStopped, PoolRecord,
     PutPool, PutSettings, SchedulingMode, Settings, StatementError, StatementState, Submit,
 };
 use uuid::Uuid;

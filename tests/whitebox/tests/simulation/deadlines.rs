@@ -34,7 +34,9 @@ fn error_class(record: &StatementRecord) -> &str {
 }
 
 /// A statement is cancelled. Then the leader dies, which owns the session, then Spark, and at last a second node.
-pub(crate) async fn cancels_and_failovers_meet_their_guaranteed_deadlines(world: World) -> Result<()> {
+pub(crate) async fn cancels_and_failovers_meet_their_guaranteed_deadlines(
+    world: World,
+) -> Result<()> {
     let leader = world.ready().await?;
     let session = world.session_owned_by(leader).await?;
     let rest = others(leader);

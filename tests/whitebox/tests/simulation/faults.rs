@@ -75,7 +75,9 @@ pub(crate) async fn statements_run_once_under_random_faults(world: World) -> Res
 
 /// The same test with true, false and forged crash reports. It does not check the calls to Spark:
 /// an owner that was falsely reported may call Spark until it learns of the new owner.
-pub(crate) async fn statements_run_once_under_true_and_false_crash_reports(world: World) -> Result<()> {
+pub(crate) async fn statements_run_once_under_true_and_false_crash_reports(
+    world: World,
+) -> Result<()> {
     random_run(&world, &REPORTS).await
 }
 

@@ -115,7 +115,9 @@ pub(crate) async fn long_writes_survive_random_faults_of_fixed_servers(world: Wo
     Box::pin(script.random_rounds()).await
 }
 
-pub(crate) async fn long_writes_survive_random_faults_of_launched_servers(world: World) -> Result<()> {
+pub(crate) async fn long_writes_survive_random_faults_of_launched_servers(
+    world: World,
+) -> Result<()> {
     Box::pin(Script::start(world).await?.random_rounds()).await
 }
 

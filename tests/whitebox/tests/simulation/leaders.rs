@@ -26,7 +26,9 @@ pub(crate) async fn one_cluster_forms_despite_power_cuts(world: World) -> Result
 }
 
 /// Each statement goes to all nodes at once with one Idempotency-Key, and again after the leader has died.
-pub(crate) async fn the_queue_and_idempotency_keys_survive_a_leader_crash(world: World) -> Result<()> {
+pub(crate) async fn the_queue_and_idempotency_keys_survive_a_leader_crash(
+    world: World,
+) -> Result<()> {
     let leader = world.ready().await?;
     let rest = others(leader);
     let session = world.session_owned_by(rest[0]).await?;

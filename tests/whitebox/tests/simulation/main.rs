@@ -100,13 +100,22 @@ scripts! {
 #[test]
 fn long_statements_run_once_under_random_faults_and_crash_reports() -> Result<()> {
     play_seeds("statements_run_once_under_random_faults", LONG_SEEDS)?;
-    play_seeds("statements_run_once_under_true_and_false_crash_reports", LONG_SEEDS)
+    play_seeds(
+        "statements_run_once_under_true_and_false_crash_reports",
+        LONG_SEEDS,
+    )
 }
 
 #[test]
 fn long_invariants_hold_while_spark_servers_crash_and_scale() -> Result<()> {
-    play_seeds("sessions_keep_their_state_when_spark_servers_die", LONG_SEEDS)?;
-    play_seeds("server_groups_scale_within_their_limits_under_random_load_and_faults", LONG_SEEDS)
+    play_seeds(
+        "sessions_keep_their_state_when_spark_servers_die",
+        LONG_SEEDS,
+    )?;
+    play_seeds(
+        "server_groups_scale_within_their_limits_under_random_load_and_faults",
+        LONG_SEEDS,
+    )
 }
 
 #[test]

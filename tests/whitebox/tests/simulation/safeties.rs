@@ -29,13 +29,34 @@ const A_WHILE: Duration = Duration::from_secs(3);
 /// The test that needs a safety check, and a part of its error message without the check.
 pub(crate) fn test_for(safety: Safety) -> Option<(&'static str, &'static str)> {
     Some(match safety {
-        Safety::EpochCheck => ("former_owners_cannot_end_statements_after_a_session_moves", "under its old epoch"),
-        Safety::SyncBeforeAck => ("acknowledged_statements_survive_a_power_failure_of_all_nodes", "starts again"),
-        Safety::ReadIndex => ("a_partitioned_leader_is_replaced_and_rejects_requests", "stale read"),
-        Safety::OperationIdFirst => ("a_running_statement_continues_after_its_owner_crashes", "outlives ran 2 times"),
-        Safety::ReplicasBeforeEnd => ("results_survive_an_owner_crash_right_after_success", "has lost the result"),
-        Safety::MonotonicLease => ("a_lease_expires_even_if_the_wall_clock_is_set_back", "still holds its lease"),
-        Safety::QuorumRenewal => ("a_partitioned_leader_cannot_renew_its_own_lease", "still holds its lease"),
+        Safety::EpochCheck => (
+            "former_owners_cannot_end_statements_after_a_session_moves",
+            "under its old epoch",
+        ),
+        Safety::SyncBeforeAck => (
+            "acknowledged_statements_survive_a_power_failure_of_all_nodes",
+            "starts again",
+        ),
+        Safety::ReadIndex => (
+            "a_partitioned_leader_is_replaced_and_rejects_requests",
+            "stale read",
+        ),
+        Safety::OperationIdFirst => (
+            "a_running_statement_continues_after_its_owner_crashes",
+            "outlives ran 2 times",
+        ),
+        Safety::ReplicasBeforeEnd => (
+            "results_survive_an_owner_crash_right_after_success",
+            "has lost the result",
+        ),
+        Safety::MonotonicLease => (
+            "a_lease_expires_even_if_the_wall_clock_is_set_back",
+            "still holds its lease",
+        ),
+        Safety::QuorumRenewal => (
+            "a_partitioned_leader_cannot_renew_its_own_lease",
+            "still holds its lease",
+        ),
         Safety::SlotReferee => ("running_statements_never_exceed_the_slots", "run at once"),
         Safety::WriteGate | Safety::CommitBarrier => {
             ("writes_survive_a_killed_server", "has taken effect twice")
@@ -51,7 +72,9 @@ pub(crate) fn test_for(safety: Safety) -> Option<(&'static str, &'static str)> {
 
 /// A session moves between nodes while its statements end. Late commands of old owners must be
 /// refused.
-pub(crate) async fn former_owners_cannot_end_statements_after_a_session_moves(world: World) -> Result<()> {
+pub(crate) async fn former_owners_cannot_end_statements_after_a_session_moves(
+    world: World,
+) -> Result<()> {
     let leader = world.ready().await?;
     let session = world.session_owned_by(others(leader)[0]).await?;
     let statements = (0..MOVES * 4).map(|number| {

@@ -49,7 +49,9 @@ pub(crate) fn heal(world: &World, id: u64) {
 }
 
 /// Three nodes form a cluster and accept statements. Then the leader is cut off for a while.
-pub(crate) async fn a_partitioned_leader_is_replaced_and_rejects_requests(world: World) -> Result<()> {
+pub(crate) async fn a_partitioned_leader_is_replaced_and_rejects_requests(
+    world: World,
+) -> Result<()> {
     let leader = world.ready().await?;
     for id in NODES {
         world.runs(id, &format!("s-{id}"), "SELECT 1").await?;
@@ -77,7 +79,9 @@ pub(crate) async fn a_partitioned_leader_is_replaced_and_rejects_requests(world:
 }
 
 /// The owner of a session dies while a statement runs. Another node must continue it.
-pub(crate) async fn a_running_statement_continues_after_its_owner_crashes(world: World) -> Result<()> {
+pub(crate) async fn a_running_statement_continues_after_its_owner_crashes(
+    world: World,
+) -> Result<()> {
     let (leader, owner, session) = world.session_of_follower().await?;
     let code = World::slow_statement("outlives", LASTS);
     let job = world.accepted(leader, &session, &code).await?;
@@ -192,20 +196,28 @@ async fn the_owner_is_cut_off(world: World, how: Cut) -> Result<()> {
     world.until_registries_equal(&NODES).await
 }
 
-pub(crate) async fn a_session_moves_when_its_owner_is_partitioned_both_ways(world: World) -> Result<()> {
+pub(crate) async fn a_session_moves_when_its_owner_is_partitioned_both_ways(
+    world: World,
+) -> Result<()> {
     the_owner_is_cut_off(world, Cut::Both).await
 }
 
-pub(crate) async fn a_session_moves_when_its_owner_cannot_send_to_peers(world: World) -> Result<()> {
+pub(crate) async fn a_session_moves_when_its_owner_cannot_send_to_peers(
+    world: World,
+) -> Result<()> {
     the_owner_is_cut_off(world, Cut::ItIsNotHeard).await
 }
 
-pub(crate) async fn a_session_moves_when_its_owner_cannot_receive_from_peers(world: World) -> Result<()> {
+pub(crate) async fn a_session_moves_when_its_owner_cannot_receive_from_peers(
+    world: World,
+) -> Result<()> {
     the_owner_is_cut_off(world, Cut::ItDoesNotHear).await
 }
 
 /// The owner of a session loses its connection to Spark for a while. Nothing may run twice.
-pub(crate) async fn a_statement_runs_once_despite_a_partition_from_spark(world: World) -> Result<()> {
+pub(crate) async fn a_statement_runs_once_despite_a_partition_from_spark(
+    world: World,
+) -> Result<()> {
     let (leader, owner, session) = world.session_of_follower().await?;
     let code = World::slow_statement("goes on", LASTS);
     let job = world.accepted(leader, &session, &code).await?;
@@ -221,7 +233,9 @@ pub(crate) async fn a_statement_runs_once_despite_a_partition_from_spark(world: 
 }
 
 /// A power cut of all nodes at once. Acknowledged statements must survive.
-pub(crate) async fn acknowledged_statements_survive_a_power_failure_of_all_nodes(world: World) -> Result<()> {
+pub(crate) async fn acknowledged_statements_survive_a_power_failure_of_all_nodes(
+    world: World,
+) -> Result<()> {
     let leader = world.ready().await?;
     world.runs(leader, "before", "SELECT 1").await?;
     let code = World::slow_statement("through the night", LASTS);

@@ -125,7 +125,10 @@ pub(crate) async fn run(world: World) -> turmoil::Result {
             .iter()
             .filter(|it| it.state == DriverState::Running)
             .count();
-        let free = cluster.capacity.unwrap_or(usize::MAX).saturating_sub(running);
+        let free = cluster
+            .capacity
+            .unwrap_or(usize::MAX)
+            .saturating_sub(running);
         let waiting = cluster
             .drivers
             .iter_mut()

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use libra_doctor::{Facts, NodeFacts, Reply};
 use libra_proto::admin::{
-    DiagnoseRequest, DiagnoseResponse, GatherFactsRequest, ListGuaranteesRequest, Guarantee,
+    DiagnoseRequest, DiagnoseResponse, GatherFactsRequest, Guarantee, ListGuaranteesRequest,
 };
 use libra_proto::types::Address;
 use tokio::time::timeout;

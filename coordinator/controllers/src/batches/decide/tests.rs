@@ -214,8 +214,9 @@ fn the_memory_setting_of_a_batch_overrides_the_operator_default() {
         ..BatchRecord::default()
     };
     let usual = BatchRecord::default();
-    let fit =
-        |batches: &[&BatchRecord]| leaves_capacity(&[8_192], batches, [&memory("2g"), &memory("8g")]);
+    let fit = |batches: &[&BatchRecord]| {
+        leaves_capacity(&[8_192], batches, [&memory("2g"), &memory("8g")])
+    };
     assert!(fit(&[&usual; 3]));
     assert!(!fit(&[&usual; 4]));
     assert!(!fit(&[&usual, &large]));

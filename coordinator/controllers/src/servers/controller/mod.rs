@@ -1,9 +1,9 @@
 //! Looks after servers: collects what this node observes, asks [`decide`] for the next step, and carries it out.
 
 mod attempt;
-mod terminations;
 mod launch;
 mod spares;
+mod terminations;
 mod warm_up;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -33,9 +33,14 @@ impl Controller {
             !task.is_finished() && owners.iter().any(|it| it.process == *process)
         });
         for owner in owners {
-            self.termination_checks.entry(owner.process.clone()).or_insert_with(|| {
-                AbortOnDropHandle::new(tokio::spawn(confirm_termination(Arc::clone(&self.launches), owner)))
-            });
+            self.termination_checks
+                .entry(owner.process.clone())
+                .or_insert_with(|| {
+                    AbortOnDropHandle::new(tokio::spawn(confirm_termination(
+                        Arc::clone(&self.launches),
+                        owner,
+                    )))
+                });
         }
     }
 }
@@ -45,7 +50,11 @@ async fn confirm_termination(launches: Arc<Launches>, owner: LockOwner) {
     let (began, mut is_killed) = (Instant::now(), false);
     loop {
         if let Some(evidence) = launches.launcher.termination_evidence(id, submission).await
-            && launches.service.record_termination(&owner, &evidence).await.is_ok()
+            && launches
+                .service
+                .record_termination(&owner, &evidence)
+                .await
+                .is_ok()
         {
             return;
         }

@@ -262,12 +262,10 @@ fn a_writer_that_blocks_the_cache_is_reported_with_advice() {
         ("etl-1", "locks release etl-1"),
     ] {
         let mut facts = healthy(3);
-        facts
-            .cache_blockers
-            .push(libra_proto::admin::CacheBlocker {
-                writer: "job-3".to_owned(),
-                lost_with: lost_with.to_owned(),
-            });
+        facts.cache_blockers.push(libra_proto::admin::CacheBlocker {
+            writer: "job-3".to_owned(),
+            lost_with: lost_with.to_owned(),
+        });
         let found = judge(&facts).remove(0);
         assert!(
             found.what.starts_with("job-3") && found.next.contains(advice),
@@ -302,7 +300,12 @@ fn settings_drift_is_reported_with_the_command_that_fixes_it() {
 
 #[test]
 fn a_shared_default_session_is_a_problem_with_authorization_on() {
-    let problem: Expected = &[(Check::Settings, Severity::Problem, None, "authorization is on")];
+    let problem: Expected = &[(
+        Check::Settings,
+        Severity::Problem,
+        None,
+        "authorization is on",
+    )];
     for (level, authorization, expected) in [
         (Sharing::Shared, "on", problem),
         (Sharing::Shared, "off", &[]),

@@ -1,7 +1,7 @@
 //! Cases for Spark and settings.
 
 use libra_proto::admin::{
-    ComponentDiagnosis, KeptSlot, LockState, PluginState, Guarantee, GuaranteeState, Reachable,
+    ComponentDiagnosis, Guarantee, GuaranteeState, KeptSlot, LockState, PluginState, Reachable,
     TableLock, TaskReaper,
 };
 
@@ -18,12 +18,14 @@ pub(super) const ROWS: &[Row] = &[
                 ("b", GuaranteeState::Holds),
                 ("c", GuaranteeState::Off),
             ];
-            facts.guarantees.extend(states.map(|(server, state)| Guarantee {
-                server: server.to_owned(),
-                state: state.into(),
-                cure: "use another committer".to_owned(),
-                ..Guarantee::default()
-            }));
+            facts
+                .guarantees
+                .extend(states.map(|(server, state)| Guarantee {
+                    server: server.to_owned(),
+                    state: state.into(),
+                    cure: "use another committer".to_owned(),
+                    ..Guarantee::default()
+                }));
         },
         &[(Tables, Warning, None, "does not hold on a and c")],
     ),

@@ -22,7 +22,8 @@ pub(super) fn is_fault(record: &StatementRecord) -> bool {
     let Some(error) = &record.error else {
         return false;
     };
-    if record.written() == Written::Unknown || error.error_class == "LIBRA_TABLE_INCOMPLETE_COMMIT" {
+    if record.written() == Written::Unknown || error.error_class == "LIBRA_TABLE_INCOMPLETE_COMMIT"
+    {
         return true;
     }
     let state = error.sql_state.as_str();

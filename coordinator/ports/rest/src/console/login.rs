@@ -196,7 +196,11 @@ async fn log_in_with_ticket(
 ) -> Result<Response, Problem> {
     let (next, origin) = (NextPage::of(&parts.uri)?, check_origin(&parts)?);
     let leader_wait = api.services().core.options().leader_wait;
-    let Some(ticket) = api.middleware().check_ticket(&parts.headers, leader_wait).await else {
+    let Some(ticket) = api
+        .middleware()
+        .check_ticket(&parts.headers, leader_wait)
+        .await
+    else {
         let error = ServiceError::new(ErrorCode::Unauthenticated, "there is no ticket");
         let mut challenge = login_page(&api, &next, Some(&error));
         if api.middleware().accepts_tickets() {

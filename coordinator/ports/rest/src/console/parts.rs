@@ -138,7 +138,9 @@ pub(crate) fn waiting(statement: &StatementSnapshot) -> Option<Cow<'static, str>
             return with_message("its server group is not allowed to start more servers");
         }
         WaitReason::Recovery => return with_message("its Spark server was lost during the commit"),
-        WaitReason::NoCapacity => return with_message("Spark's cluster has no capacity for a server"),
+        WaitReason::NoCapacity => {
+            return with_message("Spark's cluster has no capacity for a server");
+        }
         WaitReason::Unspecified | WaitReason::Slot => "all slots are taken",
         WaitReason::PoolLimit => "its pool has reached its limit of running statements",
         WaitReason::EarlierStatement => "an earlier statement of its session has not ended",

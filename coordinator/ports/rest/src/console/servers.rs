@@ -13,7 +13,7 @@ use super::chart::{Chart, Series, Shape, Unit};
 use super::page::Visit;
 use super::parts::{bar, excerpt, facts, head, percent, state, time, word};
 use super::query::of_form;
-use super::{locks, guarantees};
+use super::{guarantees, locks};
 use crate::problem::Problem;
 use crate::routes::cluster::cluster;
 
@@ -70,7 +70,10 @@ fn group(visit: &Visit, group: &ServerGroup, statuses: &[SparkServer], in_full: 
         ServerGroupKind::Fixed | ServerGroupKind::Unspecified => "fixed servers",
     };
     let mut known = vec![
-        ("Desired servers", html! { b { (group.desired_servers) } ": " (group.why) }),
+        (
+            "Desired servers",
+            html! { b { (group.desired_servers) } ": " (group.why) },
+        ),
         (
             "Pools",
             html! { @if group.pools.is_empty() { "none" } @else { (group.pools.join(", ")) } },
@@ -196,7 +199,10 @@ fn change(change: &ServerGroupChange, in_full: bool) -> Markup {
 
 /// Desired and actual servers over time. Nothing if the group has never had either.
 fn chart(samples: &[ServerGroupSample], now_ms: u64) -> Markup {
-    if samples.iter().all(|it| it.desired_servers == 0 && it.servers == 0) {
+    if samples
+        .iter()
+        .all(|it| it.desired_servers == 0 && it.servers == 0)
+    {
         return html! {};
     }
     let starts_ms = samples

@@ -28,9 +28,9 @@ use super::parts::{
     times, waiting,
 };
 use super::pools::running_summary;
+use super::privileges::{missing_of, table_path};
 use super::profile;
 use super::query::statements_with;
-use super::privileges::{missing_of, table_path};
 use super::sessions::spark_page;
 use super::streams;
 use super::usage::consumed;

@@ -11,8 +11,8 @@ use maud::{Markup, html};
 use super::listing::{Listing, PAGE_ROWS};
 use super::page::Visit;
 use super::parts::{facts, head, hidden, time};
-use super::query::{of_form, path_with, statements_with};
 use super::privileges::{grants, new_grant, table_path, unless_enforced};
+use super::query::{of_form, path_with, statements_with};
 use crate::problem::Problem;
 
 const BATCH_ROWS: usize = 10;
@@ -27,7 +27,10 @@ pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
         table => format!("default.{table}"),
     };
     let (services, caller) = (visit.api.services(), &visit.caller);
-    let privileges = services.privileges.privileges_on_object(caller, &name).await?;
+    let privileges = services
+        .privileges
+        .privileges_on_object(caller, &name)
+        .await?;
     let name = privileges.object.object();
     let users = match privileges.object.kind() {
         ObjectKind::Table => Some(services.statements.table_users(caller, &name).await?),

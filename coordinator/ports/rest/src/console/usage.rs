@@ -7,7 +7,7 @@ use axum::response::Response;
 use chrono::{Datelike as _, Days, Months, NaiveDate};
 use libra_api::readable_bytes;
 use libra_proto::registry::Usage;
-use libra_service::{DailyUsage, Grouping, CacheSummary};
+use libra_service::{CacheSummary, DailyUsage, Grouping};
 use libra_storage::history::{NamedUsage, UsageBy};
 use maud::{Markup, html};
 

@@ -114,7 +114,9 @@ impl RequestCredentials {
         let operation = self.operation.as_str();
         if let Some(problem) = &self.foreign_page {
             let error = problem.error().clone();
-            return api.middleware().no_access(operation, self.peer.address, error);
+            return api
+                .middleware()
+                .no_access(operation, self.peer.address, error);
         }
         let certificate = authorization.is_none().then(|| self.peer.user());
         let credentials = Credentials {
@@ -130,7 +132,9 @@ impl RequestCredentials {
     /// Records a refused login in the audit log.
     pub(crate) fn record_refusal(&self, api: &Api, error: &ServiceError) {
         let (operation, address) = (&*self.operation, self.peer.address);
-        let access = api.middleware().no_access(operation, address, error.clone());
+        let access = api
+            .middleware()
+            .no_access(operation, address, error.clone());
         access.record_error(error);
     }
 }

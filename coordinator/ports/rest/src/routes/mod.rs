@@ -11,9 +11,9 @@ pub(crate) mod me;
 pub(crate) mod message;
 pub(crate) mod pools;
 pub(crate) mod present;
+pub(crate) mod privileges;
 pub(crate) mod profile;
 pub(crate) mod result;
-pub(crate) mod privileges;
 pub(crate) mod server_groups;
 pub(crate) mod sessions;
 pub(crate) mod settings;
@@ -81,7 +81,11 @@ pub(crate) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(groups::list))
         .routes(routes!(groups::get))
         .routes(routes!(groups::add, groups::remove))
-        .routes(routes!(privileges::list, privileges::grant, privileges::revoke))
+        .routes(routes!(
+            privileges::list,
+            privileges::grant,
+            privileges::revoke
+        ))
         .routes(routes!(privileges::reasons))
         .routes(routes!(privileges::policies))
         .routes(routes!(settings::list, settings::change))

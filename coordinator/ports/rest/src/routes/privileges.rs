@@ -183,8 +183,16 @@ async fn change(
     request: PrivilegeRequest,
     change: GrantChange,
 ) -> Result<GrantOutcome, Problem> {
-    let grants = parse_grants(&request.privilege, &request.object, &request.to, Naming::Full)?;
+    let grants = parse_grants(
+        &request.privilege,
+        &request.object,
+        &request.to,
+        Naming::Full,
+    )?;
     let caller = head.caller(api);
-    let changing = api.services().privileges.change_privileges(&caller, grants, change);
+    let changing = api
+        .services()
+        .privileges
+        .change_privileges(&caller, grants, change);
     Ok(changing.await?)
 }

@@ -3,7 +3,7 @@
 use axum::extract::State;
 use axum::response::Response;
 use libra_api::ReassignOwnedRequest;
-use libra_proto::admin::{ChangeUserResponse, ReassignOwnedResponse, ListUsersResponse, User};
+use libra_proto::admin::{ChangeUserResponse, ListUsersResponse, ReassignOwnedResponse, User};
 
 use super::message::respond;
 use super::{Head, NoQuery};

@@ -7,7 +7,7 @@ use arrow_flight::{Action, FlightData, FlightDescriptor, FlightInfo, Ticket};
 use prost::Message;
 
 use super::rows::{CANCEL, KNOWN, READ_RESULT, RUN};
-use super::{Port, Request, Permissions, Row};
+use super::{Permissions, Port, Request, Row};
 
 /// The methods of the protocol.
 const METHODS: [&str; 10] = [
@@ -181,5 +181,10 @@ fn action(kind: &str, body: Vec<u8>, permissions: Permissions) -> Row {
 fn sql_action<T: ProstMessageExt>(kind: &str, request: &T, permissions: Permissions) -> Row {
     let body = request.as_any().encode_to_vec();
     let message = Action::new(kind, body);
-    row("DoAction", &name::<T>(), message.encode_to_vec(), permissions)
+    row(
+        "DoAction",
+        &name::<T>(),
+        message.encode_to_vec(),
+        permissions,
+    )
 }

@@ -9,7 +9,7 @@ use libra_proto::spark::{
 use prost::Message;
 
 use super::callers::{CLIENT_OPERATION, CLIENT_SESSION, World};
-use super::{Port, Request, Permissions, Row, flight, thrift};
+use super::{Permissions, Port, Request, Row, flight, thrift};
 use crate::support::execute_request;
 
 //                         nobody, guesser, expired, revoked, viewer, bob, alice, admin, node

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result};
 
 use super::rows::RUN;
-use super::{Request, Permissions, Row};
+use super::{Permissions, Request, Row};
 
 /// Uses Alice's session, or a statement in it. Only she and administrators find them.
 const SESSION: Permissions = "????00++?";

@@ -5,7 +5,7 @@ use libra_proto::registry::{OpenSession, PoolRecord, ResetSession, SchedulingMod
 use libra_proto::types::SessionId;
 use libra_tests::dice::{Dice, seed};
 use libra_whitebox::sandbox::{
-    MemoryRegistry, cancel, orphan_stopped, finish, open_session, pool, put_pool, settings, submit,
+    MemoryRegistry, cancel, finish, open_session, orphan_stopped, pool, put_pool, settings, submit,
 };
 use tokio::task::yield_now;
 

@@ -17,7 +17,9 @@ use crate::world::{NODES, World};
 
 const CLIENTS: usize = 7;
 
-pub(crate) async fn server_groups_scale_within_their_limits_under_random_load_and_faults(world: World) -> Result<()> {
+pub(crate) async fn server_groups_scale_within_their_limits_under_random_load_and_faults(
+    world: World,
+) -> Result<()> {
     let groups = Groups::start(world).await?;
     watched(&groups, Box::pin(script(&groups))).await
 }
@@ -135,7 +137,9 @@ impl Day<'_> {
     async fn hinder_starts(&self) -> Result<()> {
         let world = &self.groups.world;
         let set = |capacity, starts_fail| {
-            world.tell(format!("capacity: {capacity:?}, starts fail: {starts_fail}"));
+            world.tell(format!(
+                "capacity: {capacity:?}, starts fail: {starts_fail}"
+            ));
             let mut cluster = world.cluster().lock();
             (cluster.capacity, cluster.starts_fail) = (capacity, starts_fail);
         };

@@ -1,0 +1,92 @@
+//! Health of the node and its components.
+
+pub(crate) mod kerberos;
+pub(crate) mod probes;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+
+use libra_proto::registry::{NodeRecord, NodeState};
+use serde_json::Value;
+
+use crate::{BackgroundService, Caller, ClusterService};
+
+/// Health of one component of the node.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct ComponentHealth {
+    pub up: bool,
+    /// Further values that `/actuator/health` shows.
+    pub details: BTreeMap<String, Value>,
+}
+
+impl ComponentHealth {
+    /// Adds a value that `/actuator/health` shows.
+    pub fn with(mut self, name: &str, value: impl Into<Value>) -> Self {
+        self.details.insert(name.to_owned(), value.into());
+        self
+    }
+}
+
+/// A component that `/actuator/health` shows.
+pub trait HealthProbe: Send + Sync + 'static {
+    /// Name of the component in the response (`spark`, `disk`).
+    fn name(&self) -> &'static str;
+    /// Returns the health without waiting. Slow checks run in the background. `None` if there is no such component.
+    fn check(&self) -> Option<ComponentHealth>;
+}
+
+/// Health of all components, by name.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Health {
+    pub components: BTreeMap<&'static str, ComponentHealth>,
+}
+
+impl Health {
+    /// Whether all components are up.
+    pub fn up(&self) -> bool {
+        self.components.values().all(|component| component.up)
+    }
+}
+
+impl ClusterService {
+    /// Health of the node's components, without waiting.
+    pub fn health(&self) -> Health {
+        let mut components = BTreeMap::from([("raft", self.raft_health())]);
+        for probe in &self.probes {
+            components.extend(probe.check().map(|it| (probe.name(), it)));
+        }
+        components.extend(self.core.audit_health().map(|it| ("audit", it)));
+        Health { components }
+    }
+
+    /// Whether load balancers should send requests to this node. A ready node reaches a leader, is up to date, is
+    /// registered, is not drained, and accepts statements. Spark's state does not matter. The error says why the node
+    /// is not ready.
+    pub async fn ready(&self, caller: &Caller) -> Result<(), &'static str> {
+        if self.core.refuse_while_draining().is_err() {
+            return Err("the node is shutting down");
+        }
+        let node_id = self.core.options().node_id;
+        let read = self.core.catch_up(caller).await;
+        read.map_err(|_| "no leader answers")?;
+        // After a restart the registry looks complete, but the node's file may still change it.
+        if !self.has_started.load(Ordering::Acquire) {
+            return Err("the node is starting");
+        }
+        match self
+            .core
+            .view(|registry| registry.node(node_id).map(NodeRecord::state))
+        {
+            None => Err("the node is not registered"),
+            Some(NodeState::Draining) => Err("the node is drained"),
+            Some(_) => Ok(()),
+        }
+    }
+}
+
+impl BackgroundService {
+    /// Records that the node is registered, and that the registry has what its file adds. Before that, it is not ready.
+    pub fn mark_started(&self) {
+        self.cluster.has_started.store(true, Ordering::Release);
+    }
+}

@@ -1,0 +1,366 @@
+//! Use cases: Spark takes the locks of tables, and operators list and free them.
+
+use std::collections::BTreeSet;
+
+use libra_proto::admin::{LockState, TableLock, WaitReason, WaitingFor};
+use libra_proto::registry::{
+    FreeLocks, Lock, LockOwner, NoteWriter, RecordTermination, StatementRecord, SyncLocks, command,
+};
+use libra_proto::types::{AbandonedCommit, JobId, LOCK_TIMEOUT, LockAnswer, LockReport};
+use libra_raft::registry::Registry;
+use serde_json::json;
+use tokio::time::Instant;
+
+use crate::{BackgroundService, Caller, ServerService, ServiceError};
+
+/// The registry keeps the names of changed directories for a long time.
+const MAX_DIRECTORY_BYTES: usize = 512;
+/// Minimum time between two commits that only renew the locks of checkpoints, in ms.
+const MIN_RENEWAL_MS: u64 = 2_000;
+
+impl ServerService {
+    /// Commits the locks of a report. The answer has all changes that were committed before the report was made.
+    /// `owner` says which process has sent it.
+    pub(crate) async fn sync_locks(
+        &self,
+        caller: &Caller,
+        owner: LockOwner,
+        report: &LockReport,
+    ) -> Result<LockAnswer, ServiceError> {
+        self.core.read_index(caller).await?;
+        let now_ms = self.core.now_ms();
+        // Readers only ask for versions, and waiters repeat their reports. Neither needs a commit.
+        let has_news = self
+            .core
+            .view(|registry| match registry.lock_owner(&owner.process) {
+                Some(known) if known.sequence >= report.sequence => false,
+                _ if !report.writes.is_empty() => true,
+                Some(known) if only_repeats_checkpoints(known, report, now_ms) => false,
+                known => !report.locks.is_empty() || known.is_some_and(|it| !it.locks.is_empty()),
+            });
+        let process = owner.process.clone();
+        if has_news {
+            let owner = Some(LockOwner {
+                sequence: report.sequence,
+                locks: report.locks.iter().map(with_short_directories).collect(),
+                ..owner
+            });
+            self.core
+                .propose(
+                    caller,
+                    command::Kind::SyncLocks(SyncLocks {
+                        owner,
+                        writes: report.writes.clone(),
+                    }),
+                )
+                .await?;
+        }
+        let answer = self
+            .core
+            .view(|registry| registry.lock_answer(&process, report));
+        let answer =
+            answer.ok_or_else(|| ServiceError::internal("the registry has no locks yet"))?;
+        Ok(LockAnswer {
+            abandoned: self.abandoned_commits(&process),
+            ..answer
+        })
+    }
+
+    /// The commits of other processes that are silent, or whose port is closed. A closed port confirms no termination, and
+    /// frees no lock. But it is reason enough to keep queries from half of a table.
+    fn abandoned_commits(&self, asking_process: &str) -> Vec<AbandonedCommit> {
+        let (now_ms, refusing) = (self.core.now_ms(), self.core.options().servers.refusing());
+        self.core.view(|registry| {
+            let others = registry
+                .lock_owners()
+                .filter(|it| it.process != asking_process);
+            let lost = others.filter(|it| is_silent(it, now_ms) || refusing.contains(&it.server));
+            lost.flat_map(|it| registry.open_commits(it)).collect()
+        })
+    }
+
+    /// Says which locks of a server stay although it is removed. `None` if none has a commit grant.
+    pub(crate) fn warning_about_locks(&self, server: &str) -> Option<String> {
+        let names: BTreeSet<String> = self.core.view(|registry| {
+            let held = registry
+                .locks()
+                .filter(|(owner, lock)| owner.server == server && lock.has_grant);
+            held.map(|(_, lock)| lock.name.clone())
+                .filter(|it| !it.is_empty())
+                .collect()
+        });
+        (!names.is_empty()).then(|| {
+            format!(
+                "{server} still locks {} for a commit or a streaming query. If its process has ended, release the \
+                 locks: libra admin locks release {server}",
+                Vec::from_iter(names).join(", ")
+            )
+        })
+    }
+
+    /// All locks with a name in this node's copy of the registry, the oldest first.
+    fn locks_here(&self) -> Vec<TableLock> {
+        // Without a leader no owner can renew its locks, so silence says nothing about it.
+        let now_ms = self.core.leader().map(|_| self.core.now_ms());
+        self.core.view(|registry| {
+            let mut locks: Vec<_> = registry.locks().collect();
+            locks.retain(|(_, lock)| !lock.name.is_empty());
+            locks.sort_by_key(|(_, lock)| lock.ticket);
+            let shown = |(owner, lock)| shown(registry, owner, lock, now_ms);
+            locks.into_iter().map(shown).collect()
+        })
+    }
+
+    /// Returns all locks of tables, the oldest first.
+    ///
+    /// # Errors
+    /// When the caller is neither an admin nor a viewer, or there is no leader.
+    pub async fn locks(&self, caller: &Caller) -> Result<Vec<TableLock>, ServiceError> {
+        caller.may_observe()?;
+        self.core.catch_up(caller).await?;
+        Ok(self.locks_here())
+    }
+
+    /// Takes the caller's word that a server or a batch has died. Returns whether it had locks, grants or lost writers.
+    ///
+    /// # Errors
+    /// When the process still renews its locks, the caller is no admin, or there is no leader.
+    pub async fn release_locks(&self, caller: &Caller, server: &str) -> Result<bool, ServiceError> {
+        caller.may_administer()?;
+        self.core.read_index(caller).await?;
+        let now_ms = self.core.now_ms();
+        let (silent, alive): (Vec<_>, Vec<_>) = self.core.view(|registry| {
+            let is_awaited = |owner: &LockOwner| {
+                let mut lost = registry.lost_writes().filter_map(|it| it.lost_write());
+                !owner.locks.is_empty() || lost.any(|it| it.process == owner.process)
+            };
+            let owners = registry
+                .lock_owners()
+                .filter(|it| it.server == server && it.termination.is_none() && is_awaited(it));
+            owners.cloned().partition(|it| is_silent(it, now_ms))
+        });
+        if silent.is_empty() && !alive.is_empty() {
+            let allowed = format!(
+                "a server that has not renewed its locks for {LOCK_TIMEOUT:?}. This server renewed its locks recently \
+                 and may still write"
+            );
+            return Err(ServiceError::invalid("owner", server, allowed));
+        }
+        for owner in &silent {
+            self.core
+                .propose(
+                    caller,
+                    termination_command(owner, "an operator has confirmed it"),
+                )
+                .await?;
+            let names = owner
+                .locks
+                .iter()
+                .map(|it| &it.name)
+                .filter(|it| !it.is_empty());
+            let fields = [
+                ("owner", json!(server)),
+                ("locks", json!(Vec::from_iter(names))),
+            ];
+            self.core.audit_action(caller, "locks-released", fields);
+        }
+        let has_writer = self.core.view(|it| it.has_detached_writer(server));
+        if has_writer {
+            let end = NoteWriter {
+                owner: server.to_owned(),
+                for_ms: 0,
+            };
+            self.core
+                .propose(caller, command::Kind::NoteWriter(end))
+                .await?;
+            self.core
+                .audit_action(caller, "writer-released", [("owner", json!(server))]);
+        }
+        Ok(has_writer || !silent.is_empty())
+    }
+}
+
+impl BackgroundService {
+    /// All locks of tables, from this node's copy of the registry.
+    pub fn locks_here(&self) -> Vec<TableLock> {
+        self.servers.locks_here()
+    }
+
+    /// Commits the locks that a Spark server has reported, and returns the answer for it.
+    ///
+    /// # Errors
+    /// When there is no leader.
+    pub(crate) async fn sync_locks(
+        &self,
+        owner: LockOwner,
+        report: &LockReport,
+    ) -> Result<LockAnswer, ServiceError> {
+        let caller = self.caller(Instant::now());
+        self.servers.sync_locks(&caller, owner, report).await
+    }
+
+    /// Records the confirmed termination of a process. That frees its locks.
+    ///
+    /// # Errors
+    /// When there is no leader.
+    pub async fn record_termination(
+        &self,
+        owner: &LockOwner,
+        evidence: &str,
+    ) -> Result<(), ServiceError> {
+        let caller = self.caller(Instant::now());
+        self.propose(&caller, termination_command(owner, evidence))
+            .await?;
+        tracing::info!(owner = owner.server, evidence, "a Spark process is dead");
+        self.warn_of_lost_locks(owner, true);
+        Ok(())
+    }
+
+    /// Frees the locks of a process that has ended. With `silent_since`, those with a commit grant stay, unless `owner` is dead.
+    ///
+    /// # Errors
+    /// When there is no leader.
+    pub(crate) async fn free_locks(
+        &self,
+        owner: &LockOwner,
+        silent_since: Option<u64>,
+    ) -> Result<(), ServiceError> {
+        let caller = self.caller(Instant::now());
+        self.propose(&caller, free_command(owner, silent_since))
+            .await?;
+        self.warn_of_lost_locks(owner, silent_since.is_none());
+        Ok(())
+    }
+
+    fn warn_of_lost_locks(&self, owner: &LockOwner, has_ended: bool) {
+        if !owner.locks.is_empty() {
+            let commits = self.view(|registry| registry.open_commits(owner));
+            let names = commits
+                .into_iter()
+                .filter(|_| has_ended)
+                .flat_map(|it| it.names);
+            let incomplete_tables = Vec::from_iter(names).join(", ");
+            tracing::warn!(
+                owner = owner.server,
+                has_ended,
+                incomplete_tables,
+                "Spark has lost locks of tables"
+            );
+        }
+    }
+}
+
+/// Whether the report has only locks of checkpoints, which were just renewed. They last for months, and each query of
+/// their server would otherwise cost a commit.
+fn only_repeats_checkpoints(known: &LockOwner, report: &LockReport, now_ms: u64) -> bool {
+    let tickets = known.locks.iter().map(|it| it.ticket);
+    now_ms.saturating_sub(known.heard_at_ms) < MIN_RENEWAL_MS
+        && known
+            .locks
+            .iter()
+            .all(|it| it.is_of_checkpoint() && it.has_grant)
+        && tickets.eq(report.locks.iter().map(|it| it.ticket))
+}
+
+/// Replaces each changed directory with a long name by one above it. The new version of that directory covers it.
+fn with_short_directories(lock: &Lock) -> Lock {
+    let mut lock = lock.clone();
+    for directory in &mut lock.changes {
+        let slash = directory
+            .bytes()
+            .take(MAX_DIRECTORY_BYTES)
+            .rposition(|it| it == b'/');
+        directory.truncate(slash.map_or(0, |it| it + 1));
+    }
+    lock
+}
+
+fn free_command(owner: &LockOwner, silent_since: Option<u64>) -> command::Kind {
+    let process = owner.process.clone();
+    command::Kind::FreeLocks(FreeLocks {
+        process,
+        silent_since,
+        have_requests_ended: owner.termination.is_some(),
+    })
+}
+
+fn termination_command(owner: &LockOwner, evidence: &str) -> command::Kind {
+    command::Kind::RecordTermination(RecordTermination {
+        process: owner.process.clone(),
+        evidence: evidence.to_owned(),
+    })
+}
+
+fn is_silent(owner: &LockOwner, now_ms: u64) -> bool {
+    u128::from(now_ms.saturating_sub(owner.heard_at_ms)) > LOCK_TIMEOUT.as_millis()
+}
+
+fn shown(registry: &Registry, owner: &LockOwner, lock: &Lock, now_ms: Option<u64>) -> TableLock {
+    let state = match registry.locks_before(lock).next() {
+        Some(_) => LockState::Waiting,
+        None if lock.has_grant && lock.is_of_checkpoint() => LockState::Streaming,
+        None if lock.has_grant => LockState::Granted,
+        None => LockState::Held,
+    };
+    let job = (lock.job != 0).then_some(JobId(lock.job));
+    TableLock {
+        name: lock.name.clone(),
+        exclusive: lock.is_exclusive,
+        state: state.into(),
+        owner: owner.server.clone(),
+        job_id: job.as_ref().map(JobId::to_string).unwrap_or_default(),
+        owner_is_silent: owner.termination.is_none()
+            && now_ms.is_some_and(|now_ms| is_silent(owner, now_ms)),
+        requested_at_ms: lock.requested_at_ms,
+        owner_location: owner.location.clone(),
+    }
+}
+
+/// What a statement waits for whose server was lost during its commit. `None` for all other statements.
+pub(crate) fn waiting_for_recovery(
+    registry: &Registry,
+    statement: &StatementRecord,
+) -> Option<WaitingFor> {
+    let write = statement.lost_write().filter(|it| it.has_grant)?;
+    let LockOwner {
+        server,
+        termination,
+        ..
+    } = registry.lock_owner(&write.process)?;
+    let message = match termination {
+        Some(termination) => format!(
+            "{server} is dead ({}). Libra is checking in the table's log whether the write was committed",
+            termination.evidence
+        ),
+        None => format!(
+            "{server} may still commit this write. If its process has ended, an operator can release its locks: libra \
+             admin locks release {server}"
+        ),
+    };
+    Some(WaitingFor {
+        reason: WaitReason::Recovery.into(),
+        message,
+        ..WaitingFor::default()
+    })
+}
+
+/// Says which server or batch has the lock that an operation waits for. Empty if it waits for none in the registry.
+pub(crate) fn describe_wait(registry: &Registry, operation: &str) -> String {
+    let own = registry.locks().filter(|(_, it)| it.operation == operation);
+    let before = own.flat_map(|(_, lock)| registry.locks_before(lock));
+    match before.min_by_key(|(_, lock)| lock.ticket) {
+        None => String::new(),
+        Some((owner, _)) if owner.termination.is_some() => {
+            format!(
+                "{} died during a commit. Its lock is released when the outcome is known",
+                owner.server
+            )
+        }
+        // The waiter renews its own lock, so the clock of the registry moves.
+        Some((owner, _)) if is_silent(owner, registry.clock_ms()) => format!(
+            "{} has the lock and does not answer. Ask an operator to run: libra admin doctor",
+            owner.server
+        ),
+        Some((owner, _)) => format!("{} has the lock", owner.server),
+    }
+}
