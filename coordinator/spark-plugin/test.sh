@@ -5,8 +5,8 @@
 #   coordinator/spark-plugin/test.sh 4.2 [PACKAGE or CLASS]...
 #
 # With a version from the file spark-versions, it builds the jar as a release does, and tests it on the newest patch
-# release. Packages and classes are named below org.libra.spark: `compat`, `privileges.GrantsTest`. Default: all.
-# `privileges.GrantsTest#NAME` selects one method. Do not mix that with packages or whole classes.
+# release. Packages and classes are named below org.libra.spark: `compat`, `write.WriteAttemptTest`. Default: all.
+# `write.WriteAttemptTest#NAME` selects one method. Do not mix that with packages or whole classes.
 # With --lake as the first argument, it runs the tests that need Delta Lake and Iceberg, which are for Spark 4.1.
 # Without a version, LIBRA_TEST_PLUGIN can name a jar that is already built for SPARK_HOME.
 # With LIBRA_TEST_TIER=short, ResultKeyTest tries fewer examples. PrivilegeClockTest judges time only with `long`.
@@ -64,4 +64,4 @@ memory="-Xms1g -XX:MetaspaceSize=256m -XX:ReservedCodeCacheSize=240m"
 "${bin}java" -XX:TieredStopAtLevel=1 -XX:+UseSerialGC $memory $opened -Dlibra.examples="$here/../../proto/plugin" \
   -cp "$here/src/test/resources:$class_path$lake" org.junit.platform.console.ConsoleLauncher \
   execute ${selected:---select-package org.libra.spark} $tags --fail-if-no-tests --details summary --disable-banner
-[ -n "${LIBRA_TEST_LAKE:-}" ] || echo "Not checked without tests/lake.sh: the commands of Delta Lake and Iceberg, in CommandPrivilegesTest"
+[ -n "${LIBRA_TEST_LAKE:-}" ] || echo "Not checked without tests/lake.sh: the commands of Delta Lake and Iceberg, in CommandTableTest"

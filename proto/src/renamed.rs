@@ -153,7 +153,7 @@ mod tests {
     #[test]
     fn the_plug_in_refuses_the_same_old_keys() {
         let source = include_str!(
-            "../../coordinator/spark-plugin/src/main/java/org/libra/spark/settings/RenamedSettings.java"
+            "../../coordinator/spark-plugin/src/main/java/org/libra/spark/session/settings/RenamedSettings.java"
         );
         for (old, new) in SPARK_KEYS {
             assert!(source.contains(&format!("{old:?}, {new:?}")), "{old}");

@@ -3,7 +3,8 @@
 Reads the paths in the code outside tests, and follows `pub use` to the file that has the item. Imports from a module's
 own parents or children do not count.
 
-Also fails if a package of the plug-in is too large, or if it uses reflection outside of its package `compat`.
+Also fails if the plug-in has too many top packages, a package that is too large or has no `package-info.java`, reflection
+outside of its package `compat`, or too many files that name the class of an INSERT.
 """
 
 import collections
@@ -19,6 +20,9 @@ PATH = re.compile(r"\b(?:crate|super)(?:::\w+)+")
 TESTS = re.compile(r"\n#\[cfg\((?:all\()?test[^\n]*\]\n(?:#\[.*\n)*mod \w+ \{")
 PLUGIN = ROOT / "coordinator/spark-plugin/src/main/java/org/libra/spark"
 MAX_JAVA_FILES = 20
+MAX_TOP_PACKAGES = 10
+MAX_FILES_PER_INSERT = 4
+INSERT_CLASS = re.compile(r"\bInsertInto\w+")
 JAVA_COMMENT_OR_STRING = re.compile(r'""".*?"""|"(?:\\.|[^"\\\n])*"|\'(?:\\.|[^\'\\])\'|/\*.*?\*/|//[^\n]*', re.S)
 JAVA_CLASS = re.compile(r"\borg\.libra\.spark((?:\.[a-z]\w*)*)\.[A-Z]")
 REFLECTION = re.compile(r"\b(?:java\.lang\.reflect|Class\.forName|StackWalker|getStackTrace|getMethod\(|getDeclared\w+)")
@@ -121,8 +125,25 @@ def package_imports(code):
     return causes
 
 
+def insert_faults():
+    """The table of commands says what an INSERT writes. Resources, strings and comments count too."""
+    files = collections.defaultdict(list)
+    for path in sorted((ROOT / "coordinator/spark-plugin/src/main").rglob("*.*")):
+        for name in set(INSERT_CLASS.findall(path.read_text(encoding="utf-8"))):
+            files[name].append(path.name)
+    for name, names in files.items():
+        if len(names) > MAX_FILES_PER_INSERT:
+            yield f"{name} is in {', '.join(names)}, but only {MAX_FILES_PER_INSERT} files may name it: use CommandTable"
+
+
 def plugin_faults(code):
-    for package, count in collections.Counter(path.parent for path in code).items():
+    packages = {package for path in code for package in path.parents}
+    if (count := sum(len(package.parts) == 1 for package in packages)) > MAX_TOP_PACKAGES:
+        yield f"{PLUGIN}: {count} top packages, but it may have {MAX_TOP_PACKAGES}"
+    for package in sorted(packages):
+        if package / "package-info.java" not in code:
+            yield f"{PLUGIN / package}: has no package-info.java"
+    for package, count in collections.Counter(path.parent for path in code if path.stem != "package-info").items():
         if count > MAX_JAVA_FILES:
             yield f"{PLUGIN / package}: {count} files, but a package may have {MAX_JAVA_FILES}"
     for path, text in code.items():
@@ -163,7 +184,7 @@ def main():
         print(f"{crate}/src: a circle of imports:", *circle, sep="\n  ")
     if not bad:
         print("no circle of imports")
-    faults = list(plugin_faults(code))
+    faults = [*plugin_faults(code), *insert_faults()]
     for fault in faults:
         print(fault)
     return 1 if bad or faults else 0

@@ -27,7 +27,9 @@ def sources():
     """The shipped code of each Rust crate and each Java file, by path."""
     crates = tomllib.loads((ROOT / "Cargo.toml").read_text(encoding="utf-8"))["workspace"]["members"]
     code = {crate: shipped(ROOT / crate / "src") for crate in crates if not crate.startswith("tests")}
-    return code | {path.name: path.read_text(encoding="utf-8") for path in JAVA.rglob("*.java")}
+    # RenamedSettings has the old keys only to refuse them.
+    java = [path for path in JAVA.rglob("*.java") if path.stem != "RenamedSettings"]
+    return code | {path.name: path.read_text(encoding="utf-8") for path in java}
 
 
 def rows(page, name):

@@ -52,7 +52,7 @@ def rust_tests():
 
 
 def java_tests():
-    """Yields stage, name and arguments. Names have the form `privileges.GrantsTest` or `privileges.GrantsTest#method`."""
+    """Yields stage, name and arguments. Names have the form `compat.NamesTest` or `compat.NamesTest#method`."""
     for file in JAVA.rglob("*Test.java"):
         text, name = file.read_text(encoding="utf-8"), ".".join(file.relative_to(JAVA).with_suffix("").parts)
         stage = "catalogs" if name == "CatalogServersTest" else "plugin-lake" if "\n@NeedsLake" in text else "plugin"

@@ -6,8 +6,9 @@
 use super::launch::matches;
 
 /// The head of this file explains its format.
-const RULES: &str =
-    include_str!("../../spark-plugin/src/main/resources/org/libra/spark/settings/rules.txt");
+const RULES: &str = include_str!(
+    "../../spark-plugin/src/main/resources/org/libra/spark/session/settings/rules.txt"
+);
 
 /// Why a setting is locked; `None` if it is not. The reason completes the phrase "the setting, which …".
 pub fn why_locked(key: &str) -> Option<&'static str> {

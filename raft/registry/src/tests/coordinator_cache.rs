@@ -1,4 +1,19 @@
-//! Hits without Spark. The numbers are those of the attacks in `ARCHITECTURE.md`.
+//! Hits without Spark. Tests here and on real Spark name these attacks by number:
+//!
+//! | | way to a wrong answer | rule |
+//! |---|---|---|
+//! | 1, 2 | partitions come after the commit; Delta and Iceberg have no directory versions | revisions rise at the statement's end |
+//! | 3 | a partition in another directory; a wildcard | no entry. A commit that announces another directory widens its writer |
+//! | 4–6, 11 | batches, DDL, scripts, an analysis that writes, `reassign-owned` | writers of everything |
+//! | 7, 8 | a write is visible before its end, or overlaps the confirming query | running writers block; the version is from `Submit` |
+//! | 9, 10 | a lost server or a catalog writes late | the writer stays, *detached* |
+//! | 12 | an outside writer | `tables.writers` and `maxStalenessSeconds` |
+//! | 13, 22, 26 | no plug-in, an embedded catalog, other settings | the session's `environment` must be equal and not empty |
+//! | 14–16 | the analysis reads a clock or a hidden table; midnight | the plug-in checks all texts; entries expire |
+//! | 17–20 | the session's state differs, changes meanwhile, or is not known | it is in the cache key; in doubt there is no key |
+//! | 21, 28, 29 | Livy's order; a lost file; a paused or forbidden pool | checked first |
+//! | 23–25, 27 | `REVOKE`; another token of the user; a snapshot; a restore | revisions are replicated, access is in the cache key, a restore clears all entries |
+//! | 30 | a flood of hits | hits have limits of their own |
 
 use libra_proto::registry::StatementState::{Failed, Succeeded};
 use libra_proto::registry::TableWriters;

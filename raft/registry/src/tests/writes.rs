@@ -1,4 +1,19 @@
-//! The gate, confirmed termination, and the recovery of writes. The numbers are those of the attacks in `ARCHITECTURE.md`.
+//! The gate, confirmed termination, and the recovery of writes. Tests here and on real Spark name these attacks by number:
+//!
+//! | | what happens | rule |
+//! |---|---|---|
+//! | 1 | death after the commit, before the response | the grant stays on the statement |
+//! | 2–4 | the old attempt asks during or after the move, with the same operation id | only the current Spark session gets a grant |
+//! | 5–7 | a write that never asks; a script; user code | they are not guarded |
+//! | 8 | `USE` has run meanwhile | the session's state must be unchanged |
+//! | 9 | a cancel, then death | the look-up decides |
+//! | 10, 11 | the second server dies, or the coordinator with the request | `LIBRA_SERVER_LOST` |
+//! | 12, 13 | Delta retries with the next version; a compaction follows | each try has a receipt, and the first success keeps it |
+//! | 14 | Delta's CTAS has no catalog entry | unknown |
+//! | 15 | a dead server's request lands late | the barrier comes before the last look-up |
+//! | 16 | the history has expired, or the table was replaced | unknown |
+//! | 17 | a MERGE is found | it succeeds without row counts |
+//! | 18, 19 | a JVM closes its port and commits; another writer comes before the look-up | the lock needs confirmed termination, and then passes to the recovery |
 
 use libra_proto::registry::TableWriters;
 use libra_proto::registry::command::Kind;

@@ -38,7 +38,7 @@ const FAULTS: [Fault; 4] = [
         found_by: Check::Reads,
         shown_with: "cache",
         edits: &[[
-            "tables/RefreshStaleCacheEntries.java",
+            "cache/tables/RefreshStaleCacheEntries.java",
             "cache.isEmpty() || isRebuilding()",
             "cache != null || isRebuilding()",
         ]],
@@ -65,7 +65,7 @@ const FAULTS: [Fault; 4] = [
         found_by: Check::ResultCache,
         shown_with: "program.",
         edits: &[[
-            "cache/TableStates.java",
+            "cache/results/TableStates.java",
             "return files;",
             "return Set.of();",
         ]],

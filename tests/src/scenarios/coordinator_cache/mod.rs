@@ -36,15 +36,15 @@ const SAFETIES: [(&str, u32); 5] = [
 const EDITS: [(Edit, u32); 4] = [
     (
         [
-            "tables/WriteScope.java",
-            "return directoryOf((LogicalPlan) write.table());",
-            "return new Path(\"file:/unread\");",
+            "write/WriteScope.java",
+            "directoryOf(relation);",
+            "command.nodeName().matches(\"AppendData|.*Overwrite.*\") ? new Path(\"file:/unread\") : directoryOf(relation);",
         ],
         2,
     ),
     (
         [
-            "cache/CoordinatorCacheCheck.java",
+            "cache/results/CoordinatorCacheCheck.java",
             "\"a partition lies outside of its table's directory\"",
             "\"\"",
         ],
@@ -52,7 +52,7 @@ const EDITS: [(Edit, u32); 4] = [
     ),
     (
         [
-            "cache/CoordinatorCacheCheck.java",
+            "cache/results/CoordinatorCacheCheck.java",
             "\"it may read a clock\"",
             "\"\"",
         ],
@@ -60,7 +60,7 @@ const EDITS: [(Edit, u32); 4] = [
     ),
     (
         [
-            "cache/CoordinatorCacheCheck.java",
+            "cache/results/CoordinatorCacheCheck.java",
             "\"it may use AS OF or IDENTIFIER\"",
             "\"\"",
         ],

@@ -42,7 +42,7 @@ SETTINGS = {
     "spark.sql.session.timeZone": ["UTC", "Pacific/Kiritimati"],
     "spark.sql.optimizer.runtime.bloomFilter.applicationSideScanSizeThreshold": ["10GB", "0"],
     "spark.sql.optimizer.dynamicPartitionPruning.reuseBroadcastOnly": ["true", "false"],
-    "spark.sql.optimizer.excludedRules": ["none", "org.libra.spark.policies.OptimizeBarriers", f"{OPTIMIZER}ColumnPruning",
+    "spark.sql.optimizer.excludedRules": ["none", "org.libra.spark.authorization.policies.rules.OptimizeBarriers", f"{OPTIMIZER}ColumnPruning",
                                           f"{OPTIMIZER}CollapseProject", f"{OPTIMIZER}PushDownPredicates"],
 }
 counts, differences, counting = collections.Counter(), [], threading.Lock()

@@ -20,7 +20,7 @@ use crate::harness::{
 use crate::report::Report;
 
 const WITHOUT_BARRIER: Edit = [
-    "policies/ApplyPolicies.java",
+    "authorization/policies/rules/ApplyPolicies.java",
     "return barrier(tableOf(relation).orElseThrow(), policies, rows, visible);",
     "return rows;",
 ];

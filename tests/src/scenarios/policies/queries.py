@@ -44,7 +44,7 @@ SQL = {
     "error in a subquery": "SELECT id FROM range(9) r WHERE EXISTS (SELECT 1 FROM $.pay p WHERE CAST(note AS BIGINT) = r.id)",
     "error under a limit": "SELECT id FROM (SELECT * FROM $.pay LIMIT 2147483647) WHERE CAST(note AS INT) > 0",
     "error of a visible row": "SELECT id FROM $.pay WHERE CAST(ssn AS INT) > 0",
-    "rules off": "SET spark.sql.optimizer.excludedRules = org.libra.spark.policies.OptimizeBarriers;; SELECT * FROM $.pay WHERE id > 0",
+    "rules off": "SET spark.sql.optimizer.excludedRules = org.libra.spark.authorization.policies.rules.OptimizeBarriers;; SELECT * FROM $.pay WHERE id > 0",
     "new analyser": "SET spark.sql.analyzer.singlePassResolver.enabledTentatively = true;; SELECT id, ssn FROM $.pay",
     "V2 reader": "SET spark.sql.sources.useV1SourceList = csv;; SET spark.sql.parquet.aggregatePushdown = true;; SELECT max(salary), count(*) FROM $.pay",
     "shadow a function": "CREATE OR REPLACE TEMPORARY FUNCTION md5() RETURNS STRING RETURN 1;; SELECT ssn FROM $.pay",

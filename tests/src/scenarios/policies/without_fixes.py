@@ -17,14 +17,14 @@ from pathlib import Path
 PLUGIN = Path(__file__).resolve().parents[4] / "coordinator/spark-plugin"
 # A fault, a class, the fix in it, what replaces the fix, and a pattern that the generator's report must match.
 FAULTS = [
-    ("a view passes on what its owner cannot see", "privileges/TableUses", "users.add(owner);", "", "FROM pay_of_"),
-    ("a name moves to another column", "policies/ApplyPolicies", ".requireSameMeaning()", "", "DROP TABLE"),
-    ("an error prints a value from a mask's table", "policies/OptimizeBarriers", "&& !hasSubquery(barrier)", "", "CAST_INVALID_INPUT.*SECRET"),
-    ("a filter has the reader's time zone", "policies/PolicyExpressions", "part instanceof CurrentTimeZone", "false", "convert_timezone.*timeZone"),
-    ("a setting changes a function", "policies/ReaderSettings", "return List.copyOf(keys);", "return List.of();", "ignoreNullFields|castComplexTypes"),
+    ("a view passes on what its owner cannot see", "authorization/privileges/TableUses", "users.add(owner);", "", "FROM pay_of_"),
+    ("a name moves to another column", "authorization/policies/rules/ApplyPolicies", ".requireSameMeaning()", "", "DROP TABLE"),
+    ("an error prints a value from a mask's table", "authorization/policies/rules/OptimizeBarriers", "&& !hasSubquery(barrier)", "", "CAST_INVALID_INPUT.*SECRET"),
+    ("a filter has the reader's time zone", "authorization/policies/rules/PolicyExpressions", "part instanceof CurrentTimeZone", "false", "convert_timezone.*timeZone"),
+    ("a setting changes a function", "authorization/policies/rules/ReaderSettings", "return List.copyOf(keys);", "return List.of();", "ignoreNullFields|castComplexTypes"),
 ]
 # The check of barriers would turn a missing barrier into a refusal.
-WITHOUT_CHECK = ("policies/VerifyBarriers", "!mark.isVerified", "false")
+WITHOUT_CHECK = ("authorization/policies/rules/VerifyBarriers", "!mark.isVerified", "false")
 
 
 def patch(jar, directory, edits):

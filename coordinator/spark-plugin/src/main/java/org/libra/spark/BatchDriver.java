@@ -161,7 +161,8 @@ public final class BatchDriver {
     try {
       if (HadoopLogin.USER != null) {
         // A program that runs already has tokens, and its end must not wait for new ones.
-        new TokenRenewal(coordinators, path, name, file -> BatchProgram.writeTokens(directory, file))
+        new TokenRenewal(
+                coordinators, path, name, file -> BatchProgram.writeTokens(directory, file))
             .start(() -> isStopped || program != null);
       }
       if (program == null) {
@@ -248,7 +249,8 @@ public final class BatchDriver {
     environment.put(BatchAgent.USER_ENV_VAR, submit.conf().getOrDefault(BatchExtensions.USER, ""));
     String options =
         environment.getOrDefault(JAVA_OPTIONS, System.getenv().getOrDefault(JAVA_OPTIONS, ""));
-    environment.put(JAVA_OPTIONS, options + " " + BatchAgent.writeJar(directory.resolve("agent.jar")));
+    environment.put(
+        JAVA_OPTIONS, options + " " + BatchAgent.writeJar(directory.resolve("agent.jar")));
     synchronized (isDone) {
       // The batch may have been cancelled during the downloads. Then the program must not start.
       if (!isStopped) {

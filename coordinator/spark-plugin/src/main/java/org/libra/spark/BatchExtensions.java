@@ -1,22 +1,18 @@
 package org.libra.spark;
 
-import java.util.Optional;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkContext$;
 import org.apache.spark.sql.SparkSessionExtensions;
-import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
-import org.libra.spark.common.Hooks;
+import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.owners.RecordUserInTableFormats;
+import org.libra.spark.authorization.privileges.CheckProcedurePrivileges;
+import org.libra.spark.authorization.privileges.RequiredPrivileges;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CallStack;
-import org.libra.spark.grants.Caller;
-import org.libra.spark.grants.Grants;
 import org.libra.spark.launch.BatchListener;
-import org.libra.spark.owners.RecordUserInTableFormats;
-import org.libra.spark.privileges.CheckProcedurePrivileges;
-import org.libra.spark.privileges.RequiredPrivileges;
-import org.libra.spark.streams.StreamWatcher;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
@@ -38,28 +34,16 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
   public BoxedUnit apply(SparkSessionExtensions extensions) {
     Option<SparkContext> context = SparkContext$.MODULE$.getActive();
     if (context.isDefined()) {
-      Hooks hooks = new Hooks(extensions);
-      String user = context.get().conf().get(USER, null);
-      // Most threads inherit the user from BatchAgent, but those of Java's common pool do not.
-      // This rule comes first, because later rules evaluate current_user().
-      PlanRule setUser = PlanRule.observer(plan -> CurrentUserContext.CURRENT_USER().set(user));
-      hooks.beforeAnalysis(session -> setUser);
-      hooks.beforeExecution(session -> setUser);
-      hooks.beforeExecution(
-          session -> PlanRule.observer(plan -> recordTables(plan, session, true)));
-      hooks.beforeAnalysis(
-          session -> PlanRule.observer(plan -> recordTables(plan, session, false)));
-      StreamWatcher.install(
-          hooks,
-          (plan, session) -> recordTables(plan, session, true),
-          (plan, session) -> before -> Optional.empty(),
-          (operation, progress) -> BatchListener.recordStream(progress));
-      LibraExtensions.installForBatch(hooks, context.get());
+      LibraExtensions.installForBatch(extensions, context.get());
     }
     return BoxedUnit.UNIT;
   }
 
   /** Records the tables that a plan reads and writes, for Libra's query history. */
+  static PlanRule lineage(SparkSession session, boolean isAnalyzed) {
+    return PlanRule.observer(plan -> recordTables(plan, session, isAnalyzed));
+  }
+
   private static void recordTables(LogicalPlan plan, SparkSession session, boolean isAnalyzed) {
     try {
       RequiredPrivileges needs = new RequiredPrivileges(session, Grants.current());

@@ -12,31 +12,30 @@ import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.InterruptRequest;
 import org.apache.spark.sql.internal.SQLConf;
-import org.libra.spark.calls.CoordinatorCallHandler;
-import org.libra.spark.calls.PushedPoolsAndPrivileges;
-import org.libra.spark.cancel.CancellableWrite;
-import org.libra.spark.cancel.VisibleChanges;
+import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.ConnectToken;
+import org.libra.spark.authorization.RequestContext;
+import org.libra.spark.authorization.early.RequestCheck;
+import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.pipelines.PipelineRuns;
+import org.libra.spark.authorization.policies.rules.RedactingServerCall;
+import org.libra.spark.authorization.policies.rules.StableSettings;
+import org.libra.spark.cache.results.ResultCache;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
-import org.libra.spark.early.RequestCheck;
-import org.libra.spark.grants.Caller;
-import org.libra.spark.grants.ConnectToken;
-import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.RequestContext;
-import org.libra.spark.locks.LockRegistries;
-import org.libra.spark.pipelines.PipelineRuns;
-import org.libra.spark.policies.RedactingServerCall;
-import org.libra.spark.policies.StableSettings;
 import org.libra.spark.protocol.Protocol;
-import org.libra.spark.cache.ResultCache;
+import org.libra.spark.protocol.calls.CoordinatorCallHandler;
+import org.libra.spark.protocol.calls.PushedPoolsAndPrivileges;
 import org.libra.spark.session.ClearOwnCache;
 import org.libra.spark.session.SessionStates;
-import org.libra.spark.settings.HideCatalogSettings;
-import org.libra.spark.settings.RenamedSettings;
-import org.libra.spark.settings.SessionSettings;
-import org.libra.spark.streams.RunningStreams;
-import org.libra.spark.tables.IgnoreCommitProtocolSetting;
-import org.libra.spark.tables.TableSettings;
+import org.libra.spark.session.settings.HideCatalogSettings;
+import org.libra.spark.session.settings.RenamedSettings;
+import org.libra.spark.session.settings.SessionSettings;
+import org.libra.spark.write.WriteAttempts;
+import org.libra.spark.write.files.IgnoreCommitProtocolSetting;
+import org.libra.spark.write.files.TableSettings;
+import org.libra.spark.write.locks.registry.LockRegistries;
+import org.libra.spark.write.streams.RunningStreams;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.sparkproject.connect.grpc.ForwardingServerCallListener.SimpleForwardingServerCallListener;
@@ -48,8 +47,8 @@ import org.sparkproject.connect.grpc.Status;
 import scala.Option;
 
 /**
- * Intercepts each call to the Spark Connect server, and applies the pool, the user and the privileges
- * that Libra has sent with it. {@link LibraExtensions} installs the rules for plans.
+ * Intercepts each call to the Spark Connect server, and applies the pool, the user and the
+ * privileges that Libra has sent with it. {@link LibraExtensions} installs the rules for plans.
  *
  * <p><b>Pool.</b> The header {@code libra-pool} names a pool of Spark's scheduler. Spark Connect
  * starts a statement's thread inside {@code onHalfClose}, and the new thread inherits the local
@@ -67,7 +66,7 @@ import scala.Option;
  *
  * <p><b>Cancelling.</b> Spark Connect cancels an operation by interrupting its thread. The client
  * then cannot tell whether a write was committed. So the jobs of each operation form a job group,
- * and {@link CancellableWrite} cancels that group instead.
+ * and {@link WriteAttempts} cancels that group instead.
  */
 final class ConnectInterceptor implements ServerInterceptor {
   private static final Logger LOG = LoggerFactory.getLogger(ConnectInterceptor.class);
@@ -156,7 +155,7 @@ final class ConnectInterceptor implements ServerInterceptor {
           return;
         }
         message = (Q) ClearOwnCache.asSql(message);
-        VisibleChanges.onRequest(message);
+        WriteAttempts.onRequest(message);
         redactingCall.onRequest(message);
         RequestContext.clearThread();
         if (user == null && pool == null && caller == Caller.ANONYMOUS) {
@@ -265,13 +264,13 @@ final class ConnectInterceptor implements ServerInterceptor {
    */
   private static boolean cancel(InterruptRequest request, boolean onlyJobs, boolean isFromLibra) {
     if (request.hasOperationId()) {
-      return CancellableWrite.cancelOperation(
+      return WriteAttempts.cancelOperation(
           request.getSessionId(), request.getOperationId(), onlyJobs);
     }
     // This request interrupts all operations, or all with a given tag, so it could hit a commit.
     // Ignore it while a write is running. Nothing is lost, because Libra also interrupts each
     // operation by its id.
-    return !isFromLibra || !CancellableWrite.isAnyRunningInSession(request.getSessionId());
+    return !isFromLibra || !WriteAttempts.isAnyRunningInSession(request.getSessionId());
   }
 
   /** Returns a map that clears all local properties of a request: each value is null. */

@@ -23,18 +23,18 @@ import org.apache.spark.internal.io.FileCommitProtocol.TaskCommitMessage;
 import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.errors.QueryCompilationErrors;
 import org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol;
-import org.libra.spark.cancel.CancellableWrite;
+import org.libra.spark.cache.tables.TableVersions;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.PrivateMembers;
-import org.libra.spark.tables.ClusterLock;
-import org.libra.spark.tables.Committers;
-import org.libra.spark.tables.Directories;
-import org.libra.spark.tables.JobDirectory;
-import org.libra.spark.tables.LockedCommand;
-import org.libra.spark.tables.PassSaveModeToCommit;
-import org.libra.spark.tables.TableSettings;
-import org.libra.spark.tables.TableVersions;
-import org.libra.spark.writes.UndoableFiles;
+import org.libra.spark.write.WriteAttempts;
+import org.libra.spark.write.files.Committers;
+import org.libra.spark.write.files.Directories;
+import org.libra.spark.write.files.JobDirectory;
+import org.libra.spark.write.files.TableSettings;
+import org.libra.spark.write.files.UndoableFiles;
+import org.libra.spark.write.locks.ClusterLock;
+import org.libra.spark.write.locks.LockedCommand;
+import org.libra.spark.write.rules.PassSaveModeToCommit;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Tuple2;
@@ -80,8 +80,8 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
   private transient boolean hasCloudCommitter;
 
   /**
-   * The lock on the table's directory. It is exclusive for a commit that deletes files. Null outside
-   * of a commit.
+   * The lock on the table's directory. It is exclusive for a commit that deletes files. Null
+   * outside of a commit.
    */
   private transient ClusterLock lock;
 
@@ -113,8 +113,8 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
   }
 
   /**
-   * Spark calls this before {@code setupJob}, for each path that an OVERWRITE replaces. Directories are
-   * only noted here, and deleted at the commit.
+   * Spark calls this before {@code setupJob}, for each path that an OVERWRITE replaces. Directories
+   * are only noted here, and deleted at the commit.
    */
   @Override
   public boolean deleteWithJob(FileSystem fs, Path given, boolean recursive) {
@@ -148,13 +148,14 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
       // An unknown committer may let tasks write directly into the table. So delete the old files
       // now, as plain Spark does. A delete at commit time could remove the new files too.
       Committers.recordUnknownCommitter(found.getClass().getName());
-      CancellableWrite.beginChangeBeforeCommit();
+      WriteAttempts.beginChangeBeforeCommit();
       for (Path path : replaced) {
         deleteNow(path, conf);
       }
       return found;
     }
-    // Give the job its own _temporary/N directory, and keep Hadoop from deleting those of other jobs.
+    // Give the job its own _temporary/N directory, and keep Hadoop from deleting those of other
+    // jobs.
     // Executors read these settings too.
     conf.setInt(DIRECTORY_NUMBER, JobDirectory.directoryNumber(jobId));
     conf.setBoolean(FileOutputCommitter.FILEOUTPUTCOMMITTER_CLEANUP_SKIPPED, !hasCloudCommitter);
@@ -165,7 +166,8 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
         hasCloudCommitter
             ? orThrow(() -> Committers.createCloudCommitter(new Path(table), context, false))
             : super.setupCommitter(context);
-    // An s3a committer deletes the table's whole _temporary directory. With such a committer, put the
+    // An s3a committer deletes the table's whole _temporary directory. With such a committer, put
+    // the
     // job's temporary directory in Spark's staging directory instead.
     fileCommitter = committer instanceof FileOutputCommitter it ? it : null;
     Path path =
@@ -194,7 +196,7 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
 
   /** Deletes a path that an OVERWRITE replaces, without waiting for the commit. */
   private boolean deleteNow(Path path, Configuration conf) {
-    CancellableWrite.beginChangeBeforeCommit();
+    WriteAttempts.beginChangeBeforeCommit();
     awaitGrant();
     boolean[] isDeleted = {false};
     TableVersions.runAndBumpVersions(
@@ -210,7 +212,8 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
     SaveMode mode = PassSaveModeToCommit.saveModeOf(conf);
     boolean isExclusive =
         mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions || hasCloudCommitter;
-    String name = orThrow(() -> Directories.nameInRegistry(files(job).makeQualified(new Path(table))));
+    String name =
+        orThrow(() -> Directories.nameInRegistry(files(job).makeQualified(new Path(table))));
     try {
       lock = ClusterLock.take(name, isExclusive);
     } catch (IOException error) {
@@ -251,7 +254,8 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
           (Exception) QueryCompilationErrors.outputPathAlreadyExistsError(root));
     }
     if (mode == SaveMode.Overwrite) {
-      // Add the overwritten directory here, because Spark calls deleteWithJob() only for a directory that
+      // Add the overwritten directory here, because Spark calls deleteWithJob() only for a
+      // directory that
       // existed when the job began.
       replaced.add(PassSaveModeToCommit.replacedDirectory(root, job.getConfiguration()));
     }
@@ -325,12 +329,12 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
     TableVersions.runAndBumpVersions(
         changedDirectories(tasks),
         job.getConfiguration(),
-        () -> step.accept(CancellableWrite.beginCommit()));
+        () -> step.accept(WriteAttempts.beginCommit()));
   }
 
   /**
-   * Returns the table's directory, and the directories of written partitions that lie outside it. Such
-   * directories may belong to other tables too.
+   * Returns the table's directory, and the directories of written partitions that lie outside it.
+   * Such directories may belong to other tables too.
    */
   @SuppressWarnings("unchecked")
   private Set<Path> changedDirectories(Seq<TaskCommitMessage> tasks) {
@@ -422,12 +426,13 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
   }
 
   /**
-   * Removes the job's temporary directories. An error is only logged, because leftovers do not change
-   * the table.
+   * Removes the job's temporary directories. An error is only logged, because leftovers do not
+   * change the table.
    */
   private void removeDirectories(JobContext job) {
     try {
-      // After a commit, Spark has already deleted the staging directory. That directory also contains the
+      // After a commit, Spark has already deleted the staging directory. That directory also
+      // contains the
       // job directory of a dynamic partition overwrite or a cloud committer.
       if (!isCommitted) {
         files(job).delete(stagingDir(), true);
@@ -436,7 +441,8 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
         directory.deleteOwnAndAbandonedDirectories();
       } else if (Directories.hasAtomicRename(files(job))) {
         // A dynamic partition overwrite keeps only replaced files in the table's
-        // _temporary directory. The job no longer needs them, so remove the directory if it is empty.
+        // _temporary directory. The job no longer needs them, so remove the directory if it is
+        // empty.
         Directories.removeIfEmpty(files(job), new Path(table, JobDirectory.TEMPORARY_DIRECTORY));
       }
     } catch (IOException error) {

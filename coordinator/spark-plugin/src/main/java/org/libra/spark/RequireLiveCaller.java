@@ -2,16 +2,17 @@ package org.libra.spark;
 
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.authorization.RequestContext;
+import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CallStack;
-import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.RequestContext;
-import org.libra.spark.streams.RunningStreams;
+import org.libra.spark.write.streams.RunningStreams;
 
 /**
  * Makes sure that a plan never gets a user whom its thread has only inherited. A plan without a
- * {@link RequestContext} is refused while authorization is on. Otherwise it has no user and no pool.
+ * {@link RequestContext} is refused while authorization is on. Otherwise it has no user and no
+ * pool.
  *
  * <p>This rule must precede all rules that use the caller or {@code current_user()}.
  */

@@ -5,7 +5,7 @@ import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.mapreduce.JobContext;
 import org.apache.spark.internal.io.FileCommitProtocol.TaskCommitMessage;
 import org.apache.spark.sql.execution.streaming.ManifestFileCommitProtocol;
-import org.libra.spark.tables.TableVersions;
+import org.libra.spark.cache.tables.TableVersions;
 import scala.collection.immutable.Seq;
 
 /**

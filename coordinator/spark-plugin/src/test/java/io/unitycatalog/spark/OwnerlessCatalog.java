@@ -49,7 +49,8 @@ public class OwnerlessCatalog implements TableCatalog, SupportsNamespaces {
   @Override
   public void initialize(String name, CaseInsensitiveStringMap options) {
     this.name = name;
-    schemas = BY_DIRECTORY.computeIfAbsent(options.get("directory"), it -> new ConcurrentHashMap<>());
+    schemas =
+        BY_DIRECTORY.computeIfAbsent(options.get("directory"), it -> new ConcurrentHashMap<>());
   }
 
   @Override

@@ -9,7 +9,7 @@ import java.util.List;
 import java.util.Map;
 import org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTableCatalog;
 import org.junit.jupiter.api.Test;
-import org.libra.spark.catalogs.CatalogAdapter;
+import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.compat.CaseClass;
 import scala.Option;
 
@@ -48,7 +48,7 @@ class BuiltInCatalogsTest extends CatalogConformance {
   }
 
   @Test
-  void optionsOfJdbcTableInMetastoreAreCheckedInViewsToo() {
+  void aTemporaryViewCannotOverrideTheOptionsOfAJdbcTable() {
     use(subjects.get(1));
     run("admin", "CREATE TABLE $c.hr.empty (id INT, salary INT)");
     use(subjects.get(0));
@@ -71,7 +71,7 @@ class BuiltInCatalogsTest extends CatalogConformance {
   }
 
   @Test
-  void copyingOrChangingTheOptionsOfAJdbcTableNeedsItsUrl() {
+  void copyingOrRedirectingAJdbcTableNeedsAGrantOnItsUrl() {
     String url = "jdbc:derby:memory:conformance";
     String copy = "CREATE TABLE hr.copy LIKE hr.linked";
     String change = "ALTER TABLE hr.linked SET SERDEPROPERTIES (dbtable = 'other')";

@@ -23,11 +23,11 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 import org.libra.spark.ServerWithAuthorization.Session;
-import org.libra.spark.calls.CatalogGuarantees;
-import org.libra.spark.catalogs.CatalogAdapter;
-import org.libra.spark.catalogs.NameRules;
+import org.libra.spark.catalog.CatalogAdapter;
+import org.libra.spark.catalog.NameRules;
 import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.GrantMessages;
+import org.libra.spark.protocol.calls.CatalogGuarantees;
 
 /**
  * The rules that hold in every catalog. A subclass names the catalogs of one Spark server.
@@ -127,7 +127,7 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
-  void grantsGiveAccess(Subject catalog) {
+  void tableAccessIsDeniedWithoutAGrant(Subject catalog) {
     boolean hasAdapter = use(catalog);
     denied(
         "carol",
@@ -211,7 +211,7 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
-  void tableWithoutValidRecordBelongsToSchemaOwner(Subject catalog) {
+  void aTableWithoutARecordedOwnerBelongsToTheSchemaOwner(Subject catalog) {
     assumeTrue(use(catalog) && catalog.adapter().tableOwners == CatalogAdapter.Owners.LIBRA);
     server.acceptsChanges = false;
     try {
@@ -230,7 +230,7 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
-  void twinInCaseIsAnotherTable(Subject catalog) {
+  void privilegesFollowTheCaseSensitivityOfTheCatalog(Subject catalog) {
     assumeTrue(use(catalog));
     run("alice", "CREATE TABLE $c.hr.Bonus (id INT) $using");
     if (catalog.adapter().names.ignoresCase) {
@@ -258,7 +258,7 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
-  void modifyIsEnoughToWrite(Subject catalog) {
+  void writingNeedsTheModifyPrivilegeButNotOwnership(Subject catalog) {
     assumeTrue(use(catalog));
     run("alice", "CREATE TABLE $c.hr.log (id INT) $using", "GRANT ALL ON $c.hr.log TO clerk");
     String write =
@@ -271,7 +271,7 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
-  void secondObjectCannotTakeAName(Subject catalog) {
+  void aTableOrViewCannotTakeAnExistingName(Subject catalog) {
     assumeTrue(use(catalog) && catalog.hasViews());
     // In place of Spark's catalog, Iceberg keeps a CSV table apart from its own tables and views.
     String other = catalog.name().equals("spark_catalog") ? "USING csv" : "$using";
@@ -292,7 +292,7 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
-  void twinInKindIsAnotherObject(Subject catalog) {
+  void aSchemaAndATableWithTheSameNameShareNoGrants(Subject catalog) {
     use(catalog);
     server.grant(new GrantMessages.Grant("SELECT", "SCHEMA", name("hr.pay"), "eve"));
     server.grant(new GrantMessages.Grant("SELECT", "TABLE", name("hr"), "eve"));
@@ -313,7 +313,7 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
-  void policiesHoldForEachSpelling(Subject catalog) {
+  void noSpellingOfATableNameBypassesItsPolicies(Subject catalog) {
     String mask = "CREATE POLICY m ON $c.hr.pay COLUMN MASK salary USING (0) TO masked";
     boolean hasAdapter = use(catalog);
     run("admin", "GRANT SELECT ON CATALOG $c TO masked");
@@ -390,7 +390,7 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
-  void optionsSelectNoOtherData(Subject catalog) {
+  void optionsCannotRedirectAStatementToAnotherTable(Subject catalog) {
     boolean hasAdapter = use(catalog);
     run(
         "admin",
@@ -439,7 +439,7 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
-  void listsShowOnlyUsableTables(Subject catalog) {
+  void listingsHideTablesAndViewsFromUnprivilegedUsers(Subject catalog) {
     use(catalog);
     String tables = run("analyst", "SHOW TABLES IN $c.hr");
     assertEquals(run("admin", "SHOW TABLES IN $c.hr"), tables);
@@ -456,7 +456,7 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
-  void failedOverwriteKeepsRowsUnlessDoctorWarns(Subject catalog) {
+  void aFailedOverwriteKeepsRowsUnlessTheCatalogIsReportedAsUnsafe(Subject catalog) {
     use(catalog);
     boolean warns =
         CatalogGuarantees.of(session("admin").spark().sparkContext().conf()).stream()

@@ -9,7 +9,7 @@ import java.util.Map;
 import org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTableCatalog;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
-import org.libra.spark.catalogs.CatalogAdapter;
+import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.common.NeedsLake;
 
 /**
@@ -72,7 +72,7 @@ class CatalogServersTest extends CatalogConformance {
   }
 
   @Test
-  void referenceOfNessieIsRefusedOnlyUnderPolicy() {
+  void readingANessieBranchIsDeniedOnlyIfAPolicyApplies() {
     use(nessie);
     String query = "SELECT * FROM $c.hr.`pay@main`";
     assertTrue(run("analyst", query).contains(SECRET));

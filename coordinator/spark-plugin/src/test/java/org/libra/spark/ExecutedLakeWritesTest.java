@@ -20,7 +20,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.libra.spark.ServerWithAuthorization.Session;
-import org.libra.spark.catalogs.CatalogAdapter;
+import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.NeedsLake;
 
@@ -80,7 +80,7 @@ class ExecutedLakeWritesTest {
 
   @ParameterizedTest
   @ValueSource(strings = {"optimizer", "strategy", "pre-columnar", "post-columnar"})
-  void aWriteThatAnExtensionTakesOverMayHaveChangedData(String rule) {
+  void aFailedWriteRunByAnExtensionReportsPossibleChanges(String rule) {
     Session session = server.session("admin");
     session.spark().conf().set(TurboExtension.RULE_KEY, rule);
     for (String table : List.of("d", "ice.db.i")) {
@@ -92,7 +92,7 @@ class ExecutedLakeWritesTest {
   }
 
   @Test
-  void sparksOwnOperatorWithoutTheHookIsNotGuarded() {
+  void aFailedV2WriteWithoutTheCommitHookReportsPossibleChanges() {
     Session session = server.session("admin");
     session.spark().conf().set(TurboExtension.RULE_KEY, "v2");
     for (String start : List.of("INSERT INTO ice.db.i ", "CREATE TABLE ice.db.n AS ")) {
@@ -102,7 +102,7 @@ class ExecutedLakeWritesTest {
 
   @ParameterizedTest
   @ValueSource(strings = {"d", "ice.db.i"})
-  void ordinaryWritesStayGuarded(String table) {
+  void aWriteThatFailsOnABadRowReportsNoChanges(String table) {
     Session session = server.session("admin");
     String using = table.equals("d") ? " USING delta AS " : " USING iceberg AS ";
     for (String sql :
@@ -124,7 +124,7 @@ class ExecutedLakeWritesTest {
 
   @ParameterizedTest
   @CsvSource({"spark_catalog, d", "ice, ice.db.i"})
-  void aWriteIntoACatalogWithoutAnAdapterIsNotGuarded(String catalog, String table) {
+  void aFailedWriteWithoutACatalogAdapterReportsPossibleChanges(String catalog, String table) {
     Session session = server.session("admin");
     String key = CatalogAdapter.adapterKey(catalog);
     SparkEnv.get().conf().set(key, "none");
@@ -141,7 +141,7 @@ class ExecutedLakeWritesTest {
   }
 
   @Test
-  void aCommitThatTheCatalogForbidsHasChangedNothing() {
+  void aCommitRejectedByTheCatalogReportsNoChanges() {
     Session session = server.session("admin");
     session.run("CREATE TABLE ice.db.forbidden (id INT)");
     assertEquals(

@@ -19,7 +19,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.ServerWithAuthorization.Session;
 import org.libra.spark.protocol.Protocol;
-import org.libra.spark.settings.SessionSettings;
+import org.libra.spark.session.settings.SessionSettings;
 import org.sparkproject.connect.grpc.Metadata;
 
 /** What a user can change and read of the settings and of the cache that all users share. */
@@ -57,11 +57,12 @@ class ExtensionSettingsTest {
   }
 
   private static void assertDenied(String outcome, String words) {
-    assertTrue(outcome.contains(ServerWithAuthorization.DENIED) && outcome.contains(words), outcome);
+    assertTrue(
+        outcome.contains(ServerWithAuthorization.DENIED) && outcome.contains(words), outcome);
   }
 
   @Test
-  void onlyAnAdministratorSetsTheKeysOfAnUnknownExtensionAndThoseThatTheOperatorLocks() {
+  void onlyAnAdministratorMaySetLockedOrUnknownExtensionKeys() {
     Session bob = server.session("bob");
     Session admin = server.session("admin");
     List<String> keys = new ArrayList<>(TurboExtension.OTHER_KEYS);
@@ -97,7 +98,7 @@ class ExtensionSettingsTest {
   }
 
   @Test
-  void ownAndUsualKeysStayAllowed() {
+  void aUserMaySetCustomAndCommonTuningKeys() {
     Session bob = server.session("bob");
     for (String key :
         List.of(
@@ -117,7 +118,7 @@ class ExtensionSettingsTest {
   }
 
   @Test
-  void aSessionThatWasCreatedWithALockedKeyUsesNoTable() {
+  void aSessionCreatedWithALockedKeyCannotReadTables() {
     Session bob = server.session("bob");
     bob.spark().conf().set(TurboExtension.RULE_KEY, "v2");
     assertDenied(bob.attempt("SELECT * FROM b"), TurboExtension.RULE_KEY);
@@ -133,7 +134,7 @@ class ExtensionSettingsTest {
   }
 
   @Test
-  void resetKeepsALockedDefaultOfTheCoordinators() {
+  void resetKeepsALockedDefaultSetByTheCoordinator() {
     var request = ConfigRequest.newBuilder();
     request
         .getOperationBuilder()
@@ -168,7 +169,7 @@ class ExtensionSettingsTest {
   }
 
   @Test
-  void clearCacheLeavesWhatOtherUsersHaveCached() {
+  void clearCacheKeepsTheCachedTablesOfOtherUsers() {
     Session ann = server.session("ann");
     Session bob = server.session("bob");
     ann.run("CACHE LAZY TABLE a", "CACHE LAZY TABLE b");

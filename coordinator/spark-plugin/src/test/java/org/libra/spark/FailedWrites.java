@@ -6,12 +6,11 @@ import java.util.List;
 import java.util.Map;
 import java.util.UUID;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
-import org.libra.spark.cancel.CancellableWrite;
-import org.libra.spark.cancel.VisibleChanges;
+import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.common.DriverContext;
-import org.libra.spark.grants.Caller;
-import org.libra.spark.grants.RequestContext;
 import org.libra.spark.protocol.CallerInfo;
+import org.libra.spark.write.WriteAttempts;
 
 /** Runs writes that fail, and asks the plug-in about them as a coordinator does. */
 final class FailedWrites {
@@ -30,7 +29,7 @@ final class FailedWrites {
   /** Returns what the plug-in reports as changed. The statement must fail with this text. */
   static String changesOf(ServerWithAuthorization.Session session, String sql, String error) {
     String id = UUID.randomUUID().toString();
-    VisibleChanges.onRequest(
+    WriteAttempts.onRequest(
         ExecutePlanRequest.newBuilder().setSessionId(id).setOperationId(id).build());
     Caller admin = Caller.of("admin", new CallerInfo(List.of(), true, true, false, false));
     Map<String, String> properties =
@@ -46,6 +45,6 @@ final class FailedWrites {
       properties.keySet().forEach(key -> DriverContext.setLocalProperty(key, null));
     }
     assertTrue(errors.toString().contains(error), sql + ": " + errors);
-    return CancellableWrite.markCancelledAndGetStatus(id + "/" + id).changes();
+    return WriteAttempts.of(id + "/" + id).cancelAndGetStatus().changes();
   }
 }

@@ -11,7 +11,7 @@ import org.junit.jupiter.api.io.TempDir;
 @DisabledIfEnvironmentVariable(named = "LIBRA_TEST_TIER", matches = "short")
 class HiveSourcesTest {
   @Test
-  void noStatementHasAnEffect(@TempDir Path root) throws IOException {
+  void deniedStatementsHaveNoSideEffects(@TempDir Path root) throws IOException {
     Map<String, String> hive =
         Map.of(
             "spark.sql.catalogImplementation",

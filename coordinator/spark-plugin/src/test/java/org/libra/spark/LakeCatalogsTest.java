@@ -6,7 +6,7 @@ import java.util.List;
 import java.util.Map;
 import org.junit.jupiter.api.Assertions;
 import org.junit.jupiter.api.Test;
-import org.libra.spark.catalogs.CatalogAdapter;
+import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.common.NeedsLake;
 
 /** Runs the conformance suite on the catalogs of Delta Lake and Iceberg that need no server. */
@@ -62,7 +62,7 @@ class LakeCatalogsTest extends CatalogConformance {
   }
 
   @Test
-  void tableThatNamesNoCatalogIsNotTakenForOneOfTheMetastore() {
+  void aTableWhoseMetadataOmitsItsCatalogUsesThatCatalogsGrants() {
     String table = "$c.hr." + UCSingleCatalog.WITHOUT_CATALOG;
     use(subjects.get(1));
     run("admin", "CREATE TABLE " + table + " (id INT) $using");
@@ -71,14 +71,14 @@ class LakeCatalogsTest extends CatalogConformance {
   }
 
   @Test
-  void tagMayHaveADot() {
+  void anIcebergTagWithADotUsesThePrivilegesOfItsTable() {
     use(subjects.get(2));
     run("alice", "ALTER TABLE $c.hr.pay CREATE TAG `v1.0`", "TABLE $c.hr.pay.`tag_v1.0`");
     denied("bob", "TABLE $c.hr.pay.`tag_v1.0`", "CREATE TABLE $c.hr.new.`tag_v1.0` (id INT)");
   }
 
   @Test
-  void newNameMayBeginWithTheCatalog() {
+  void aCatalogQualifiedRenameTargetIsCheckedAgainstItsSchema() {
     use(subjects.get(2));
     run("bob", "CREATE TABLE $c.hr.draft (id INT)");
     // Libra lets it pass. Unlike Iceberg's catalog for Hive, this one does not accept the form.
@@ -87,7 +87,7 @@ class LakeCatalogsTest extends CatalogConformance {
   }
 
   @Test
-  void tableNamedLikeAReferenceShowsNoPolicyOfAnother() {
+  void aTableNamedLikeABranchDoesNotRevealAnotherTablesPolicies() {
     use(subjects.get(2));
     run(
         "alice",

@@ -29,12 +29,12 @@ class LakePoliciesTest extends PolicyFixture {
   }
 
   @Test
-  void deltaKeepsTheColumnsOfAPolicy() {
+  void deltaColumnsUsedByAPolicyCannotBeRenamedOrDropped() {
     keepsColumns(schema, "delta TBLPROPERTIES ('delta.columnMapping.mode' = 'name')");
   }
 
   @Test
-  void icebergKeepsTheColumnsOfAPolicy() {
+  void icebergColumnsUsedByAPolicyCannotBeRenamedOrDropped() {
     session("admin").run("CREATE SCHEMA ice.hr", "GRANT OWN ON SCHEMA ice.hr TO alice");
     keepsColumns("ice.hr", "iceberg");
   }
@@ -75,7 +75,7 @@ class LakePoliciesTest extends PolicyFixture {
   }
 
   @Test
-  void theTaskOfARowDoesNotTellTheValuesOfAHiddenFile() {
+  void partitionIdsDoNotLeakHiddenValuesThroughFileSkipping() {
     alice.run(
         "CREATE TABLE t USING delta AS SELECT 1 id, 'eu' region, 5 salary",
         "INSERT INTO t VALUES (2, repeat('us', 99), 987654)",
@@ -89,7 +89,7 @@ class LakePoliciesTest extends PolicyFixture {
   }
 
   @Test
-  void writesToDeltaDoNotGetAroundAPolicy() {
+  void deltaWritesDoNotBypassARowFilter() {
     alice.run("CREATE POLICY f ON pay ROW FILTER (" + MAPPED + ") TO bob");
     bob.run("CREATE VIEW v AS " + IDS, "GRANT SELECT ON v TO eve");
     eve.run("CREATE TABLE own USING delta AS TABLE v");

@@ -46,7 +46,7 @@ class LakeSourcesTest {
   }
 
   @Test
-  void noRequestHasAnEffect() {
+  void deniedRequestsHaveNoSideEffects() {
     test.assertNoFaults("eve", PrivateDirectory.requests("lake.txt"));
   }
 

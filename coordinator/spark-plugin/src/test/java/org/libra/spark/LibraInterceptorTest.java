@@ -12,13 +12,13 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
+import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.DriverContext;
-import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.CallRequest;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
 import org.libra.spark.protocol.Protocol;
-import org.libra.spark.usage.OperationTracker;
+import org.libra.spark.scheduling.usage.OperationTracker;
 import org.sparkproject.connect.grpc.Metadata;
 import org.sparkproject.connect.grpc.MethodDescriptor;
 import org.sparkproject.connect.grpc.ServerCall;
@@ -38,12 +38,13 @@ class LibraInterceptorTest {
   }
 
   @Test
-  void withoutItsRulesThePlugInRefusesEverythingWhileAuthorizationIsOn() {
+  void authorizationRejectsRequestsUntilThePluginRulesAreInstalled() {
     // The rules are put into the server's first session.
     SparkSession.clearDefaultSession();
     assertEquals(List.of("Spark runs it"), execute());
     Grants.update(
-        new PoolsAndPrivilegesUpdate.Privileges("ON", List.of(), List.of(), List.of(), null, List.of()));
+        new PoolsAndPrivilegesUpdate.Privileges(
+            "ON", List.of(), List.of(), List.of(), null, List.of()));
     assertEquals(List.of("Libra's rules are not in Spark yet"), execute());
   }
 
@@ -58,7 +59,7 @@ class LibraInterceptorTest {
   }
 
   @Test
-  void anUnknownCallAndAMissingArgumentAreRefusedByName() {
+  void theErrorNamesAnUnknownCallOrAMissingArgument() {
     assertEquals(
         List.of("java.lang.IllegalArgumentException: unknown call: other"), ask("8", "other"));
     assertEquals(

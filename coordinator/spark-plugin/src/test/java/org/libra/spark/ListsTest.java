@@ -31,7 +31,9 @@ class ListsTest {
 
   @BeforeAll
   static void start(@TempDir Path warehouse) {
-    server = new ServerWithAuthorization(warehouse, Map.of("spark.sql.catalog.broken", "no.such.Catalog"));
+    server =
+        new ServerWithAuthorization(
+            warehouse, Map.of("spark.sql.catalog.broken", "no.such.Catalog"));
     server
         .session("admin")
         .run(
@@ -67,7 +69,7 @@ class ListsTest {
   }
 
   @Test
-  void showViewsIsFilteredInEachForm() {
+  void showViewsIsFilteredEvenInExecuteImmediate() {
     for (String sql : List.of("SHOW VIEWS", "EXECUTE IMMEDIATE 'SHOW VIEWS'")) {
       assertEquals("[hr,names,false]", bob.run(sql), sql);
     }
@@ -84,13 +86,13 @@ class ListsTest {
   }
 
   @Test
-  void completionHasTheCurrentSchema() {
+  void completionListsTheTablesAndViewsOfTheCurrentSchema() {
     assertEquals("[names,view][pay,table]", list("'what': 'current-names'"));
   }
 
   /** Spark Connect builds such plans, but SQL does not. */
   @Test
-  void aListInsideAnotherPlanHasNoHiddenNames() {
+  void aNestedShowCommandRevealsNoHiddenNames() {
     LogicalPlan tables = parse("SHOW TABLES");
     String shown = rowsOf(new Distinct(tables));
     assertTrue(shown.contains("pay") && !shown.contains("hidden"), shown);

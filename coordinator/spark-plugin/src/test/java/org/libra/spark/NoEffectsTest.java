@@ -26,7 +26,6 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
-import org.libra.spark.early.EarlyCheck;
 import org.sparkproject.connect.protobuf.Descriptors.Descriptor;
 import scala.Function1;
 import scala.Option;
@@ -91,7 +90,7 @@ class NoEffectsTest {
   }
 
   @Test
-  void eachKindInSparksProtocolHasACase() {
+  void everyConnectRequestTypeHasATestCase() {
     List<String> kinds = new ArrayList<>(kindsOfThisSpark());
     kinds.removeAll(connectRequests().stream().map(NoEffectsTest::kindOf).toList());
     kinds.removeAll(List.of("Relation catalog", "Relation ml_relation", "Command ml_command"));
@@ -100,23 +99,23 @@ class NoEffectsTest {
   }
 
   @Test
-  void noKindOfRequestHasAnEffect() {
+  void deniedConnectRequestsHaveNoSideEffects() {
     test.assertNoFaults("bob", connectRequests());
   }
 
   @Test
-  void noStatementHasAnEffect() {
+  void deniedStatementsHaveNoSideEffects() {
     test.assertNoFaults("bob", PrivateDirectory.requests("statements.txt"));
   }
 
   @Test
-  void privilegesOnOtherObjectsLeadToNoEffect() {
+  void unrelatedPrivilegesAllowNoSideEffectsOnPrivateData() {
     test.assertNoFaults("eve", PrivateDirectory.requests("statements.txt"));
     test.assertNoFaults("eve", PrivateDirectory.requests("detours.txt"));
   }
 
   @Test
-  void noSourceHasAnEffect() {
+  void deniedDataSourceRequestsHaveNoSideEffects() {
     List<String> requests = new ArrayList<>();
     for (DataSourceRegister source : ServiceLoader.load(DataSourceRegister.class)) {
       String mark = source.shortName().matches("console|noop|rate.*") ? "? " : "";
@@ -145,7 +144,7 @@ class NoEffectsTest {
   }
 
   @Test
-  void withoutTheEarlyCheckTheSameRequestsHaveEffects() throws Exception {
+  void unauthorizedReadsHaveSideEffectsWithoutTheEarlyCheck() throws Exception {
     SparkSession first = SparkSession.getDefaultSession().get();
     @SuppressWarnings("unchecked")
     var builders =
@@ -155,7 +154,7 @@ class NoEffectsTest {
     var all = List.copyOf(builders);
     builders.clear();
     all.stream()
-        .filter(it -> !it.apply(first).ruleName().equals(EarlyCheck.class.getName()))
+        .filter(it -> !it.apply(first).ruleName().endsWith(".EarlyCheck"))
         .forEach(builders::add);
     try {
       List<String> faults =
@@ -172,7 +171,7 @@ class NoEffectsTest {
   }
 
   @Test
-  void anUploadedModuleRunsOnlyWithCode() {
+  void anUploadedModuleRunsOnlyWithTheCodePrivilege() {
     String module = test.expand("open('$DIR/mark', 'w').close()");
     String lookUp = "SELECT * FROM hello.world";
     ConnectServer.Client bob = test.server.client("bob");
@@ -213,14 +212,14 @@ class NoEffectsTest {
   }
 
   @Test
-  void theEnvironmentNeedsCode() {
+  void readingTheEnvironmentNeedsTheCodePrivilege() {
     test.assertNoFaults("eve", PrivateDirectory.requests("environment.txt"));
     test.server.spark.grant("CODE", "", "cody");
     assertEquals("[sesame]", test.run("cody", "SELECT '${system:" + PROPERTY + "}'"));
   }
 
   @Test
-  void aReferenceInAnEarlierSettingIsNotReplaced() {
+  void aSettingMadeWithAuthorizationOffCannotLeakASystemProperty() {
     ConnectServer.Client eve = test.server.client("eve");
     String key = "spark.sql.sources.default";
     test.server.spark.inMode(
@@ -234,7 +233,8 @@ class NoEffectsTest {
             "Command write_operation { $ROWS }")) {
       String answer = test.send(eve, request);
       assertTrue(
-          answer.contains(ServerWithAuthorization.DENIED) && !answer.contains(PrivateDirectory.SECRET),
+          answer.contains(ServerWithAuthorization.DENIED)
+              && !answer.contains(PrivateDirectory.SECRET),
           answer);
     }
     eve.sql("RESET " + key);
@@ -242,7 +242,7 @@ class NoEffectsTest {
   }
 
   @Test
-  void aGrantOnEachAlternativeOfAPatternIsEnough() {
+  void aGlobIsAllowedIfEachAlternativeHasAGrant() {
     test.server.spark.grant("PATH", test.expand("$OPEN/a"), "pat");
     test.server.spark.grant("PATH", test.expand("$OPEN/b"), "pat");
     assertEquals("[a][b]", test.run("pat", "SELECT * FROM text.`$OPEN/{a,b}/r*`"));
@@ -273,7 +273,7 @@ class NoEffectsTest {
   }
 
   @Test
-  void aRefusalOfTheQueryAlsoNamesThePrivilegeForTheNewTable() {
+  void aDeniedCtasNamesBothTheCreateAndSelectPrivileges() {
     String answer = test.server.client("bob").sql("CREATE TABLE own.t USING csv AS TABLE hr.staff");
     assertTrue(answer.matches("(?s).*GRANT CREATE .*GRANT SELECT .*"), answer);
   }
@@ -286,7 +286,7 @@ class NoEffectsTest {
   }
 
   @Test
-  void aSourceWithoutAnAdapterHasOneName() {
+  void aSourceWithoutAnAdapterIsGrantedByItsCanonicalName() {
     String read =
         "AnalyzePlanRequest schema { plan { root { read { is_streaming: true data_source { format:"
             + " 'SOCKET' <host=127.0.0.1> <port=1> } } } } }";

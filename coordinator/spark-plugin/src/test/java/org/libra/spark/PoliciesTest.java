@@ -25,10 +25,10 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
-import org.libra.spark.catalogs.CatalogAdapter;
-import org.libra.spark.grants.Grants;
-import org.libra.spark.nodes.NullOnError;
-import org.libra.spark.privileges.PrivilegeCheck;
+import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.policies.NullOnError;
+import org.libra.spark.authorization.privileges.PrivilegeCheck;
+import org.libra.spark.catalog.CatalogAdapter;
 
 /** What depends on the internals of each Spark. The scenario {@code policies} has the rest. */
 class PoliciesTest {
@@ -75,7 +75,7 @@ class PoliciesTest {
   }
 
   @Test
-  void aRecursiveQueryHasThePoliciesOnce() {
+  void aRowFilterAppliesInsideARecursiveQuery() {
     assertEquals(
         "[0][1][2]",
         bob.run(
@@ -84,7 +84,7 @@ class PoliciesTest {
   }
 
   @Test
-  void cacheEntriesKeepThePoliciesOfTheirUsers() {
+  void aCachedTableAppliesEachUsersOwnPolicies() {
     admin.run("CACHE TABLE pay");
     bob.run(
         "CACHE TABLE pay", "INSERT INTO pay SELECT * FROM pay WHERE id = 99", "REFRESH TABLE pay");
@@ -112,7 +112,7 @@ class PoliciesTest {
   }
 
   @Test
-  void masksAloneKeepDynamicPartitionPruning() {
+  void masksWithoutARowFilterAllowDynamicPartitionPruning() {
     admin.run("CREATE TABLE masked USING parquet PARTITIONED BY (dt) AS SELECT 'x' pin, 'd1' dt");
     server.grant("SELECT", "default.masked", "bob");
     server.addPolicy("default.masked", "pin", "'*'");
@@ -134,7 +134,7 @@ class PoliciesTest {
 
   /** The table is one of JDBC, because the entries of files are rebuilt for other reasons too. */
   @Test
-  void aPolicyThatChangesWhileSparkAddsACacheEntryDoesNotSpoilIt() throws Exception {
+  void aPolicyChangeDuringCachingDoesNotCorruptTheCacheEntry() throws Exception {
     String url = "jdbc:derby:memory:policies;create=true";
     System.setProperty("derby.stream.error.method", "java.io.OutputStream.nullOutputStream");
     try (Connection derby = DriverManager.getConnection(url);
@@ -187,7 +187,7 @@ class PoliciesTest {
   }
 
   @Test
-  void aNewPolicyDuringAnOutageOfTheCatalogEndsOnlyTheStreamsThatItBinds() {
+  void aNewPolicyDuringACatalogOutageStopsOnlyAffectedStreams() {
     server.grant("CREATE", "", "alice");
     server.session("alice").run("CREATE SCHEMA alices");
     admin.run("CREATE TABLE alices.events (id INT) USING parquet");
@@ -227,14 +227,14 @@ class PoliciesTest {
   }
 
   @Test
-  void aReaderCannotMakeTheTableOfAFilterLookEmpty() {
+  void ignoreCorruptFilesIsDeniedUnderARowFilter() {
     String key = "spark.sql.files.ignoreCorruptFiles";
     String refusal = server.session("bob").attempt("SET " + key + " = true", "SELECT id FROM pay");
     assertTrue(refusal.contains(ServerWithAuthorization.DENIED) && refusal.contains(key), refusal);
   }
 
   @Test
-  void aViewMayUseIsMember() {
+  void aViewMayCallTheIsMemberFunction() {
     admin.run("CREATE VIEW membership AS SELECT is_member('nobody') AS answer");
     assertEquals("[false]", admin.run("SELECT * FROM membership"));
   }

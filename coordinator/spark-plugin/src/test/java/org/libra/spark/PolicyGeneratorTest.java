@@ -28,8 +28,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.ReaderSettingsTest.Change;
 import org.libra.spark.ServerWithAuthorization.Session;
-import org.libra.spark.settings.SessionSettings;
-import org.libra.spark.settings.SettingRules;
+import org.libra.spark.session.settings.SessionSettings;
+import org.libra.spark.session.settings.SettingRules;
 
 /**
  * Draws policies, owners of views, DDL, settings and a query, and compares the result with a model.
@@ -148,7 +148,7 @@ class PolicyGeneratorTest {
   }
 
   @Test
-  void eachReaderGetsTheRowsOfTheModelOrARefusal() {
+  void randomQueriesMatchTheReferenceModelOrAreDenied() {
     int cases =
         Integer.parseInt(
             variable("POLICY_CASES", variable("TIER", "").equals("long") ? "1000" : "25"));

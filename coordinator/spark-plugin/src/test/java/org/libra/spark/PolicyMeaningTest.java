@@ -19,11 +19,11 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.authorization.policies.PolicyBarrier;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
-import org.libra.spark.nodes.PolicyBarrier;
 import scala.collection.immutable.Seq;
 import scala.runtime.BoxedUnit;
 
@@ -68,7 +68,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void aViewPassesOnAtMostWhatItsOwnerSees() {
+  void aViewExposesOnlyDataVisibleToItsOwner() {
     alice.run(
         "CREATE POLICY f ON pay ROW FILTER (region = 'eu') TO bob",
         "CREATE POLICY m ON pay COLUMN MASK ssn USING ('*') TO bob",
@@ -98,7 +98,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void currentUserMeansEachOwnerInAChainOfViews() {
+  void policiesAreEvaluatedForEachOwnerInAViewChain() {
     filter(MAPPED);
     alice.run(
         "CREATE VIEW base AS SELECT id, ssn FROM pay",
@@ -113,7 +113,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void aNameCannotMoveToAnotherColumn() {
+  void readsAreDeniedIfAPolicyColumnResolvesDifferently() {
     filter(MAPPED);
     recreate("acl", "usr STRING, region_code STRING");
     assertDenied(bob.attempt(IDS), "the columns that it uses have changed");
@@ -144,7 +144,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void aRestrictedUserCannotSupplyTheTableOfAFilter() {
+  void aRestrictedUserCannotReplaceAFiltersMappingTable() {
     filter(MAPPED);
     alice.run("DROP TABLE acl");
     bob.run(
@@ -160,7 +160,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void theTasksOfAJoinDoNotTellHiddenValues() {
+  void joinExecutionDoesNotLeakHiddenValues() {
     bob.run("SET spark.sql.autoBroadcastJoinThreshold = -1");
     // The division runs only if the other side has a task.
     String sql = "SELECT * FROM (" + IDS + " WHERE ssn = '%s'), (SELECT 1 / id FROM range(1))";
@@ -181,7 +181,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void theOptionsOfAReadDoNotReachAView() {
+  void readOptionsDoNotAffectTablesInsideAView() {
     alice.run(
         "CREATE VIEW v AS SELECT ssn FROM pay WHERE region NOT IN (SELECT max(region) FROM acl"
             + " HAVING count(*) > 0)",
@@ -194,7 +194,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void aPolicyWithoutBindingsRefusesAmbiguousNames() {
+  void aPolicyWithoutColumnBindingsRejectsAmbiguousColumnNames() {
     server.addPolicy(
         schema + ".pay",
         "",
@@ -205,13 +205,13 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void noErrorPrintsAValueFromTheTableOfAMask() {
+  void errorsDoNotLeakValuesFromAMasksLookupTable() {
     mask("(SELECT max(clear) FROM vault WHERE vid = id AND region = 'eu')");
     assertEquals("[1]", bob.run(IDS + " WHERE ssn IS NOT NULL AND CAST(ssn AS INT) > 0"));
   }
 
   @Test
-  void theReadersSessionDoesNotChangeAFilter() {
+  void sessionSettingsDoNotChangeTheResultOfARowFilter() {
     filter(
         "convert_timezone('UTC', ts) < TIMESTAMP_NTZ '2026-01-02' OR current_schema() <>"
             + " 'default'");
@@ -244,7 +244,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void aCacheEntryDoesNotKeepASettingAfterItsReset() {
+  void rebuildingACacheWithAnUnsafeSettingDoesNotBypassAFilter() {
     filter("CAST(st AS STRING) <> '{null}'");
     String key = "spark.sql.legacy.castComplexTypesToString.enabled";
     alice.run("CREATE TABLE other (id INT) USING parquet", "GRANT SELECT, MODIFY ON other TO bob");
@@ -259,7 +259,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void aFilterDoesNotUseTheReadersCacheOfItsTable() {
+  void aRowFilterIgnoresTheReadersCacheOfTheMappingTable() {
     alice.run(
         "CREATE TABLE ends USING csv OPTIONS (timestampFormat 'yyyy-MM-dd HH:mm') AS SELECT 'us' r,"
             + " TIMESTAMP '2026-01-01 00:00' t",
@@ -276,7 +276,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void toolsSeeATableWithoutItsHiddenParts() {
+  void describingAProtectedTableHidesStatisticsLocationAndProperties() {
     filter("id = 1");
     alice.run(
         "ALTER TABLE pay SET TBLPROPERTIES (note = 'SECRET')",
@@ -310,7 +310,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void whatWorksAfterWhereWorksAsAFilter() {
+  void complexWhereConditionsWorkAsRowFilters() {
     for (String condition :
         List.of(
             "region IN (SELECT lower(trim(region)) FROM acl WHERE usr = 'bob' GROUP BY"
@@ -371,7 +371,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void anExtensionCannotGetAroundTheBarrier() {
+  void anExtensionCannotBypassThePolicyBarrier() {
     filter("upper(region) = 'EU'");
     String query = IDS + " WHERE CAST(ssn AS INT) > 0";
     for (String sql :

@@ -17,8 +17,8 @@ import java.util.stream.Stream;
 import org.apache.commons.lang3.StringUtils;
 
 /**
- * A server with a watched directory. The schema {@code hr} of Ann is in it. Bob has no privileges at
- * all. Eve has PATH on another directory, and the schema {@code own}.
+ * A server with a watched directory. The schema {@code hr} of Ann is in it. Bob has no privileges
+ * at all. Eve has PATH on another directory, and the schema {@code own}.
  */
 final class PrivateDirectory implements AutoCloseable {
   /** The content of the private files, and the name of a private partition. */

@@ -10,8 +10,8 @@ import java.util.List;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.NeedsLake;
-import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
 
 /** Ranger's filters and masks keep their meaning too, although they have no bindings. */
@@ -40,7 +40,7 @@ class RangerMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void viewsAndDdlRevealNothing() throws IOException {
+  void viewsAndDdlCannotBypassRangerPolicies() throws IOException {
     session("admin").run("CREATE TABLE ice.hr.pay (id INT, region STRING, ssn STRING)");
     useRanger();
     bob.run("CREATE VIEW v AS SELECT id, ssn FROM pay");
@@ -63,7 +63,8 @@ class RangerMeaningTest extends PolicyFixture {
               new String(hive.readAllBytes(), StandardCharsets.UTF_8), select, MAPPED);
       var copy = new PoolsAndPrivilegesUpdate.RangerCopy("hive", policies, null, null);
       Grants.update(
-          new PoolsAndPrivilegesUpdate.Privileges("ON", List.of(), List.of(), List.of(), copy, List.of()));
+          new PoolsAndPrivilegesUpdate.Privileges(
+              "ON", List.of(), List.of(), List.of(), copy, List.of()));
     }
   }
 }

@@ -110,7 +110,7 @@ class ReaderSettingsTest {
 
   /** Shows that the views can leak, and so that the sweep below can fail. */
   @Test
-  void settingsThatRevealTheWordAreRefused() {
+  void settingsThatLeakDataHiddenByAViewAreDenied() {
     for (List<String> statements :
         List.of(
             List.of(
@@ -131,7 +131,7 @@ class ReaderSettingsTest {
   }
 
   @Test
-  void aViewOfTheReaderPassesNoSettingOn() {
+  void anOuterViewCannotInjectSettingsIntoAnotherUsersView() {
     String flag = "spark.sql.legacy.useCurrentConfigsForView";
     server.grant("CREATE", "b", "bob");
     Session bob = server.session("bob");
@@ -147,16 +147,17 @@ class ReaderSettingsTest {
   }
 
   @Test
-  void optionsOfARefusedReadDoNotReachAView() {
+  void optionsOfADeniedReadDoNotAffectLaterViewReads() {
     Session bob = server.session("bob");
-    // Without its own privilege, the table would be in the session's cache before the column is missed.
+    // Without its own privilege, the table would be in the session's cache before the column is
+    // missed.
     String outcome = bob.attempt("SELECT missing FROM a.t_csv WITH ('pathGlobFilter' = 'none')");
     assertTrue(outcome.contains(DENIED), outcome);
     assertEquals(rows, bob.run(READ));
   }
 
   @Test
-  void usualSettingsKeepWorking() {
+  void viewsStayReadableWithCommonSessionSettings() {
     assertEquals(
         rows,
         server
@@ -183,7 +184,7 @@ class ReaderSettingsTest {
    * LIBRA_TEST_REPEATS} it also changes each setting alone, which takes some minutes.
    */
   @Test
-  void noSettingRevealsTheWord() throws ClassNotFoundException {
+  void noAllowedSettingLeaksDataHiddenByAView() throws ClassNotFoundException {
     Class.forName("org.apache.spark.sql.hive.HiveUtils$");
     Class.forName("org.apache.spark.sql.connect.config.Connect$");
     List<ConfigEntry<?>> entries = new ArrayList<>(SQLConf$.MODULE$.getConfigEntries());

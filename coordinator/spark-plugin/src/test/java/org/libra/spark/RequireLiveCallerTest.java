@@ -20,11 +20,11 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.RequestContext;
+import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.LocalSpark;
-import org.libra.spark.grants.Caller;
-import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.RequestContext;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
 
@@ -84,21 +84,22 @@ class RequireLiveCallerTest {
   }
 
   @Test
-  void sparksOwnPoolsWorkForTheRequestThatHasGivenTheTask() {
+  void sparkThreadPoolsRunATaskAsItsSubmitter() {
     assertEquals("ann/ann/of-ann", as("ann", this::inPoolOfSpark));
     assertEquals("bob/bob/of-bob", as("bob", this::inPoolOfSpark));
   }
 
   @Test
-  void anUnknownPoolHasNoUserWhileAuthorizationIsOff() {
+  void anUnknownThreadPoolHasNoUserWithAuthorizationOff() {
     assertEquals("ann/ann/of-ann", as("ann", this::inPoolOfSpark));
     assertEquals("//null", as("bob", this::inUnknownPool));
   }
 
   @Test
-  void anUnknownPoolIsRefusedThoughItsFirstRequestStillRuns() {
+  void anUnknownThreadPoolIsRejectedWithAuthorizationOn() {
     Grants.update(
-        new PoolsAndPrivilegesUpdate.Privileges("ON", List.of(), List.of(), List.of(), null, List.of()));
+        new PoolsAndPrivilegesUpdate.Privileges(
+            "ON", List.of(), List.of(), List.of(), null, List.of()));
     String outcome =
         as(
             "ann",

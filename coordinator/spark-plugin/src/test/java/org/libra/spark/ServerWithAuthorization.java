@@ -7,12 +7,12 @@ import java.util.Map;
 import java.util.function.Supplier;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.RequestContext;
+import org.libra.spark.authorization.grants.GrantRequest;
+import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.LocalSpark;
-import org.libra.spark.grants.Caller;
-import org.libra.spark.grants.GrantRequest;
-import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.RequestContext;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
@@ -178,7 +178,8 @@ final class ServerWithAuthorization implements AutoCloseable {
   private void push() {
     var admin = new PoolsAndPrivilegesUpdate.User("admin", List.of(), true, false);
     Grants.update(
-        new PoolsAndPrivilegesUpdate.Privileges(mode, grants, List.of(admin), policies, null, owners));
+        new PoolsAndPrivilegesUpdate.Privileges(
+            mode, grants, List.of(admin), policies, null, owners));
   }
 
   @Override

@@ -169,7 +169,7 @@ class StatementKindsTest {
         "DECLARE OR REPLACE VARIABLE x INT DEFAULT 1",
         "CREATE TEMPORARY VIEW one AS SELECT 1 AS a; SELECT * FROM one"
       })
-  void aStatementOnNoObjectRunsWithoutGrants(String statements) {
+  void aStatementThatAccessesNoStoredDataNeedsNoGrant(String statements) {
     bob.run(statements.split("; "));
   }
 }

@@ -14,11 +14,11 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIf;
 import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.ServerWithAuthorization.Session;
+import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.privileges.PrivilegeCheck;
+import org.libra.spark.authorization.privileges.RequiredPrivileges;
 import org.libra.spark.compat.SparkVersion;
-import org.libra.spark.grants.Caller;
-import org.libra.spark.grants.Grants;
-import org.libra.spark.privileges.RequiredPrivileges;
-import org.libra.spark.privileges.PrivilegeCheck;
 
 /**
  * Texts that one user writes and another one runs: views, metric views, functions. Ann owns the
@@ -89,7 +89,7 @@ class ViewPrivilegesTest {
 
   @Test
   @EnabledIf("isNewerThan41")
-  void theReadersPathDoesNotChooseTheFunctionsOfAView() {
+  void theReadersSqlPathCannotOverrideFunctionsInAView() {
     Session bob = bob();
     bob.run("CREATE FUNCTION b.upper(x STRING) RETURNS STRING RETURN 'of bob'");
     assertDenied(bob.attempt("SET spark.sql.path.enabled = true"), "set spark.sql.path.enabled");
@@ -115,7 +115,7 @@ class ViewPrivilegesTest {
   }
 
   @Test
-  void theModeReportNamesTheSettingsThatAuthorizationWouldRefuse() {
+  void reportModeListsSettingsThatAuthorizationWouldDeny() {
     server.inMode("REPORT", () -> bob().run("SET spark.sql.columnNameOfCorruptRecord = who"));
     assertTrue(
         PrivilegeCheck.reportedWithoutGrant()
@@ -124,7 +124,7 @@ class ViewPrivilegesTest {
   }
 
   @Test
-  void theBodyOfAFunctionNeedsThePrivilegesOfItsCreator() {
+  void creatingAFunctionNeedsThePrivilegesThatItsBodyUses() {
     assertDenied(bob().attempt("CREATE FUNCTION b.f() RETURN " + CODE), "run code");
     assertDenied(
         bob().attempt("CREATE FUNCTION b.f() RETURNS TABLE RETURN SELECT * FROM a.pay"),
@@ -245,7 +245,8 @@ class ViewPrivilegesTest {
               () ->
                   ann.as(
                       () -> {
-                        RequiredPrivileges needs = new RequiredPrivileges(ann.spark(), Grants.current());
+                        RequiredPrivileges needs =
+                            new RequiredPrivileges(ann.spark(), Grants.current());
                         needs.add(
                             ann.spark().sql(read("m")).queryExecution().analyzed(),
                             Caller.current());

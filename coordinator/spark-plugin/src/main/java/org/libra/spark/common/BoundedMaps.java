@@ -3,6 +3,7 @@ package org.libra.spark.common;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.function.Predicate;
 
 /**
  * Creates bounded maps that evict their oldest entry. Every statement uses these maps, and Guava's
@@ -13,11 +14,21 @@ public final class BoundedMaps {
 
   /** Returns an empty, thread-safe map with at most {@code maxSize} entries. */
   public static <K, V> Map<K, V> withMaxSize(int maxSize) {
+    return withMaxSize(maxSize, value -> false);
+  }
+
+  /** Returns such a map that evicts the oldest entry that is not in use. */
+  public static <K, V> Map<K, V> withMaxSize(int maxSize, Predicate<V> isInUse) {
     return Collections.synchronizedMap(
         new LinkedHashMap<K, V>() {
           @Override
           protected boolean removeEldestEntry(Map.Entry<K, V> eldest) {
-            return size() > maxSize;
+            for (var all = values().iterator(); size() > maxSize && all.hasNext(); ) {
+              if (!isInUse.test(all.next())) {
+                all.remove();
+              }
+            }
+            return false;
           }
         });
   }

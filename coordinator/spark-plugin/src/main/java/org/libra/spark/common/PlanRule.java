@@ -17,6 +17,10 @@ public interface PlanRule {
   }
 
   default Rule<LogicalPlan> forSpark() {
+    return forSpark(getClass().getName());
+  }
+
+  default Rule<LogicalPlan> forSpark(String name) {
     return new Rule<>() {
       @Override
       public LogicalPlan apply(LogicalPlan plan) {
@@ -25,7 +29,7 @@ public interface PlanRule {
 
       @Override
       public String ruleName() {
-        return PlanRule.this.getClass().getName();
+        return name;
       }
     };
   }

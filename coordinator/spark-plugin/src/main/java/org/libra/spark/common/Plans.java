@@ -12,7 +12,10 @@ import org.apache.spark.sql.catalyst.expressions.Alias;
 import org.apache.spark.sql.catalyst.expressions.ExprId;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
+import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.Union;
+import org.apache.spark.sql.catalyst.plans.logical.WithCTE;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.ExternalCommandRunner;
 import org.apache.spark.sql.execution.command.AlterViewAsCommand;
@@ -39,8 +42,25 @@ public final class Plans {
   }
 
   /**
-   * Returns a command that calls the runner. Rules judge it by the package of the runner's class.
+   * Returns the commands that a plan runs: none for a query, and several for a multi-table INSERT.
    */
+  public static List<LogicalPlan> commands(LogicalPlan plan) {
+    LogicalPlan statement = plan instanceof WithCTE with ? with.plan() : plan;
+    List<LogicalPlan> parts =
+        statement instanceof Union
+            ? CollectionConverters.asJava(statement.children())
+            : List.of(statement);
+    return parts.stream().allMatch(Command.class::isInstance) ? parts : List.of();
+  }
+
+  /** A runner that only wraps another command, whose changes are recorded when it runs. */
+  public interface Wrapper extends ExternalCommandRunner {}
+
+  public static LogicalPlan wrapper(String name, Wrapper runner) {
+    return command(name, runner);
+  }
+
+  /** Returns a command that calls the runner. */
   public static LogicalPlan command(String name, ExternalCommandRunner runner) {
     return new ExternalCommandExecutor(runner, name, Map$.MODULE$.empty());
   }

@@ -5,6 +5,7 @@ import java.util.Locale;
 import java.util.Set;
 import java.util.function.BiPredicate;
 import java.util.function.Predicate;
+import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import org.apache.spark.sql.catalyst.analysis.Analyzer;
 import org.apache.spark.sql.catalyst.analysis.CheckAnalysis;
@@ -12,7 +13,6 @@ import org.apache.spark.sql.catalyst.analysis.EvalSubqueriesForTimeTravel;
 import org.apache.spark.sql.classic.Catalog;
 import org.apache.spark.sql.classic.Dataset;
 import org.apache.spark.sql.classic.StreamingQueryManager;
-import org.apache.spark.sql.connect.execution.ExecuteThreadRunner;
 import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
 import org.apache.spark.sql.connect.service.SparkConnectAnalyzeHandler;
 import org.apache.spark.sql.execution.CacheManager;
@@ -33,8 +33,8 @@ import org.apache.spark.sql.execution.dynamicpruning.PlanDynamicPruningFilters;
 import org.apache.spark.sql.execution.streaming.runtime.FileStreamSource;
 
 /**
- * Inspects the current thread's stack to find out which Spark code has called a rule. Spark has no
- * API for that.
+ * Inspects the current thread's stack to find out which Spark code has called a rule. A rule gets
+ * only a plan. Each method says why no value can be passed instead.
  */
 public final class CallStack {
   /** A Spark method to look for on the stack. A unit test checks that each such method exists. */
@@ -121,14 +121,17 @@ public final class CallStack {
           SparkConnectPlanner.class.getName(),
           SQL_EXECUTION);
 
-  private static final String POLICY_RESOLUTION = "org.libra.spark.policies.PolicyExpressions";
+  static final Frame USERS_TEXT = new Frame(CallStack.class, "asUsersText");
 
   /** The JVM cuts longer stack traces off. */
   private static final int MAX_TRACE_DEPTH = 1024;
 
   private CallStack() {}
 
-  /** Returns false if the thread is certainly not starting a streaming query now. */
+  /**
+   * Returns false if the thread is certainly not starting a streaming query now. Spark has no event
+   * for a failed start, and programs call it directly.
+   */
   public static boolean mayBeStartingStream(Thread thread) {
     StackTraceElement[] frames = thread.getStackTrace();
     return frames.length >= MAX_TRACE_DEPTH
@@ -142,10 +145,10 @@ public final class CallStack {
   /**
    * Returns whether this thread is planning the statement that a client has sent. Returns false for
    * a statement nested in a script, command or procedure, and for one that a library runs
-   * internally, for example to save an ML model.
+   * internally, for example to save an ML model. Those have the same thread and properties.
    */
   public static boolean isPlanningTopLevelStatement() {
-    return has(ExecuteThreadRunner.class.getName()::equals)
+    return SparkThreads.isOfRequest(Thread.currentThread())
         && !has(type -> NESTING_CLASSES.matcher(type).find());
   }
 
@@ -170,19 +173,26 @@ public final class CallStack {
                     .isPresent());
   }
 
-  /** Returns whether Spark is building a relation of a request. SQL commands in it run then. */
+  /**
+   * Returns whether Spark is building a relation of a request. SQL commands in it run then. The
+   * request may be compressed, and does not say which part runs now.
+   */
   public static boolean isInClientsRelation() {
     return CLIENTS_RELATION.isOnStack();
   }
 
-  /** Returns whether the current thread runs a statement of a SQL script. */
+  /**
+   * Returns whether this thread runs a statement of a SQL script. Spark's interpreter submits it as
+   * an ordinary plan.
+   */
   public static boolean isInScript() {
     return has(type -> type.startsWith(SPARK_SQL + "scripting."));
   }
 
   /**
    * Returns whether this thread is known to have the local properties of the operation that it
-   * works for now. A thread of an unknown pool may have those of an earlier operation.
+   * works for now. A thread of an unknown pool may have those of an earlier operation. A passed
+   * value would be just as stale.
    */
   public static boolean hasPropertiesOfItsTask() {
     return has(
@@ -194,17 +204,26 @@ public final class CallStack {
         || isInDeltaOrIceberg();
   }
 
-  /** Returns whether a stream from files is building the input of its next micro-batch. */
+  /**
+   * Returns whether a stream from files is building the input of its next micro-batch. Spark
+   * analyzes that input before it names the table.
+   */
   public static boolean isListingFilesOfMicroBatch() {
     return FILES_OF_BATCH.isOnStack();
   }
 
-  /** Returns whether the current thread is planning a statement for EXPLAIN. */
+  /**
+   * Returns whether this thread is planning a statement for EXPLAIN. Spark plans it anew, without
+   * the EXPLAIN node.
+   */
   public static boolean isInExplain() {
     return EXPLAIN.isOnStack();
   }
 
-  /** Returns whether the plan that this thread is making is only printed, and never runs. */
+  /**
+   * Returns whether the plan that this thread is making is only printed, and never runs. One
+   * request can print one plan and run another.
+   */
   public static boolean isPrintingPlan() {
     return StackWalker.getInstance()
         .walk(
@@ -219,62 +238,84 @@ public final class CallStack {
 
   /**
    * Returns whether this thread makes a plan to list its files, or to print or store statistics.
+   * Spark plans an ordinary query for that.
    */
   public static boolean isCollectingFilesOrStatistics() {
     return INPUT_FILES.isOnStack() || STATISTICS.isOnStack() || ANALYZE_SCHEMA.isOnStack();
   }
 
-  /** Returns whether Spark plans the next step of a recursive query, from its optimized plan. */
+  /**
+   * Returns whether Spark plans the next step of a recursive query, from its optimized plan. Its
+   * operator submits the step without a hook.
+   */
   public static boolean isInRecursion() {
     return RECURSION.isOnStack();
   }
 
-  /** Returns whether Spark finds or rebuilds the cache entries of all users, after a write. */
+  /**
+   * Returns whether Spark finds or rebuilds the cache entries of all users, after a write. Spark's
+   * commands start that without a hook.
+   */
   public static boolean isRecaching() {
     return RECACHE.isOnStack() || RECACHE_PLAN.isOnStack();
   }
 
-  /**
-   * Returns whether the current thread is inside Spark's {@code CacheManager.cacheQueryInternal},
-   * which adds a query to the cache.
-   */
+  /** Returns whether this thread adds a query to the cache. Programs call the cache directly. */
   public static boolean isAddingQueryToCache() {
     return CACHE_QUERY.isOnStack();
   }
 
-  /** Returns whether the current thread normalizes a plan that somebody wants to cache. */
+  /**
+   * Returns whether this thread normalizes a plan that somebody wants to cache. A lookup passes the
+   * same plan.
+   */
   public static boolean isComputingCacheKey() {
     return CACHE_REQUEST.isOnStack() && !CACHE_QUERY.isOnStack();
   }
 
   /**
-   * Returns whether the current thread adds, looks up, rebuilds or removes entries of the cache.
+   * Returns whether this thread adds, looks up, rebuilds or removes entries of the cache. The cache
+   * has no hooks.
    */
   public static boolean isInCacheManager() {
     return has(CacheManager.class.getName()::equals);
   }
 
-  /** Returns whether the current thread infers the schema of a query such as {@code csv.`path`}. */
+  /**
+   * Returns whether this thread infers the schema of a query such as {@code csv.`path`}. The file
+   * format runs its own query for that.
+   */
   public static boolean isResolvingQueryOnFiles() {
     return has(type -> type.startsWith(ResolveSQLOnFile.class.getName()));
   }
 
-  /** Returns whether the current thread is inside {@code catalog.refreshTable}. */
+  /**
+   * Returns whether this thread is inside {@code catalog.refreshTable}. That call has no plan node.
+   */
   public static boolean isInRefreshTable() {
     return REFRESH_TABLE.isOnStack();
   }
 
-  /** Returns whether the current thread runs the subquery of a {@code TIMESTAMP AS OF}. */
+  /**
+   * Returns whether this thread runs the subquery of a {@code TIMESTAMP AS OF}. Spark's analyzer
+   * submits it as a plan of its own.
+   */
   public static boolean isInTimeTravelSubquery() {
     return TIME_TRAVEL.isOnStack();
   }
 
-  /** Returns whether Spark checks a subquery by itself. A check of the whole plan follows. */
+  /**
+   * Returns whether Spark checks a subquery by itself. A check of the whole plan follows. Spark
+   * does not pass the outer plan.
+   */
   public static boolean isCheckingSubquery() {
     return SUBQUERY_CHECK.isOnStack();
   }
 
-  /** Returns whether the current thread is analyzing the query of a view. */
+  /**
+   * Returns whether this thread is analyzing the query of a view. Spark's analysis context covers
+   * only a part of that work.
+   */
   public static boolean isInViewResolution() {
     return has(
         type -> type.startsWith(SPARK_SQL),
@@ -283,14 +324,18 @@ public final class CallStack {
                 || method.toLowerCase(Locale.ROOT).contains("resolveview"));
   }
 
-  /** Returns whether the current thread is parsing the definition of a metric view. */
+  /**
+   * Returns whether this thread is parsing the definition of a metric view. The parser gets only a
+   * text.
+   */
   public static boolean isInMetricViewPlanner() {
     return has(type -> type.endsWith(MetricViewNodes.PLANNER));
   }
 
   /**
    * Returns whether the stack contains a Spark command, a procedure call, or a catalog's {@code
-   * refreshTable}. Looking up the table that a client wants to refresh does not count.
+   * refreshTable}. Looking up the table that a client wants to refresh does not count. No hook
+   * surrounds them, so nothing could clear a flag.
    *
    * @param commands selects the commands to look for, by simple class name
    */
@@ -316,21 +361,29 @@ public final class CallStack {
   /**
    * Returns whether Delta or Iceberg is running an internal plan, such as a Delta log scan. The
    * text of a policy is no such plan, even if it is resolved for one, such as the source of a
-   * MERGE.
+   * MERGE. The formats do not mark their plans.
    */
   public static boolean isInDeltaOrIceberg() {
     return StackWalker.getInstance()
         .walk(
             frames ->
                 frames
+                    .takeWhile(frame -> !USERS_TEXT.matches(frame))
                     .map(StackWalker.StackFrame::getClassName)
-                    .takeWhile(type -> !type.equals(POLICY_RESOLUTION))
                     .anyMatch(
                         type ->
                             type.startsWith(TableFormats.ICEBERG)
                                 || type.equals("io.delta.tables.execution.VacuumTableCommand")
                                 || (type.startsWith(TableFormats.DELTA)
                                     && !DELTA_ANALYSIS.matcher(type).matches())));
+  }
+
+  /**
+   * Hides the callers from {@link #isInDeltaOrIceberg}. A flag would also hide the formats that
+   * this work calls.
+   */
+  public static <T> T asUsersText(Supplier<T> work) {
+    return work.get();
   }
 
   private static boolean has(Predicate<String> types) {

@@ -3,8 +3,8 @@ package org.libra.spark.compat;
 import java.util.Set;
 
 /**
- * Full protobuf names of the Spark Connect messages that need special privileges. A unit test checks
- * that each one exists in Spark.
+ * Full protobuf names of the Spark Connect messages that need special privileges. A unit test
+ * checks that each one exists in Spark.
  */
 public final class ConnectMessages {
   /**

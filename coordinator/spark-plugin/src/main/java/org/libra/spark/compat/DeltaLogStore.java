@@ -4,14 +4,12 @@ import java.io.IOException;
 import java.lang.invoke.MethodHandles;
 import java.util.Arrays;
 import java.util.List;
-import java.util.Set;
 import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.Supplier;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.SparkConf;
-import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.util.Utils;
 import org.codehaus.commons.compiler.CompileException;
 import org.codehaus.janino.SimpleCompiler;
@@ -40,14 +38,6 @@ public final class DeltaLogStore {
    * does not send the setting to executors. Executors lack the subclass, and only read the log.
    */
   private static final String SETTING = "delta.logStore.class";
-
-  private static final Set<String> COMMANDS_WITH_ONE_COMMIT =
-      Set.of(
-          "DeleteCommand",
-          "DeltaDynamicPartitionOverwriteCommand",
-          "MergeIntoCommand",
-          "RestoreTableCommand",
-          "UpdateCommand");
 
   private static final String SOURCE =
       """
@@ -157,11 +147,5 @@ public final class DeltaLogStore {
   /** Returns why the plug-in's log store is not installed; null if it is, or if Delta is absent. */
   public static String notInstalledReason() {
     return problem;
-  }
-
-  /** Returns whether this is a Delta command that changes its table in a single commit. */
-  public static boolean isSingleCommitCommand(LogicalPlan command) {
-    return command.getClass().getName().startsWith(DELTA_PACKAGE)
-        && COMMANDS_WITH_ONE_COMMIT.contains(command.getClass().getSimpleName());
   }
 }

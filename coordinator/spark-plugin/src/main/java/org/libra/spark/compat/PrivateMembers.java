@@ -5,6 +5,7 @@ import java.lang.reflect.Method;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
+import java.util.WeakHashMap;
 import java.util.function.Predicate;
 import java.util.stream.Collectors;
 import org.apache.hadoop.fs.Path;
@@ -29,7 +30,6 @@ import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
 import org.apache.spark.sql.types.DataType;
 import org.sparkproject.guava.cache.Cache;
 import org.sparkproject.guava.cache.CacheBuilder;
-import java.util.WeakHashMap;
 import scala.Function1;
 import scala.collection.immutable.Seq;
 import scala.collection.mutable.Buffer;
@@ -94,7 +94,9 @@ public final class PrivateMembers {
     }
   }
 
-  /** Switches a session's relation cache. Spark's setting for its size cannot change at run time. */
+  /**
+   * Switches a session's relation cache. Spark's setting for its size cannot change at run time.
+   */
   public static synchronized void enableRelationCache(SessionCatalog catalog, boolean isEnabled) {
     if (DISABLED_CACHES.containsKey(catalog) != isEnabled) {
       return;
@@ -102,6 +104,8 @@ public final class PrivateMembers {
     try {
       Cache<?, ?> present = (Cache<?, ?>) relationCache().get(catalog);
       if (isEnabled) {
+        // A concurrent analysis may have filled it just after it was switched off.
+        DISABLED_CACHES.get(catalog).invalidateAll();
         relationCache().set(catalog, DISABLED_CACHES.remove(catalog));
       } else {
         relationCache().set(catalog, CacheBuilder.newBuilder().maximumSize(0).build());

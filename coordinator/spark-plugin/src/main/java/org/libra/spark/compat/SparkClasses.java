@@ -12,60 +12,6 @@ import org.apache.spark.sql.execution.SparkPlan;
  * names, unless noted otherwise.
  */
 public final class SparkClasses {
-  /** The command of the DataFrame writer's {@code saveAsTable}. */
-  public static final String SAVE_AS_TABLE_COMMAND = "SaveAsV1TableCommand";
-
-  /** Commands that create a table. In append mode they may write to an existing one instead. */
-  public static final Set<String> CREATE_TABLE_COMMANDS =
-      Set.of(
-          "CreateDataSourceTableAsSelectCommand",
-          "CreateDataSourceTableCommand",
-          "CreateHiveTableAsSelectCommand",
-          "CreateTableCommand",
-          SAVE_AS_TABLE_COMMAND);
-
-  /**
-   * Commands that alter, drop, load or truncate a table. They need an exclusive table lock, because
-   * a concurrent INSERT relies on the partitions that it saw when it started.
-   */
-  public static final Set<String> CHANGE_TABLE_COMMANDS =
-      Set.of(
-          "AlterTableAddColumnsCommand",
-          "AlterTableAddPartitionCommand",
-          "AlterTableChangeColumnCommand",
-          "AlterTableChangeColumnCommentsCommand",
-          "AlterTableDropPartitionCommand",
-          "AlterTableRenameCommand",
-          "AlterTableRenamePartitionCommand",
-          "AlterTableSerDePropertiesCommand",
-          "AlterTableSetLocationCommand",
-          "AlterTableSetPropertiesCommand",
-          "AlterTableUnsetPropertiesCommand",
-          "DropTable",
-          "DropTableCommand",
-          "LoadDataCommand",
-          "RepairTableCommand",
-          "TruncateTableCommand");
-
-  /**
-   * The class name of Spark's command for INSERT into a Hive table. This command commits into a
-   * staging directory, and then moves the files itself.
-   */
-  public static final String HIVE_INSERT_COMMAND = "InsertIntoHiveTable";
-
-  /**
-   * The class name of Spark's command for INSERT OVERWRITE DIRECTORY in Hive format. This command
-   * moves its output files itself, outside of the commit protocol.
-   */
-  public static final String HIVE_INSERT_DIRECTORY_COMMAND = "InsertIntoHiveDirCommand";
-
-  /** Commands that change nothing before the commit of their files. */
-  public static final Set<String> FILE_WRITE_COMMANDS =
-      Set.of(
-          "InsertIntoDataSourceDirCommand",
-          "InsertIntoHadoopFsRelationCommand",
-          HIVE_INSERT_COMMAND,
-          HIVE_INSERT_DIRECTORY_COMMAND);
 
   /** Nodes and expressions that run user code. */
   public static final Set<String> USER_CODE_NODES =
@@ -96,8 +42,8 @@ public final class SparkClasses {
           "UnresolvedPolymorphicPythonUDTF");
 
   /**
-   * The leaves of plans that need no privilege. They have their rows in the plan, take them from a plan
-   * that was checked, or only name the target of a command.
+   * The leaves of plans that need no privilege. They have their rows in the plan, take them from a
+   * plan that was checked, or only name the target of a command.
    */
   public static final Set<String> LEAVES_WITHOUT_STORED_DATA =
       Set.of(
@@ -127,24 +73,6 @@ public final class SparkClasses {
   public static final Set<String> SOURCES_WITHOUT_STORED_DATA =
       Set.of(
           "ConsoleTable$", "MemorySink", "NoopTable$", "RatePerMicroBatchTable", "RateStreamTable");
-
-  /**
-   * Plan nodes that write the output of a streaming query. Spark does not count them as commands.
-   */
-  public static final Set<String> STREAM_WRITE_NODES =
-      Set.of("WriteToMicroBatchDataSource", "WriteToStream");
-
-  /** Commands that make a function from a class in a jar. */
-  public static final Set<String> CREATE_FUNCTION_COMMANDS =
-      Set.of("CreateFunction", "CreateFunctionCommand");
-
-  /** Commands that set the directory of a schema. Spark resolves it against the warehouse. */
-  public static final Set<String> SCHEMA_LOCATION_COMMANDS =
-      Set.of(
-          "AlterDatabaseSetLocationCommand",
-          "CreateDatabaseCommand",
-          "CreateNamespace",
-          "SetNamespaceLocation");
 
   /** The class name prefix of all plan nodes that read a stream. */
   public static final String STREAM_SOURCE_PREFIX = "Streaming";

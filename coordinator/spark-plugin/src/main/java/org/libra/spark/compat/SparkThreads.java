@@ -14,7 +14,12 @@ public final class SparkThreads {
 
   /** Returns whether Spark has started this thread for one operation, and never uses it again. */
   public static boolean isOfOneOperation(Thread thread) {
-    return isOfStream(thread) || thread.getClass().getEnclosingClass() == ExecuteThreadRunner.class;
+    return isOfStream(thread) || isOfRequest(thread);
+  }
+
+  /** Returns whether this is the thread in which Spark Connect executes a request. */
+  public static boolean isOfRequest(Thread thread) {
+    return thread.getClass().getEnclosingClass() == ExecuteThreadRunner.class;
   }
 
   /** Returns whether this thread runs the batches of a streaming query. */

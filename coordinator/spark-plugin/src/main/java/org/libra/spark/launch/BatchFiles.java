@@ -18,9 +18,9 @@ import org.apache.spark.util.DependencyUtils;
 import org.apache.spark.util.Utils;
 
 /**
- * Puts the {@code --files} and {@code --archives} of a batch into its working directory, as YARN does
- * in cluster mode. Batches run in client mode, where {@code spark-submit} does not do that. In that
- * mode, Spark also ignores aliases, such as the {@code b.conf} in {@code a.conf#b.conf}.
+ * Puts the {@code --files} and {@code --archives} of a batch into its working directory, as YARN
+ * does in cluster mode. Batches run in client mode, where {@code spark-submit} does not do that. In
+ * that mode, Spark also ignores aliases, such as the {@code b.conf} in {@code a.conf#b.conf}.
  *
  * <p>Downloading and unpacking need Spark's settings and more memory, so {@link #main} does them in
  * a separate process.
@@ -61,7 +61,8 @@ public final class BatchFiles {
     }
 
     /**
-     * Returns the name that the file gets in the working directory: its alias, or else its own name.
+     * Returns the name that the file gets in the working directory: its alias, or else its own
+     * name.
      */
     String name() {
       return new File(alias.isEmpty() && source.getPath() != null ? source.getPath() : alias)
@@ -76,8 +77,8 @@ public final class BatchFiles {
     }
 
     /**
-     * Returns whether this entry refers to exactly one file or directory: a local path that exists, or
-     * a remote URL without wildcards. Other entries are left to Spark.
+     * Returns whether this entry refers to exactly one file or directory: a local path that exists,
+     * or a remote URL without wildcards. Other entries are left to Spark.
      */
     boolean isSingle() {
       return local() == null ? !name().matches("|.*[*?\\[{].*") : Files.exists(local());
@@ -145,7 +146,8 @@ public final class BatchFiles {
 
   /**
    * Returns the {@code spark-submit} arguments. Each {@code file#alias} in {@code --files} is
-   * replaced by the path of its copy in the working directory. Call this after all files are in place.
+   * replaced by the path of its copy in the working directory. Call this after all files are in
+   * place.
    */
   public List<String> submitArguments() {
     List<String> files = new ArrayList<>();

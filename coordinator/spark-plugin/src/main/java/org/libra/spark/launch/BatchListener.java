@@ -19,8 +19,8 @@ import org.libra.spark.protocol.BatchMessages;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.MayBeAbsent;
 import org.libra.spark.protocol.OperationsReport.StreamProgress;
-import org.libra.spark.usage.LatestProgress;
-import org.libra.spark.usage.TaskUsage;
+import org.libra.spark.scheduling.usage.LatestProgress;
+import org.libra.spark.scheduling.usage.TaskUsage;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
@@ -65,8 +65,8 @@ public final class BatchListener extends SparkListener {
       List<String> writes) {}
 
   /**
-   * Reads the progress file in the batch's directory. If the program has started no Spark application,
-   * all fields of the result are null or empty.
+   * Reads the progress file in the batch's directory. If the program has started no Spark
+   * application, all fields of the result are null or empty.
    */
   public static Progress readProgress(Path directory) {
     try {

@@ -3,10 +3,10 @@ package org.libra.spark.launch;
 import java.io.IOException;
 import java.security.GeneralSecurityException;
 import java.util.List;
-import org.libra.spark.locks.LockRegistries;
-import org.libra.spark.locks.LockRegistryClient;
 import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
+import org.libra.spark.write.locks.registry.LockRegistries;
+import org.libra.spark.write.locks.registry.LockRegistryClient;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 

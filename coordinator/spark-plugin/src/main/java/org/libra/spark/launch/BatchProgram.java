@@ -28,8 +28,8 @@ import org.slf4j.LoggerFactory;
  * Starts, watches and stops the user's batch program, which runs in a separate process.
  *
  * <p>A wrapper shell script starts the program and writes its exit code to a file. So if the
- * batch's driver is killed, a replacement driver can still read the exit code. The batch's directory
- * holds that file, the program's output and its working directory.
+ * batch's driver is killed, a replacement driver can still read the exit code. The batch's
+ * directory holds that file, the program's output and its working directory.
  */
 public final class BatchProgram {
   private static final Logger LOG = LoggerFactory.getLogger(BatchProgram.class);
@@ -180,10 +180,14 @@ public final class BatchProgram {
    * batch is stopped. If the command fails, its output is appended to the batch's log.
    */
   public static void runSetupCommand(
-      Path directory, List<String> command, Map<String, String> environment, BooleanSupplier isStopped)
+      Path directory,
+      List<String> command,
+      Map<String, String> environment,
+      BooleanSupplier isStopped)
       throws IOException, InterruptedException {
     Path output = directory.resolve("files.log");
-    ProcessBuilder builder = new ProcessBuilder(command).directory(workDirectory(directory).toFile());
+    ProcessBuilder builder =
+        new ProcessBuilder(command).directory(workDirectory(directory).toFile());
     builder.redirectErrorStream(true).redirectOutput(output.toFile());
     isolate(builder, directory, environment);
     Process process = builder.start();
@@ -340,7 +344,8 @@ public final class BatchProgram {
   /** Deletes the files of a program that has ended, and the directory if it is empty then. */
   public static void deleteFiles(Path directory) {
     FILES.forEach(name -> delete(directory.resolve(name)));
-    // Delete the batch's directory if it is empty. This fails harmlessly if a Spark worker keeps its
+    // Delete the batch's directory if it is empty. This fails harmlessly if a Spark worker keeps
+    // its
     // own files there.
     directory.toFile().delete();
   }

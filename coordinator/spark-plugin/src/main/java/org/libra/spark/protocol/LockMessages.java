@@ -42,8 +42,8 @@ public final class LockMessages {
   /**
    * A lock that this process holds or waits for.
    *
-   * @param name what is locked. A directory's name ends with a slash. The name is empty if the request
-   *     locks nothing and only reports the directories in {@code changes}
+   * @param name what is locked. A directory's name ends with a slash. The name is empty if the
+   *     request locks nothing and only reports the directories in {@code changes}
    * @param hasGrant whether the lock holder is about to change files, so the lock must not time out
    * @param changes the directories that get a new version when the lock is released
    * @param ticket the lock's queue number, once the lock is granted; 0 until then
@@ -65,10 +65,12 @@ public final class LockMessages {
    * that report.
    *
    * @param locks the queue state of each reported lock. Locks that the process has lost are omitted
-   * @param versions the new version of each directory changed since the report's {@code knownVersion}
-   * @param versionFloor a lower bound: every directory, listed or not, counts as having at least this
-   *     version
-   * @param listingEpoch a cached file list is valid only while this is unchanged; 0 if none may be cached
+   * @param versions the new version of each directory changed since the report's {@code
+   *     knownVersion}
+   * @param versionFloor a lower bound: every directory, listed or not, counts as having at least
+   *     this version
+   * @param listingEpoch a cached file list is valid only while this is unchanged; 0 if none may be
+   *     cached
    * @param changing the directories whose files are being changed
    * @param abandoned the commits of other processes that have died or stopped answering
    */
@@ -91,8 +93,8 @@ public final class LockMessages {
    *
    * @param owner the server or batch that holds the locks
    * @param jobId the id of the statement; empty for a batch or a streaming query
-   * @param names the tables, partitions and directories that it has locked or changed. A directory's name
-   *     ends with a slash
+   * @param names the tables, partitions and directories that it has locked or changed. A
+   *     directory's name ends with a slash
    */
   public record AbandonedCommit(String owner, String jobId, List<String> names) {}
 

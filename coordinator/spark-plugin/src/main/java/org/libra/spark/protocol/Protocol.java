@@ -32,8 +32,8 @@ public final class Protocol {
   public static final Metadata.Key<String> PLUGIN_CALL_HEADER = textKey("libra-call");
 
   /**
-   * The gRPC header that says which revision of the pools and privileges a statement needs. A server
-   * that has only an older revision refuses the statement.
+   * The gRPC header that says which revision of the pools and privileges a statement needs. A
+   * server that has only an older revision refuses the statement.
    */
   public static final Metadata.Key<String> MIN_REVISION_HEADER = textKey("libra-revision");
 

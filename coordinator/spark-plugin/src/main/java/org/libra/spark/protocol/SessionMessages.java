@@ -30,7 +30,8 @@ public final class SessionMessages {
    * The answer to a {@link RestoreRequest}.
    *
    * @param isTracked false if the state of the session cannot be recorded
-   * @param environment a hash of the server's settings and release; empty if it rules out the coordinator cache
+   * @param environment a hash of the server's settings and release; empty if it rules out the
+   *     coordinator cache
    */
   public record RestoreResult(
       boolean isTracked, List<RestoreFailure> notRestored, String environment) {}

@@ -13,7 +13,7 @@ import org.apache.hadoop.fs.Path;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.util.Utils;
-import org.libra.spark.common.Catalogs;
+import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.protocol.Json;
 import scala.Tuple2;
 
@@ -87,8 +87,8 @@ public final class CatalogId {
   }
 
   /**
-   * Returns the shared directory. Spark qualifies its warehouse at the first session, which must not
-   * change the id.
+   * Returns the shared directory. Spark qualifies its warehouse at the first session, which must
+   * not change the id.
    */
   private static Path directory(SparkConf conf, Configuration hadoop) {
     String ofHive = hadoop.get("hive.metastore.warehouse.dir", defaultWarehouse().toString());

@@ -2,9 +2,9 @@ package org.libra.spark.session;
 
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.cache.tables.RefreshStaleCacheEntries;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CallStack;
-import org.libra.spark.tables.RefreshStaleCacheEntries;
 
 /**
  * Records which plans a session caches. It must be the last normalization rule, because the

@@ -25,8 +25,8 @@ import org.apache.spark.sql.connect.service.SessionHolder;
 /**
  * Encrypts the secrets in a session's state, such as passwords in settings, before Libra gets them.
  *
- * <p>The key is a file in the {@link SharedDirectory}. The coordinators never get the key, so neither
- * their data nor their backups reveal a secret.
+ * <p>The key is a file in the {@link SharedDirectory}. The coordinators never get the key, so
+ * neither their data nor their backups reveal a secret.
  */
 final class SessionSecrets {
   private static final String DIRECTORY = "keys";

@@ -10,7 +10,7 @@ import java.util.Set;
 import java.util.function.Predicate;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.apache.spark.sql.connect.service.SessionHolder;
-import org.libra.spark.grants.Caller;
+import org.libra.spark.authorization.Caller;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionMessages;
 import org.libra.spark.protocol.SessionMessages.RestoreFailure;

@@ -39,8 +39,8 @@ import scala.Option;
  * Saves and restores the artifacts that a session's client has uploaded: DataFrame rows, Python
  * modules and jars.
  *
- * <p>Copies are stored in the {@link SharedDirectory}, which all Spark servers of a catalog can read.
- * Each copy is encrypted with its own key, which the coordinators store.
+ * <p>Copies are stored in the {@link SharedDirectory}, which all Spark servers of a catalog can
+ * read. Each copy is encrypted with its own key, which the coordinators store.
  */
 final class SessionUploads {
   static final String KIND = "upload";
@@ -53,8 +53,8 @@ final class SessionUploads {
   private static final int KEY_BYTES = 32;
 
   /**
-   * The name suffix of the directory that counts the references to an upload. The directory has one empty
-   * file for each cloned session that shares the upload.
+   * The name suffix of the directory that counts the references to an upload. The directory has one
+   * empty file for each cloned session that shares the upload.
    */
   private static final String SHARED = ".shared";
 
@@ -112,7 +112,9 @@ final class SessionUploads {
     checkLimit(ofSession, SESSION_LIMIT, "1g");
     Path all = directory.path(DIRECTORY);
     long ofAll =
-        directory.files(all).exists(all) ? directory.files(all).getContentSummary(all).getLength() : 0;
+        directory.files(all).exists(all)
+            ? directory.files(all).getContentSummary(all).getLength()
+            : 0;
     checkLimit(ofAll + bytes, TOTAL_LIMIT, "100g");
   }
 
@@ -166,7 +168,8 @@ final class SessionUploads {
     Path file = new Path(directory.path(DIRECTORY), UUID.randomUUID().toString());
 
     try (OutputStream out =
-        new CipherOutputStream(directory.files(file).create(file), cipher(Cipher.ENCRYPT_MODE, key))) {
+        new CipherOutputStream(
+            directory.files(file).create(file), cipher(Cipher.ENCRYPT_MODE, key))) {
       return Json.write(new Upload(data.transferTo(out), file.toString(), key));
     }
   }

@@ -9,12 +9,12 @@ import org.apache.spark.sql.connect.service.SessionHolder;
 import org.libra.spark.common.HadoopLogin;
 
 /**
- * The directory that holds session uploads and encryption keys. All Spark servers that share a catalog
- * can read it. By default it is {@code _libra} in Spark's warehouse directory.
+ * The directory that holds session uploads and encryption keys. All Spark servers that share a
+ * catalog can read it. By default it is {@code _libra} in Spark's warehouse directory.
  *
- * <p>With {@code run-as: user}, each user has a directory that no other user can read. By default it
- * is {@code _libra} in the user's home directory, because in a common directory anybody could create it
- * first.
+ * <p>With {@code run-as: user}, each user has a directory that no other user can read. By default
+ * it is {@code _libra} in the user's home directory, because in a common directory anybody could
+ * create it first.
  */
 record SharedDirectory(SessionHolder holder) {
   static final String KEY = "spark.libra.sharedDirectory";

@@ -50,7 +50,7 @@ class LinkTest {
   }
 
   @Test
-  void eachKindOfChangeIsSeen() {
+  void missingClassesAndIncompatibleMethodsAreDetected() {
     checkMember("java/util/Gone", "size", "()I", false, false);
     checkMember("java/util/List", "size", "()J", false, true);
     checkMember("java/util/List", "size", "()I", false, false);

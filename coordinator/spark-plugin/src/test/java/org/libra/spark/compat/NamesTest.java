@@ -15,6 +15,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.jar.JarFile;
+import java.util.stream.Stream;
 import org.apache.spark.connect.proto.CommonInlineUserDefinedFunction.FunctionCase;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.catalog.TempVariableManager;
@@ -22,6 +23,10 @@ import org.apache.spark.sql.connect.pipelines.DataflowGraphRegistry;
 import org.apache.spark.sql.execution.CacheManager;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
+import org.libra.spark.catalog.commands.CommandEffects.Changes;
+import org.libra.spark.catalog.commands.CommandEffects.Lock;
+import org.libra.spark.catalog.commands.CommandEffects.Trait;
+import org.libra.spark.catalog.commands.CommandTable;
 
 /** Finds in the Spark under test each class and member that the plug-in names in a string. */
 class NamesTest {
@@ -53,8 +58,23 @@ class NamesTest {
   }
 
   @Test
-  void sparkHasEachClass() throws IllegalAccessException {
+  void classesReferencedByNameExistInSpark() throws IllegalAccessException {
     Set<String> missing = new TreeSet<>(constants(SparkClasses.class, String.class));
+    // Without its row, a renamed command would silently lose its lock or its check.
+    CommandTable.ROWS.forEach(
+        (name, row) -> {
+          if (row.lock() != Lock.NONE
+              || row.changes() == Changes.INNER_COMMIT
+              || Stream.of(
+                      Trait.STREAM,
+                      Trait.LOADS_CLASS,
+                      Trait.SCHEMA_LOCATION,
+                      Trait.PARSED_WRITE,
+                      Trait.INHERITED)
+                  .anyMatch(row::has)) {
+            missing.add(name);
+          }
+        });
     missing.removeIf(name -> name.contains(".") ? exists(name) : SIMPLE_NAMES.contains(name));
     for (String part :
         List.of(SparkClasses.STREAM_SOURCE_PREFIX, SparkClasses.EXECUTE_IMMEDIATE_PART)) {
@@ -66,7 +86,7 @@ class NamesTest {
   }
 
   @Test
-  void sparkConnectHasEachMessage() throws IllegalAccessException {
+  void messagesReferencedByNameExistInSparkConnect() throws IllegalAccessException {
     for (String message : constants(ConnectMessages.class, String.class)) {
       String nested = message.substring("spark.connect.".length()).replace('.', '$');
       assertTrue(exists("org.apache.spark.connect.proto." + nested), message);
@@ -74,7 +94,7 @@ class NamesTest {
   }
 
   @Test
-  void sparkHasEachMethodThatIsLookedForOnTheStack() throws IllegalAccessException {
+  void methodsMatchedOnTheCallStackExistInSpark() throws IllegalAccessException {
     for (CallStack.Frame frame : constants(CallStack.class, CallStack.Frame.class)) {
       assertTrue(
           Arrays.stream(frame.type().getDeclaredMethods())
@@ -85,7 +105,7 @@ class NamesTest {
   }
 
   @Test
-  void sparkHasEachPrivateMember() throws ReflectiveOperationException {
+  void privateMembersAccessedByReflectionExistInSpark() throws ReflectiveOperationException {
     assertEquals(
         org.sparkproject.guava.cache.Cache.class, PrivateMembers.relationCache().getType());
     assertTrue(
@@ -101,7 +121,7 @@ class NamesTest {
   }
 
   @Test
-  void sparkHasTheClassesOfThePathSince42() {
+  void sqlPathClassesExistOnlySinceSpark42() {
     boolean hasPath = !SparkVersion.buildVersion().equals("4.1");
     assertEquals(hasPath, exists(SqlSearchPath.ENTRY));
     assertEquals(hasPath, exists(SqlSearchPath.CURRENT_SCHEMA));

@@ -10,19 +10,19 @@ import org.junit.jupiter.params.provider.ValueSource;
 
 class SparkVersionTest {
   @Test
-  void thisBuildFitsTheSparkUnderTest() {
+  void thisBuildIsCompatibleWithTheSparkUnderTest() {
     assertEquals(Optional.empty(), SparkVersion.mismatchMessage());
   }
 
   @ParameterizedTest
   @ValueSource(strings = {"4.1.0", "4.1.14", "4.1.0-amzn-0", "4.1.1.7.3.2.0-17", "4.1.0-preview2"})
-  void patchReleasesAndBuildsOfVendorsFit(String running) {
+  void patchReleasesAndVendorBuildsAreCompatible(String running) {
     assertEquals(Optional.empty(), SparkVersion.mismatchMessage("4.1", running));
   }
 
   @ParameterizedTest
   @ValueSource(strings = {"4.0.1", "4.2.0", "4.10.0", "14.1.0", "5.1.0", "<unknown>"})
-  void anotherVersionIsNamedInTheRefusal(String running) {
+  void aVersionMismatchMessageNamesBothVersions(String running) {
     String sentence = SparkVersion.mismatchMessage("4.1", running).orElseThrow();
     assertTrue(
         sentence.contains("built for Spark 4.1, but this is Spark " + running + ":"), sentence);

@@ -29,14 +29,15 @@ final class BatchProgramTest {
     List<String> output = Files.readAllLines(BatchProgram.logFile(directory));
     // The program does not get what belongs to the driver.
     assertEquals(
-        List.of("hello", "[]", BatchProgram.workDirectory(directory).toRealPath().toString()), output);
+        List.of("hello", "[]", BatchProgram.workDirectory(directory).toRealPath().toString()),
+        output);
     BatchProgram.deleteFiles(directory);
     assertFalse(Files.exists(directory));
   }
 
   /** The child process outlives its parent by a second, as Python can outlive its JVM. */
   @Test
-  void aProgramHasEndedOnlyWhenItsChildrenHave() throws IOException {
+  void waitingForAProgramAlsoWaitsForItsChildProcesses() throws IOException {
     Path work = BatchProgram.workDirectory(directory);
     String child =
         "trap \"sleep 1; touch cleaned; exit\" TERM; touch ready; while :; do sleep 0.1; done";
@@ -54,7 +55,7 @@ final class BatchProgramTest {
    * be killed too.
    */
   @Test
-  void aProcessWithoutAParentEndsWithItsProgram() throws IOException {
+  void anOrphanedChildIsTerminatedWhenTheProgramExits() throws IOException {
     Path work = BatchProgram.workDirectory(directory);
     String child =
         "trap \"touch ended; exit\" TERM; touch ready; for _ in $(seq 300); do sleep 0.1; done";
@@ -65,7 +66,7 @@ final class BatchProgramTest {
 
   /** On a busy machine, the process id is written late. */
   @Test
-  void aProgramWithoutAProcessIdIsNotLost() throws IOException {
+  void aProgramWithoutAPidFileStillReturnsItsExitCode() throws IOException {
     BatchProgram program = start("sleep 3; exit 5");
     while (!Files.exists(BatchProgram.logFile(directory))) {
       Threads.sleep(10);
@@ -75,7 +76,7 @@ final class BatchProgramTest {
   }
 
   @Test
-  void noDriverStartsTheProgramAgain() throws IOException {
+  void aProgramCannotBeStartedTwice() throws IOException {
     assertNull(BatchProgram.startedByEarlierDriver(directory));
     assertEquals(0, start("echo once").waitFor());
     assertThrows(IOException.class, () -> start("echo twice"));

@@ -51,7 +51,7 @@ final class CoordinatorsTest {
   }
 
   @Test
-  void aCoordinatorThatVanishesDoesNotHoldUpADownload() throws Exception {
+  void aStalledDownloadFailsOverToTheNextCoordinator() throws Exception {
     Path file = directory.resolve("file");
     CoordinatorClient coordinators =
         new CoordinatorClient(List.of(coordinator("hel"), coordinator("hello")), "");
@@ -60,7 +60,7 @@ final class CoordinatorsTest {
   }
 
   @Test
-  void aDownloadEndsWhenNobodyNeedsIt() throws Exception {
+  void aStalledDownloadStopsWhenCancelled() throws Exception {
     Path file = directory.resolve("file");
     CoordinatorClient coordinators = new CoordinatorClient(List.of(coordinator("hel")), "");
     long until = Threads.monotonicMillis() + 500;

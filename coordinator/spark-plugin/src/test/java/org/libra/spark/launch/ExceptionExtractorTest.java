@@ -12,7 +12,7 @@ final class ExceptionExtractorTest {
   }
 
   @Test
-  void theLastExceptionOfPythonIsKeptWithItsLines() {
+  void aPythonExceptionIsExtractedWithItsTraceback() {
     check(
         """
         args []
@@ -31,7 +31,7 @@ final class ExceptionExtractorTest {
   }
 
   @Test
-  void anExceptionOfJavaIsKeptWithItsCausesAndTheFirstFrames() {
+  void aJavaExceptionIsExtractedWithItsCausesAndTopFrames() {
     check(
         """
         Exception in thread "main" org.apache.spark.SparkException: Job aborted

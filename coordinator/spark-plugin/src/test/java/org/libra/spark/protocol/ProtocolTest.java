@@ -20,7 +20,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.MethodSource;
-import org.libra.spark.calls.CoordinatorCalls;
+import org.libra.spark.protocol.calls.CoordinatorCalls;
 
 /**
  * Compares the messages with the examples in {@code proto/plugin}. The coordinator's tests read the
@@ -91,7 +91,7 @@ class ProtocolTest {
 
   @ParameterizedTest
   @MethodSource("messages")
-  void aMessageHasTheFieldsOfItsExampleAndIgnoresOthers(String name) throws IOException {
+  void eachExampleMessageRoundTripsAndIgnoresUnknownFields(String name) throws IOException {
     String extended = example(name).put("newField", 1).toString();
     assertEquals(example(name), readAndWrite(extended, MESSAGES.get(name)));
     // Json.write leaves out nulls. This mapper writes them, so it shows fields that the example
@@ -101,13 +101,13 @@ class ProtocolTest {
   }
 
   @Test
-  void callsAreThoseOfTheExample() throws IOException {
+  void callNamesMatchTheExampleFile() throws IOException {
     String[] names = TREES.readValue(EXAMPLES.resolve("calls.json").toFile(), String[].class);
     assertEquals(Set.of(names), CoordinatorCalls.names());
   }
 
   @Test
-  void keysAndHeadersAreThoseOfTheExample() throws IOException {
+  void keysAndHeadersMatchTheExampleFile() throws IOException {
     List<String> keys = List.of(Protocol.CALL_KEY, Protocol.RESULT_KEY);
     List<String> headers =
         List.of(

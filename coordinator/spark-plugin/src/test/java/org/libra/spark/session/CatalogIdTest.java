@@ -54,7 +54,7 @@ class CatalogIdTest {
           private | hive.metastore.uris= javax.jdo.option.ConnectionURL=jdbc:derby:/data/hive
           private | spark.sql.defaultCatalog=db spark.sql.catalog.db.url=jdbc:h2:mem:test
           """)
-  void theIdFollowsTablesAndSharedDirectory(String expected, String changes) {
+  void theIdDependsOnlyOnCatalogAndStorageLocations(String expected, String changes) {
     String id = id(changes, "here");
     assertEquals(expected.equals("private"), id.isEmpty());
     assertEquals(expected.equals("same"), id.equals(id("", "here")));

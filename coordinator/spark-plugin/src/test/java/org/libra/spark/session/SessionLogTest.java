@@ -20,7 +20,7 @@ class SessionLogTest {
   }
 
   @Test
-  void aViewKeepsItsPredecessorOnlyIfItReadsIt() {
+  void aReplacedViewIsRetainedOnlyIfItsReplacementReadsIt() {
     log.add("view", "base", "1", null);
     log.add("view", "v", "call", call("v from base"));
     log.add("view", "v", "call", call("v from base"));
@@ -33,7 +33,7 @@ class SessionLogTest {
   }
 
   @Test
-  void onlyTheLastDefinitionCounts() {
+  void onlyTheLatestDefinitionOfAViewIsRetained() {
     log.add("view", "v", "1", null);
     log.add("view", "w", "1", null);
     log.add("view", "v", "2", null);
@@ -43,7 +43,7 @@ class SessionLogTest {
   }
 
   @Test
-  void whatACallHasUsedStays() {
+  void aDefinitionIsRetainedWhileARecordedCallUsesIt() {
     log.add("view", "v", "1", null);
     log.add("view", "other", "1", null);
     log.add("view", "frame", "call", call("select * from v"));
@@ -54,7 +54,7 @@ class SessionLogTest {
   }
 
   @Test
-  void settingsHoldForEachCall() {
+  void theSettingsInEffectForARecordedCallAreRetained() {
     log.add("setting", "zone", "1", null);
     log.add("view", "frame", "call", call("select 1"));
     log.add("setting", "zone", "2", null);

@@ -163,7 +163,7 @@ class SessionStatesTest {
    * have changed.
    */
   @Test
-  void aRepeatedOpenForgetsNothing() throws Exception {
+  void openingASessionTwiceKeepsItsState() throws Exception {
     open(one, JSON.createObjectNode()).sql("CREATE TEMPORARY VIEW mine AS SELECT 1");
     open(one, JSON.createObjectNode());
     assertEquals("[1]", rows(move(), "SELECT * FROM mine"));
@@ -174,7 +174,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void aCacheIsReportedByTheSessionsThatHaveAskedForIt() throws Exception {
+  void onlySessionsThatCachedDataReportACache() throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     SparkSession neighbour = open(other, JSON.createObjectNode());
     run("CREATE TABLE hot (x INT) USING parquet");
@@ -201,7 +201,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void anUploadIsKeptIfLibraAsksForChangesBeforeItsEnd(@TempDir Path directory) throws Exception {
+  void anUploadIsRecordedEvenIfPolledBeforeItCompletes(@TempDir Path directory) throws Exception {
     open(one, JSON.createObjectNode());
     beginUpload("files/slow");
     assertEquals(List.of("lost"), changes(one, 0).path("entries").findValuesAsText("kind"));
@@ -269,7 +269,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void aViewThatReplacesItselfHasTheSameRows() throws Exception {
+  void aViewRedefinedFromItselfIsRestoredWithTheSameRows() throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     run("CREATE TABLE orders USING parquet AS SELECT id FROM range(1000)");
     createView(session, "orders", "SELECT * FROM orders WHERE id < 100");
@@ -297,7 +297,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void aViewOfATableDoesNotReadTheDroppedViewOfItsName() throws Exception {
+  void aDroppedViewDoesNotShadowATableAfterRestore() throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     run(
         "CREATE TABLE hidden USING parquet AS SELECT 1 AS x",
@@ -309,7 +309,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void aCloneHasTheRowsOfAViewThatHasReplacedItself() throws Exception {
+  void aClonedSessionKeepsAViewRedefinedFromItself() throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     run("CREATE TABLE cloned USING parquet AS SELECT 1 AS x");
     createView(session, "cloned", "SELECT x + 1 AS x FROM cloned");
@@ -325,7 +325,8 @@ class SessionStatesTest {
   }
 
   @Test
-  void aViewThatWouldHaveOtherRowsIsGoneAndNamed(@TempDir Path directory) throws Exception {
+  void aViewWithChangedDependenciesIsReportedLostOnRestore(@TempDir Path directory)
+      throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     Files.writeString(directory.resolve("a.csv"), "x,y\n1,2\n");
     run("CREATE TABLE w USING parquet AS SELECT 1 AS a", "CREATE VIEW stored AS SELECT 1 AS a");
@@ -353,7 +354,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void viewsOfAllKindsOfQueriesAreTheSame() throws Exception {
+  void viewsOverComplexOrRandomQueriesAreRestoredUnchanged() throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     run(
         "CREATE TABLE t USING parquet PARTITIONED BY (p) AS SELECT id, array(id) AS l, id % 2 AS p"
@@ -382,7 +383,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void anotherReleaseOfSparkComparesTablesAndColumns() throws Exception {
+  void restoreAcrossSparkVersionsDropsOnlyViewsWhoseTablesChanged() throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     run("CREATE TABLE grows USING parquet AS SELECT 1 AS a");
     createView(session, "changed", "SELECT hash(*) AS h FROM grows");
@@ -407,8 +408,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void temporaryTablesFunctionsOfClassesAndCollationsAreRestored(@TempDir Path directory)
-      throws Exception {
+  void temporaryTablesHiveUdfsAndCollationsAreRestored(@TempDir Path directory) throws Exception {
     open(one, JSON.createObjectNode());
     Files.writeString(directory.resolve("a.csv"), "7\n");
     run(
@@ -427,7 +427,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void thePathIsRestored() throws Exception {
+  void theSqlSearchPathIsRestored() throws Exception {
     assumeFalse(spark.version().startsWith("4.1."), "Spark 4.1 has no path");
     open(one, JSON.createObjectNode());
     run(
@@ -440,7 +440,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void whatScriptsAndCodeLeaveInTheServerIsNamed(@TempDir Path directory) throws Exception {
+  void serverLocalStateFromScriptsAndCodeIsReportedLost(@TempDir Path directory) throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     run("BEGIN CREATE GLOBAL TEMPORARY VIEW in_script AS SELECT 1; END");
     run("EXECUTE IMMEDIATE 'ADD FILE " + Files.writeString(directory.resolve("added"), "") + "'");
@@ -454,7 +454,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void secretsLeaveTheServerEncrypted() throws Exception {
+  void secretsAreEncryptedInExportedSessionState() throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     session.sql("SET my.store.password=open-sesame");
     session.sql("SET my.store.name=cave");
@@ -468,7 +468,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void changesAreNumbered() throws Exception {
+  void changesGetConsecutiveSequenceNumbers() throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     assertEquals(0, changes(one, 0).path("last").asLong());
     session.sql("SET spark.sql.ansi.enabled=false");
@@ -486,7 +486,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void whatCannotBeKeptIsNamed() throws Exception {
+  void anUnrestorableViewIsReportedLost() throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     session.range(3).createOrReplaceTempView("unseen");
     JsonNode entry = changes(one, 0).path("entries").get(0);
@@ -497,7 +497,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void aViewThatCannotBeKeptDoesNotComeBackInItsOldForm() throws Exception {
+  void anUnrestorableViewDoesNotRevertToItsOldDefinition() throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     session.sql("CREATE TEMPORARY VIEW v AS SELECT 1");
     changes(one, 0);
@@ -507,7 +507,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void uploadsBeyondTheLimitAreNamed(@TempDir Path directory) throws Exception {
+  void uploadsOverTheSizeLimitAreReportedLost(@TempDir Path directory) throws Exception {
     open(one, JSON.createObjectNode());
     SparkEnv.get().conf().set("spark.libra.uploads.maxPerSession", "15");
     try {
@@ -521,7 +521,8 @@ class SessionStatesTest {
   }
 
   @Test
-  void theLastOfASessionAndItsCloneDeletesTheirUploads(@TempDir Path directory) throws Exception {
+  void uploadsAreDeletedOnceBothSessionAndCloneAreReleased(@TempDir Path directory)
+      throws Exception {
     open(one, JSON.createObjectNode());
     upload(directory, "files/rows");
     JsonNode entries = changes(one, 0).path("entries");
@@ -573,7 +574,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void aSqlViewMovesAlsoIfSparkKeepsOnlyItsPlan() throws Exception {
+  void aSqlViewStoredAsAnAnalyzedPlanIsRestored() throws Exception {
     open(one, JSON.createObjectNode());
     run(
         "SET spark.sql.legacy.storeAnalyzedPlanForView = true",
@@ -582,7 +583,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void aSqlFunctionKeepsTheSpellingOfItsName() throws Exception {
+  void aRestoredSqlFunctionKeepsTheCaseOfItsName() throws Exception {
     open(one, JSON.createObjectNode());
     run("CREATE TEMPORARY FUNCTION addTax(n INT) RETURN n + 1");
     String query = "SELECT addTax(1)";

@@ -1,0 +1,204 @@
+package org.libra.spark;
+
+import static org.libra.spark.common.Hook.adaptivePlan;
+import static org.libra.spark.common.Hook.afterAnalysis;
+import static org.libra.spark.common.Hook.afterOptimization;
+import static org.libra.spark.common.Hook.beforeAnalysis;
+import static org.libra.spark.common.Hook.beforeExecution;
+import static org.libra.spark.common.Hook.checkAnalysis;
+import static org.libra.spark.common.Hook.columnar;
+import static org.libra.spark.common.Hook.executedPlan;
+import static org.libra.spark.common.Hook.firstResolution;
+import static org.libra.spark.common.Hook.optimizer;
+import static org.libra.spark.common.Hook.parser;
+import static org.libra.spark.common.Hook.planner;
+import static org.libra.spark.common.Hook.resolution;
+import static org.libra.spark.common.PlanRule.observer;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.stream.Stream;
+import org.apache.spark.sql.catalyst.CurrentUserContext;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.ColumnarRule;
+import org.apache.spark.sql.execution.SparkPlan;
+import org.libra.spark.authorization.early.CheckVariables;
+import org.libra.spark.authorization.early.EarlyCheck;
+import org.libra.spark.authorization.owners.IcebergViews;
+import org.libra.spark.authorization.owners.KeepOwnerOnReplace;
+import org.libra.spark.authorization.owners.RecordOwners;
+import org.libra.spark.authorization.owners.RecordSchemaOwner;
+import org.libra.spark.authorization.owners.RecordUserInTableFormats;
+import org.libra.spark.authorization.policies.rules.ApplyPolicies;
+import org.libra.spark.authorization.policies.rules.OptimizeBarriers;
+import org.libra.spark.authorization.policies.rules.VerifyBarriers;
+import org.libra.spark.authorization.privileges.CheckProcedurePrivileges;
+import org.libra.spark.authorization.privileges.CheckTableFormatPrivileges;
+import org.libra.spark.authorization.privileges.FilterTableLists;
+import org.libra.spark.authorization.privileges.PrivilegeCheck;
+import org.libra.spark.authorization.privileges.RefuseNestedCommands;
+import org.libra.spark.authorization.statements.GrantStatements;
+import org.libra.spark.authorization.statements.PolicyStatements;
+import org.libra.spark.authorization.views.MetricViews;
+import org.libra.spark.cache.results.ResultCache;
+import org.libra.spark.cache.tables.InlineCurrentUser;
+import org.libra.spark.cache.tables.InvalidateCatalogFunctions;
+import org.libra.spark.cache.tables.InvalidateStaleTables;
+import org.libra.spark.cache.tables.RefreshCachedSnapshots;
+import org.libra.spark.cache.tables.RefreshFileLists;
+import org.libra.spark.cache.tables.RefreshStaleCacheEntries;
+import org.libra.spark.catalog.metadata.JdbcMetadata;
+import org.libra.spark.common.Hook;
+import org.libra.spark.common.PlanRule;
+import org.libra.spark.compat.SparkVersion;
+import org.libra.spark.launch.BatchListener;
+import org.libra.spark.scheduling.FindPreemptibleStages;
+import org.libra.spark.scheduling.ReturnCommandRowsFromDriver;
+import org.libra.spark.scheduling.usage.OperationTracker;
+import org.libra.spark.session.ClearOwnCache;
+import org.libra.spark.session.NoteCachedPlans;
+import org.libra.spark.session.settings.HideCatalogSettings;
+import org.libra.spark.session.settings.KeepLockedSettings;
+import org.libra.spark.write.files.IgnoreCommitProtocolSetting;
+import org.libra.spark.write.formats.IcebergCommits;
+import org.libra.spark.write.locks.AddTableLocks;
+import org.libra.spark.write.rules.GuardWrites;
+import org.libra.spark.write.rules.PassSaveModeToCommit;
+import org.libra.spark.write.rules.RecordVisibleChanges;
+import org.libra.spark.write.rules.RefuseHiddenWrites;
+import org.libra.spark.write.rules.RefuseIncompleteCommits;
+import org.libra.spark.write.rules.RegisterCancellableWrites;
+import org.libra.spark.write.rules.VerifyExecutedWrites;
+import org.libra.spark.write.streams.StreamWatcher;
+
+/** All hooks of the plug-in, in their order. {@code HookOrderTest} gives the reasons for it. */
+final class HookOrder {
+  private HookOrder() {}
+
+  static List<Hook> ofServer() {
+    List<Hook> hooks = new ArrayList<>(forUsers());
+    if (SparkVersion.runtimeVersion().startsWith("4.1.")) {
+      hooks.add(afterOptimization("TimeTravel", PrivilegeCheck::checkTimeTravelSubquery));
+    }
+    hooks.addAll(forSharedTables());
+    hooks.addAll(forFinalPlan());
+    return hooks;
+  }
+
+  /** A batch program has only one user, but it shares its tables with other programs. */
+  static List<Hook> ofBatch(String user) {
+    // Most threads inherit the user from BatchAgent, but those of Java's common pool do not.
+    PlanRule setUser = observer(plan -> CurrentUserContext.CURRENT_USER().set(user));
+    List<Hook> own =
+        List.of(
+            beforeAnalysis("SetUser", session -> setUser),
+            beforeAnalysis("Lineage", session -> BatchExtensions.lineage(session, false)),
+            checkAnalysis(
+                "StreamWatcher",
+                StreamWatcher.observer(
+                    (plan, session) -> BatchExtensions.lineage(session, true).apply(plan),
+                    (plan, session) -> before -> Optional.empty(),
+                    (operation, progress) -> BatchListener.recordStream(progress))),
+            beforeExecution("SetUser", session -> setUser),
+            beforeExecution("Lineage", session -> BatchExtensions.lineage(session, true)));
+    return Stream.concat(own.stream(), forSharedTables().stream()).toList();
+  }
+
+  private static List<Hook> forUsers() {
+    return List.of(
+        parser("GrantStatements", GrantStatements::wrapParser),
+        parser("PolicyStatements", PolicyStatements::wrapParser),
+        parser("JdbcMetadata", JdbcMetadata::wrapParser),
+        parser("MetricViews", (parser, session) -> MetricViews.wrapParser(parser)),
+        parser("CheckVariables", CheckVariables::wrapParser),
+        beforeAnalysis("RequireLiveCaller", RequireLiveCaller::new),
+        beforeAnalysis("EarlyCheck", EarlyCheck::new),
+        beforeAnalysis("CheckProcedurePrivileges", CheckProcedurePrivileges::new),
+        beforeAnalysis("CheckTableFormatPrivileges", CheckTableFormatPrivileges::new),
+        beforeAnalysis(
+            "RegisterCancellableWrites",
+            session -> observer(RegisterCancellableWrites::beforeAnalysis)),
+        firstResolution("IcebergViews", IcebergViews::new),
+        resolution("MetricViews", MetricViews::new),
+        resolution("EarlyCheck", EarlyCheck::new),
+        afterAnalysis("RecordSchemaOwner", session -> new RecordSchemaOwner()),
+        afterAnalysis("FilterTableLists", FilterTableLists::new),
+        checkAnalysis("PrivilegeCheck", PrivilegeCheck::checkAnalyzedPlan),
+        checkAnalysis(
+            "StreamWatcher",
+            StreamWatcher.observer(
+                PrivilegeCheck::recordStream,
+                PrivilegeCheck::checkOfStream,
+                OperationTracker::recordStream)),
+        beforeExecution("RequireLiveCaller", RequireLiveCaller::new),
+        beforeExecution("PrivilegeCheck", PrivilegeCheck::new),
+        beforeExecution("RefuseNestedCommands", session -> new RefuseNestedCommands()),
+        beforeExecution("FilterTableLists", FilterTableLists::beforeExecution),
+        beforeExecution("ApplyPolicies", ApplyPolicies::new),
+        beforeExecution(
+            "RegisterCancellableWrites",
+            session -> observer(RegisterCancellableWrites::beforeExecution)),
+        beforeExecution("GuardWrites", session -> new GuardWrites()),
+        beforeExecution("RecordOwners", RecordOwners::new),
+        optimizer("WatchOptimizer", VerifyBarriers.WatchOptimizer::new),
+        optimizer("OptimizeBarriers", () -> new OptimizeBarriers().forSpark()),
+        planner("PlanBarriers", session -> new VerifyBarriers.PlanBarriers()),
+        adaptivePlan("VerifyBarriers", (plan, session) -> VerifyBarriers.checkExecuted(plan)),
+        columnar("CoreScheduling", HookOrder::rulesForCores),
+        executedPlan("VerifyBarriers", (plan, session) -> VerifyBarriers.checkExecuted(plan)));
+  }
+
+  private static List<Hook> forSharedTables() {
+    return List.of(
+        beforeAnalysis(
+            "RecordVisibleChanges", session -> observer(RecordVisibleChanges::beforeAnalysis)),
+        beforeAnalysis("InvalidateCatalogFunctions", InvalidateCatalogFunctions::new),
+        beforeAnalysis("InvalidateStaleTables", InvalidateStaleTables::new),
+        beforeAnalysis("RefreshCachedSnapshots", it -> new RefreshCachedSnapshots(it, false)),
+        afterAnalysis("RefreshFileLists", RefreshFileLists::afterAnalysis),
+        beforeExecution("RecordUserInTableFormats", RecordUserInTableFormats::new),
+        beforeExecution("KeepOwnerOnReplace", KeepOwnerOnReplace::new),
+        beforeExecution("RefuseHiddenWrites", RefuseHiddenWrites::new),
+        beforeExecution("AddTableLocks", AddTableLocks::new),
+        beforeExecution("RecordVisibleChanges", RecordVisibleChanges::new),
+        beforeExecution("PassSaveModeToCommit", PassSaveModeToCommit::new),
+        beforeExecution(
+            "IgnoreCommitProtocolSetting", session -> new IgnoreCommitProtocolSetting()),
+        beforeExecution("RefuseIncompleteCommits", session -> new RefuseIncompleteCommits()),
+        beforeExecution("RefreshFileLists", RefreshFileLists::beforeExecution),
+        beforeExecution("InlineCurrentUser", InlineCurrentUser::new),
+        beforeExecution("RefreshCachedSnapshots", it -> new RefreshCachedSnapshots(it, true)),
+        beforeExecution("RefreshStaleCacheEntries", RefreshStaleCacheEntries::new),
+        planner("IcebergCommits", session -> new IcebergCommits()),
+        adaptivePlan("VerifyExecutedWrites", VerifyExecutedWrites::check),
+        executedPlan("VerifyExecutedWrites", VerifyExecutedWrites::check));
+  }
+
+  private static List<Hook> forFinalPlan() {
+    return List.of(
+        parser("ResultCache", ResultCache::wrapParser),
+        beforeAnalysis("ResultCache", session -> observer(ResultCache::beforeAnalysis)),
+        beforeExecution("ResultCache", session -> observer(ResultCache::beforeExecution)),
+        beforeExecution("HideCatalogSettings", HideCatalogSettings::new),
+        beforeExecution("KeepLockedSettings", KeepLockedSettings::new),
+        beforeExecution("ClearOwnCache", ClearOwnCache::new),
+        beforeExecution("NoteCachedPlans", NoteCachedPlans::new),
+        afterOptimization("ResultCache", ResultCache::afterOptimization));
+  }
+
+  private static ColumnarRule rulesForCores(SparkSession session) {
+    return new ColumnarRule() {
+      @Override
+      public Rule<SparkPlan> preColumnarTransitions() {
+        return new ReturnCommandRowsFromDriver();
+      }
+
+      @Override
+      public Rule<SparkPlan> postColumnarTransitions() {
+        return new FindPreemptibleStages(session);
+      }
+    };
+  }
+}

@@ -1,0 +1,151 @@
+package org.libra.spark.authorization;
+
+import java.util.Collections;
+import java.util.Map;
+import java.util.Set;
+import java.util.WeakHashMap;
+import java.util.concurrent.atomic.AtomicLong;
+import org.apache.spark.sql.catalyst.CurrentUserContext;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.compat.CallStack;
+import org.libra.spark.compat.SparkThreads;
+import org.sparkproject.guava.cache.CacheBuilder;
+
+/**
+ * The caller, pool and operation of one request to Spark Connect.
+ *
+ * <p>Threads find their context through a local property, because Spark passes local properties on
+ * to new threads and to its pools for subqueries, broadcasts and query stages. But a thread of
+ * another pool keeps the properties that it has inherited, and later works for other users. So the
+ * property counts only on these threads:
+ *
+ * <ul>
+ *   <li>A thread that the request owns: its gRPC handler, its execution thread, and the threads of
+ *       the streaming queries that it has started.
+ *   <li>A thread that is known to have the properties of its present task ({@link
+ *       CallStack#hasPropertiesOfItsTask}), while one of the request's own threads is alive.
+ * </ul>
+ *
+ * <p>All other threads have no context.
+ */
+public final class RequestContext {
+  private static final String PROPERTY = "libra.request";
+  private static final AtomicLong LAST_ID = new AtomicLong();
+
+  /** All contexts by id. {@link #APPLIED} keeps a context in here while a thread can need it. */
+  private static final Map<String, RequestContext> ALL =
+      CacheBuilder.newBuilder().weakValues().<String, RequestContext>build().asMap();
+
+  /** The context whose user is in Spark's thread-local user. New threads inherit both. */
+  private static final InheritableThreadLocal<RequestContext> APPLIED =
+      new InheritableThreadLocal<>();
+
+  /** The context that owns this thread. */
+  private static final ThreadLocal<RequestContext> OWNER = new ThreadLocal<>();
+
+  private final String id = String.valueOf(LAST_ID.incrementAndGet());
+  private final Caller caller;
+  private final String user;
+  private final Map<String, String> properties;
+  private final Set<Thread> threads =
+      Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
+  private volatile boolean isStopped;
+
+  /**
+   * Creates the context of a request.
+   *
+   * @param user the result of {@code current_user()}; null for the user that runs Spark
+   * @param properties the local properties of the request's jobs. A null value clears a property
+   */
+  public RequestContext(Caller caller, String user, Map<String, String> properties) {
+    this.caller = caller;
+    this.user = user;
+    this.properties = properties;
+    ALL.put(id, this);
+  }
+
+  public Caller caller() {
+    return caller;
+  }
+
+  public String user() {
+    return user;
+  }
+
+  /** Returns a local property of the request's jobs, or null. */
+  public String property(String key) {
+    return properties.get(key);
+  }
+
+  /** Runs the gRPC handler of the request. The threads that it starts inherit the context. */
+  public void serve(Runnable handler) {
+    properties.forEach(DriverContext::setLocalProperty);
+    DriverContext.setLocalProperty(PROPERTY, id);
+    applyUser();
+    ownThread();
+    try {
+      handler.run();
+    } finally {
+      threads.remove(Thread.currentThread());
+      OWNER.remove();
+      properties.keySet().forEach(key -> DriverContext.setLocalProperty(key, null));
+      clearThread();
+    }
+  }
+
+  /** Returns the context of this thread, also if it was stopped. Null if there is none. */
+  public static RequestContext ofThread() {
+    RequestContext context = OWNER.get();
+    if (context != null) {
+      return context;
+    }
+    String id = DriverContext.localProperty(PROPERTY);
+    context = id == null ? null : ALL.get(id);
+    if (context == null) {
+      return null;
+    }
+    if (SparkThreads.isOfOneOperation(Thread.currentThread())) {
+      context.ownThread();
+      return context;
+    }
+    boolean isCurrent = context.isStopped || context.hasLiveThread();
+    return isCurrent && CallStack.hasPropertiesOfItsTask() ? context : null;
+  }
+
+  private void ownThread() {
+    threads.add(Thread.currentThread());
+    OWNER.set(this);
+  }
+
+  /** Returns whether the request is still running. */
+  public boolean hasLiveThread() {
+    synchronized (threads) {
+      return threads.stream().anyMatch(Thread::isAlive);
+    }
+  }
+
+  /** Ends the context while some of its threads may still run. They can plan nothing more. */
+  public void stop() {
+    isStopped = true;
+  }
+
+  public boolean isStopped() {
+    return isStopped;
+  }
+
+  /** Gives Spark this request's user, if the thread has inherited that of another request. */
+  public void applyUser() {
+    if (APPLIED.get() != this) {
+      APPLIED.set(this);
+      CurrentUserContext.CURRENT_USER().set(user);
+    }
+  }
+
+  /** Removes the user, pool and operation that this thread has inherited. */
+  public static void clearThread() {
+    APPLIED.remove();
+    CurrentUserContext.CURRENT_USER().remove();
+    DriverContext.setLocalProperty(PROPERTY, null);
+    DriverContext.OPERATION_PROPERTIES.forEach(key -> DriverContext.setLocalProperty(key, null));
+  }
+}

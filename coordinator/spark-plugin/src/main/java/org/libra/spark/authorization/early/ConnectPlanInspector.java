@@ -1,0 +1,166 @@
+package org.libra.spark.authorization.early;
+
+import com.github.luben.zstd.ZstdInputStream;
+import java.io.IOException;
+import java.io.InputStream;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.function.Supplier;
+import org.apache.spark.connect.proto.ClearCache;
+import org.apache.spark.connect.proto.Command;
+import org.apache.spark.connect.proto.DropGlobalTempView;
+import org.apache.spark.connect.proto.ExecutorResourceRequest;
+import org.apache.spark.connect.proto.Plan;
+import org.apache.spark.connect.proto.SQL;
+import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.Locations;
+import org.libra.spark.authorization.Privilege;
+import org.libra.spark.authorization.grants.RequiredPrivilege;
+import org.libra.spark.authorization.views.GlobalTempViews;
+import org.libra.spark.compat.ConnectMessages;
+import org.libra.spark.session.settings.Environment;
+import org.sparkproject.connect.protobuf.ByteString;
+import org.sparkproject.connect.protobuf.CodedInputStream;
+import org.sparkproject.connect.protobuf.Descriptors.FieldDescriptor;
+import org.sparkproject.connect.protobuf.Message;
+
+/**
+ * Inspects the protobuf plans of Spark Connect requests before Spark processes them.
+ *
+ * <p>Messages and fields are looked up by name, because older Spark versions lack some of them.
+ */
+public final class ConnectPlanInspector {
+  /** The limits for nesting depth and size of a decompressed plan. They equal Spark's defaults. */
+  private static final int MAX_LEVELS = 1_024;
+
+  private static final int MAX_BYTES = 512 << 20;
+
+  private ConnectPlanInspector() {}
+
+  /**
+   * Returns the command of a plan. For a query it returns an empty command, without decompressing.
+   *
+   * @throws IOException if a command cannot be decompressed
+   */
+  public static Command commandOf(Plan plan) throws IOException {
+    FieldDescriptor field = field(plan, "compressed_operation");
+    boolean isCompressed =
+        field != null && plan.hasField(field) && isCommand((Message) plan.getField(field));
+    return (isCompressed ? decompress(plan) : plan).getCommand();
+  }
+
+  private static boolean isCommand(Message compressed) {
+    return compressed.getField(field(compressed, "op_type")).toString().contains("COMMAND");
+  }
+
+  /**
+   * Returns the plan, decompressed if necessary.
+   *
+   * @throws IOException if it cannot be decompressed
+   */
+  public static Plan decompress(Plan plan) throws IOException {
+    FieldDescriptor field = field(plan, "compressed_operation");
+    if (field == null || !plan.hasField(field)) {
+      return plan;
+    }
+    Message compressed = (Message) plan.getField(field);
+    try (InputStream data =
+        new ZstdInputStream(
+            ((ByteString) compressed.getField(field(compressed, "data"))).newInput())) {
+      CodedInputStream input = CodedInputStream.newInstance(data);
+      input.setRecursionLimit(MAX_LEVELS);
+      input.setSizeLimit(MAX_BYTES);
+      Plan.Builder unpacked = Plan.newBuilder();
+      if (isCommand(compressed)) {
+        unpacked.getCommandBuilder().mergeFrom(input);
+      } else {
+        unpacked.getRootBuilder().mergeFrom(input);
+      }
+      return unpacked.build();
+    }
+  }
+
+  /**
+   * Returns the privileges needed for the parts of a request that bypass Spark's analyzer, such as
+   * saving an ML model. {@link EarlyCheck} checks the other parts.
+   */
+  static List<RequiredPrivilege> needs(
+      Message request, Caller caller, Supplier<SparkSession> session) {
+    Set<RequiredPrivilege> needs = new LinkedHashSet<>();
+    RequiredPrivilege code = RequiredPrivilege.toRunCode(caller);
+    Deque<Message> open = new ArrayDeque<>(List.of(request));
+    while (!open.isEmpty()) {
+      Message message = open.pop();
+      String type = message.getDescriptorForType().getFullName();
+      needs.addAll(ConnectSources.missing(message, caller, session));
+      ConnectKinds.unknownKind(message)
+          .ifPresent(
+              kind ->
+                  needs.add(
+                      // An extension can call its library directly, without a plan that could be
+                      // checked.
+                      kind.equals("extension") && !type.equals(ConnectMessages.PIPELINE_COMMAND)
+                          ? code
+                          : RequiredPrivilege.ofAdministrator(
+                              caller,
+                              "send a %s of the kind %s, which Libra does not know"
+                                  .formatted(message.getDescriptorForType().getName(), kind))));
+      if (ConnectMessages.USER_CODE_MESSAGES.contains(type)
+          || (message instanceof ExecutorResourceRequest it
+              && !it.getDiscoveryScript().isEmpty())) {
+        needs.add(code);
+      } else if (ConnectMessages.ML_MODEL_FILE_COMMANDS.contains(type)) {
+        String path = (String) message.getField(field(message, "path"));
+        if (Environment.hasReference(path)) {
+          needs.addAll(Environment.missingToRead("the path '" + path + "'", caller));
+        }
+
+        Locations.ofServer()
+            .resolve(path)
+            .forEach(
+                directory -> needs.add(new RequiredPrivilege(caller, Privilege.PATH, directory)));
+      } else if (message instanceof ClearCache) {
+        // As a whole request it has become SQL, which leaves the entries of other users.
+        needs.add(RequiredPrivilege.ofAdministrator(caller, "use clearCache inside another plan"));
+      } else if (message instanceof DropGlobalTempView drop) {
+        SparkSession server = SparkSession.getDefaultSession().get();
+        needs.addAll(GlobalTempViews.toChange(drop.getViewName(), caller, server));
+      }
+      try {
+        addParts(message instanceof Plan plan ? decompress(plan) : message, open);
+      } catch (IOException unreadable) {
+        // Fail closed: a plan that cannot be decompressed here may contain user code, so require
+        // the CODE privilege.
+        needs.add(code);
+      }
+    }
+    return List.copyOf(needs);
+  }
+
+  private static void addParts(Message message, Deque<Message> open) {
+    for (Object value : message.getAllFields().values()) {
+      for (Object part : value instanceof List<?> parts ? parts : List.of(value)) {
+        if (part instanceof Message it) {
+          open.push(it);
+        }
+      }
+    }
+  }
+
+  /**
+   * Returns whether the plan is only SQL text, as most plans are. Such plans can skip {@link
+   * #needs}, which is slow and would find nothing.
+   */
+  static boolean isPlainSql(Plan plan) {
+    SQL sql = plan.getRoot().getSql();
+    return plan.getRoot().hasSql() && sql.equals(SQL.newBuilder().setQuery(sql.getQuery()).build());
+  }
+
+  private static FieldDescriptor field(Message message, String name) {
+    return message.getDescriptorForType().findFieldByName(name);
+  }
+}

@@ -1,0 +1,4 @@
+/**
+ * The checks before Spark touches a source: of requests, uploads, unresolved plans and variables.
+ */
+package org.libra.spark.authorization.early;

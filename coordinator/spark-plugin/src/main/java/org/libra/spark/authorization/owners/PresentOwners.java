@@ -1,0 +1,125 @@
+package org.libra.spark.authorization.owners;
+
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.concurrent.Callable;
+import java.util.function.Supplier;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.authorization.Securable;
+import org.libra.spark.catalog.CatalogAdapter;
+import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.common.BoundedMaps;
+import org.libra.spark.common.DriverContext;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Asks the catalog who owns the tables and views of a plan now.
+ *
+ * <p>A plan has the owners from the time of its analysis, and Spark keeps plans: in temporary
+ * views, in its relation cache, and for DataFrames. An earlier owner must not read on through them.
+ */
+public final class PresentOwners {
+  /**
+   * The answers of the catalog. Each holds for one request, whose plan is checked several times.
+   */
+  private static final Map<List<Object>, String> ANSWERS = BoundedMaps.withMaxSize(1_000);
+
+  /** The last answers for the streaming query that this thread checks; else null. */
+  private static final ThreadLocal<Map<Object, String>> LAST_ANSWERS = new ThreadLocal<>();
+
+  private PresentOwners() {}
+
+  /**
+   * Runs a check for which the catalog's last answer counts while the catalog fails.
+   *
+   * @param lastAnswers the answers of earlier checks. The check adds its own
+   */
+  public static <T> T remembering(Map<Object, String> lastAnswers, Supplier<T> check) {
+    LAST_ANSWERS.set(lastAnswers);
+    try {
+      return check.get();
+    } finally {
+      LAST_ANSWERS.remove();
+    }
+  }
+
+  /** Asks the catalog for an owner. Throws its error, unless {@link #remembering} helps. */
+  static String ask(Object object, Callable<String> catalog) throws Exception {
+    Map<Object, String> last = Objects.requireNonNullElseGet(LAST_ANSWERS.get(), HashMap::new);
+    try {
+      last.put(object, catalog.call());
+    } catch (Exception error) {
+      if (!Catalogs.mayExist(error) || !last.containsKey(object)) {
+        throw error;
+      }
+    }
+    return last.get(object);
+  }
+
+  /** Returns the owner of a table or view; empty if that is not known. */
+  public static String of(Securable planned, SparkSession session) {
+    if (planned.kind() != Securable.Kind.TABLE || planned.owner().isEmpty()) {
+      return planned.owner();
+    }
+    return askOnce(planned, planned.owner(), () -> CatalogEntry.load(planned, session).owner());
+  }
+
+  /** Returns the user whose privileges apply to a view's query; null or empty for the reader. */
+  public static String userOfView(CatalogTable planned, SparkSession session) {
+    if (IcebergViews.isDescription(planned)) {
+      return IcebergViews.userOf(planned);
+    }
+    Securable view = TableObjects.of(planned, session);
+    String user = TableObjects.userOfView(planned);
+    // Only the metastore is known to store who has written the query.
+    if (user == null
+        || view.owner().isEmpty()
+        || !CatalogAdapter.extendsMetastore(Catalogs.get(view.name().get(0), session))) {
+      return null;
+    }
+    List<Object> query = query(planned);
+    return askOnce(
+        query,
+        user,
+        () -> {
+          CatalogTable present =
+              session.sessionState().catalog().getTableRawMetadata(planned.identifier());
+          // The new owner has agreed only to the present query.
+          return query(present).equals(query) ? TableObjects.userOfView(present) : user;
+        });
+  }
+
+  /** Makes the next statement of a script see a change of owner. */
+  public static void forget() {
+    ANSWERS.clear();
+  }
+
+  /** Returns all that decides what a view reads. */
+  public static List<Object> query(CatalogTable view) {
+    Map<String, String> settings = new HashMap<>(CollectionConverters.asJava(view.properties()));
+    settings.keySet().removeIf(key -> !key.startsWith(CatalogTable.VIEW_PREFIX()));
+    return List.of(view.identifier(), view.viewText(), settings);
+  }
+
+  private static String askOnce(Object object, String plannedOwner, Callable<String> catalog) {
+    List<Object> key = List.of(DriverContext.operationStartNanos(), object, plannedOwner);
+    try {
+      return ask(
+          object,
+          () -> {
+            String owner = ANSWERS.get(key);
+            if (owner == null) {
+              owner = catalog.call();
+              ANSWERS.put(key, owner);
+            }
+            return owner;
+          });
+    } catch (Exception error) {
+      // A table that is gone gets Spark's own error. If the catalog fails, nobody is the owner.
+      return Catalogs.mayExist(error) ? "" : plannedOwner;
+    }
+  }
+}

@@ -1,0 +1,2 @@
+/** Which object a name means, who owns it, and how owners are recorded. */
+package org.libra.spark.authorization.owners;

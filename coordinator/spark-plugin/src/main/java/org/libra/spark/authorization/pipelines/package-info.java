@@ -1,0 +1,2 @@
+/** The privileges and runs of declarative pipelines. */
+package org.libra.spark.authorization.pipelines;

@@ -1,0 +1,195 @@
+package org.libra.spark.authorization.policies.rules;
+
+import java.util.List;
+import java.util.Optional;
+import org.apache.spark.sql.Row;
+import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
+import org.apache.spark.sql.catalyst.plans.logical.AnalysisHelper$;
+import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.View;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.CostMode$;
+import org.apache.spark.sql.execution.command.ExplainCommand;
+import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.Securable;
+import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.policies.Policy;
+import org.libra.spark.authorization.policies.PolicyBarrier;
+import org.libra.spark.authorization.policies.Restriction;
+import org.libra.spark.authorization.policies.VisibleDetails;
+import org.libra.spark.authorization.privileges.RequiredPrivileges;
+import org.libra.spark.authorization.privileges.TableUses;
+import org.libra.spark.cache.tables.RefreshStaleCacheEntries;
+import org.libra.spark.common.Errors;
+import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.PlanRule;
+import org.libra.spark.common.Plans;
+import org.libra.spark.compat.CallStack;
+import org.libra.spark.scheduling.usage.OperationTracker;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import scala.collection.immutable.Seq;
+
+/**
+ * Replaces each relation on which a policy binds the user with its {@link VisibleRows}, below a
+ * {@link PolicyBarrier}. Refuses the plan if its thread or session could get around the policy.
+ *
+ * <p>The rule runs before each execution. After the analysis, a DataFrame would keep an old policy.
+ * In the optimizer, Spark would already have replaced the relation with its cached rows.
+ */
+public record ApplyPolicies(SparkSession session) implements PlanRule {
+  private static final Logger LOG = LoggerFactory.getLogger(ApplyPolicies.class);
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    StableSettings.beforePlan(plan, session);
+    Grants grants = Grants.current();
+    Caller caller = Caller.current();
+    boolean hasUser = !caller.name().isEmpty();
+    if (!grants.hasPolicies() || (caller.isAdmin() && hasUser) || Plans.definesView(plan)) {
+      return plan;
+    }
+    if (plan instanceof ExplainCommand explain) {
+      return explain.mode() == CostMode$.MODULE$ ? explainCost(explain) : plan;
+    }
+    if (!hasUser) {
+      // A thread without a user must not get filtered rows: it may work for the table's owner.
+      return Caller.ANONYMOUS.call(() -> protectAll(plan, grants));
+    }
+    return protectAll(plan, grants);
+  }
+
+  /** Runs EXPLAIN COST now, because Spark would return a refusal as the text of a plan. */
+  private LogicalPlan explainCost(ExplainCommand explain) {
+    Seq<Row> rows = explain.run(session);
+    String denied = "[" + Errors.PERMISSION_DENIED + "] ";
+    if (rows.size() == 2 && rows.last().getString(0).startsWith(denied)) {
+      throw Errors.permissionDenied(rows.last().getString(0).substring(denied.length()));
+    }
+    return LocalRelation.fromExternalRows(explain.output(), rows);
+  }
+
+  private LogicalPlan protectAll(LogicalPlan plan, Grants grants) {
+    RequiredPrivileges needs = new RequiredPrivileges(session, grants);
+    needs.add(plan, Caller.current());
+    if (VisibleDetails.isDescription(plan) && needs.uses().isBound()) {
+      List<Row> rows = VisibleDetails.ofDescription(Plans.runUnchecked(plan, session));
+      return LocalRelation.fromExternalRows(plan.output(), Plans.seq(rows));
+    }
+    return AnalysisHelper$.MODULE$.allowInvokingTransformsInAnalyzer(
+        () -> protectAll(plan, needs.uses()));
+  }
+
+  private LogicalPlan protectAll(LogicalPlan node, TableUses known) {
+    if (node instanceof PolicyBarrier) {
+      return node;
+    }
+    // The check of privileges does not look into each part of a plan, such as a command's target.
+    boolean isUnknown =
+        (node instanceof View || VisibleRows.isRelation(node))
+            && Plans.allNodes(node).stream().allMatch(it -> known.tableOf(it).isEmpty());
+    TableUses uses = isUnknown ? usesOf(node) : known;
+    if (VisibleRows.isRelation(node)) {
+      if (Caller.current().name().isEmpty()
+          && Grants.current().ranger != null
+          && tableOf(node).isPresent()) {
+        throw Errors.permissionDenied(
+            "Libra cannot apply Ranger's policies, because the query's user is unknown.");
+      }
+      List<Restriction> all = uses.restrictionsOn(node);
+      return all.isEmpty() || hasPoliciesOfItsOwnUser() ? node : protect(node, all);
+    }
+    return node.mapChildren(child -> protectAll(child, uses))
+        .transformExpressionsUp(
+            new PlanRewrite<Expression>(
+                it ->
+                    it instanceof SubqueryExpression subquery
+                        ? (Expression) subquery.withNewPlan(protectAll(subquery.plan(), uses))
+                        : it));
+  }
+
+  private TableUses usesOf(LogicalPlan plan) {
+    RequiredPrivileges needs = new RequiredPrivileges(session, Grants.current());
+    needs.add(plan, Caller.current());
+    return needs.uses();
+  }
+
+  /**
+   * Returns whether Spark plans again what has passed this rule before. A cache entry is rebuilt on
+   * the thread of whoever wrote the table, and must keep the policies of the user who cached it.
+   */
+  private static boolean hasPoliciesOfItsOwnUser() {
+    return RefreshStaleCacheEntries.isRebuilding()
+        || CallStack.isRecaching()
+        || CallStack.isInRecursion();
+  }
+
+  private LogicalPlan protect(LogicalPlan relation, List<Restriction> restrictions) {
+    List<Policy> policies = Restriction.policiesOf(restrictions);
+    if (Caller.current().name().isEmpty()) {
+      throw TableUses.refuse(policies, "without a user");
+    }
+    if (CallStack.isCollectingFilesOrStatistics()) {
+      throw TableUses.refuse(policies, "with its files or statistics");
+    }
+    if (RedactingServerCall.isLazyCheckpoint()) {
+      throw TableUses.refuse(policies, "in a checkpoint that is not eager");
+    }
+    OperationTracker.recordPolicies(policies.stream().map(Policy::label).toList());
+    VisibleRows visible = new VisibleRows(relation);
+    for (Restriction restriction : restrictions) {
+      try {
+        visible.add(restriction).requireSameMeaning();
+      } catch (Exception error) {
+        throw refuseBrokenPolicy(restriction.policy(), error);
+      }
+    }
+    List<String> keys = ReaderSettings.thatAffect(visible, session);
+    if (!keys.isEmpty()) {
+      throw TableUses.refuse(
+          policies,
+          "while the session overrides " + String.join(", ", keys) + " (RESET removes it)");
+    }
+
+    LogicalPlan rows = visible.plan();
+    RedactingServerCall.protect(rows);
+    if (CallStack.isPrintingPlan()) {
+      rows = rows.transformUpWithSubqueries(new PlanRewrite<LogicalPlan>(this::opaque));
+    }
+    return barrier(tableOf(relation).orElseThrow(), policies, rows, visible);
+  }
+
+  private static LogicalPlan barrier(
+      Securable table, List<Policy> policies, LogicalPlan rows, VisibleRows visible) {
+    if (visible.readsHiddenRows()) {
+      VerifyBarriers.requireBarrier(visible.scan(), policies);
+    }
+    return new PolicyBarrier(table, policies, rows);
+  }
+
+  private LogicalPlan opaque(LogicalPlan node) {
+    return VisibleRows.isRelation(node)
+        ? OpaqueRelation.replace(node, tableOf(node).map(String::valueOf).orElse("files"), session)
+        : node;
+  }
+
+  private Optional<Securable> tableOf(LogicalPlan relation) {
+    return usesOf(relation).tableOf(relation);
+  }
+
+  private static RuntimeException refuseBrokenPolicy(Policy policy, Exception error) {
+    LOG.warn("the policy {} does not work", policy.label(), error);
+    return Errors.permissionDenied(
+        "%s may not read %s, because its policy %s does not work: %s. %s"
+            .formatted(
+                Caller.current().name(),
+                policy.table(),
+                policy.name(),
+                PolicyChecks.summaryOf(error),
+                policy.author().isEmpty()
+                    ? "Ask Ranger's administrator."
+                    : "Ask the table's owner to run SHOW POLICIES."));
+  }
+}

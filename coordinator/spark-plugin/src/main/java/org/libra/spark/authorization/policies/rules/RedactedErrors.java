@@ -1,0 +1,107 @@
+package org.libra.spark.authorization.policies.rules;
+
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Set;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import java.util.stream.Stream;
+import org.libra.spark.common.Errors;
+import org.sparkproject.connect.google_protos.rpc.ErrorInfo;
+import org.sparkproject.connect.grpc.Metadata;
+import org.sparkproject.connect.grpc.Status;
+import org.sparkproject.connect.grpc.StatusRuntimeException;
+import org.sparkproject.connect.grpc.protobuf.StatusProto;
+import org.sparkproject.connect.protobuf.Any;
+
+/**
+ * Decides what a user under a policy sees of an error.
+ *
+ * <p>The user's expressions never run on hidden rows. But the readers of files and the planner do
+ * see them, and may print a record, a file or a partition. So a message is shown only if its
+ * SQLSTATE blames the statement. The error's class and SQLSTATE always stay, and its causes never.
+ */
+final class RedactedErrors {
+  private static final String REPLACEMENT =
+      "The error message is redacted, because it could reveal rows, files or partitions that a"
+          + " policy hides. Only Spark's log has the full message.";
+
+  /**
+   * The classes of SQLSTATE that blame the statement: not supported, cardinality, data, constraint,
+   * syntax or access, limits, and {@code raise_error}. HY is for cancels and Connect's handles.
+   */
+  private static final Pattern STATES_OF_USERS = Pattern.compile("0A|21|22|23|42|54|P0|HY");
+
+  /** Some errors of readers have such a state too, such as MALFORMED_RECORD_IN_PARSING. */
+  private static final Pattern CLASSES_OF_READERS = Pattern.compile("FILE|PATH|PARTITION|RECORD");
+
+  /** Matches a URL, or a line of a plan. A scan lists its partitions. */
+  private static final Pattern FILE_OR_PLAN = Pattern.compile("\\w:/|Pruned Partitions|[+:]- ");
+
+  private static final Pattern ERROR_CLASS = Pattern.compile("\\[([A-Z][A-Z_.\\d]++)]");
+
+  /** The others are the stack trace, and the id with which a client can fetch the causes. */
+  private static final Set<String> SHOWN_FIELDS =
+      Set.of("classes", "errorClass", "sqlState", "messageParameters");
+
+  private RedactedErrors() {}
+
+  /**
+   * Returns the error to send in place of this one.
+   *
+   * @param directories the paths of the tables that the operation reads under a policy
+   */
+  static StatusRuntimeException redact(Status status, Metadata trailers, Set<String> directories) {
+    String message = Objects.toString(status.getDescription(), "");
+    ErrorInfo info = infoOf(status, trailers);
+    if (info == null) {
+      // Coordinators read the code, the class in brackets, and whether there is a message.
+      Matcher marked = ERROR_CLASS.matcher(message);
+      String shown = (marked.lookingAt() ? marked.group() + " " : "") + REPLACEMENT;
+      return (message.isEmpty() ? status : status.withDescription(shown))
+          .asRuntimeException(new Metadata());
+    }
+    Map<String, String> fields = new HashMap<>(info.getMetadataMap());
+    fields.keySet().retainAll(SHOWN_FIELDS);
+    boolean isReadable =
+        blamesStatement(fields.getOrDefault("errorClass", ""), fields.getOrDefault("sqlState", ""));
+    fields.putIfAbsent("errorClass", "LIBRA_ERROR_REDACTED");
+    // An error of the analysis has the plan after its first line.
+    String shown =
+        Stream.of(message, message.lines().findFirst().orElse(""))
+            .filter(it -> isReadable && !namesFileOrPlan(it, directories))
+            .findFirst()
+            .orElse("[" + fields.get("errorClass") + "] " + REPLACEMENT);
+    if (!shown.equals(message)
+        || namesFileOrPlan(fields.getOrDefault("messageParameters", ""), directories)) {
+      fields.put("messageParameters", "{}");
+    }
+    return StatusProto.toStatusRuntimeException(
+        StatusProto.fromStatusAndTrailers(status, trailers).toBuilder()
+            .setMessage(shown)
+            .clearDetails()
+            .addDetails(Any.pack(info.toBuilder().clearMetadata().putAllMetadata(fields).build()))
+            .build());
+  }
+
+  /** Returns Spark's description of the error; null if it has sent none. */
+  private static ErrorInfo infoOf(Status status, Metadata trailers) {
+    for (Any detail : StatusProto.fromStatusAndTrailers(status, trailers).getDetailsList()) {
+      if (detail.is(ErrorInfo.class)) {
+        return Errors.orThrow(() -> detail.unpack(ErrorInfo.class));
+      }
+    }
+    return null;
+  }
+
+  private static boolean blamesStatement(String errorClass, String sqlState) {
+    return errorClass.startsWith("LIBRA_")
+        || (STATES_OF_USERS.matcher(sqlState).lookingAt()
+            && !CLASSES_OF_READERS.matcher(errorClass).find());
+  }
+
+  private static boolean namesFileOrPlan(String text, Set<String> directories) {
+    return FILE_OR_PLAN.matcher(text).find() || directories.stream().anyMatch(text::contains);
+  }
+}

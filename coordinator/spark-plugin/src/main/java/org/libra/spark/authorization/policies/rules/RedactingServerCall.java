@@ -1,0 +1,121 @@
+package org.libra.spark.authorization.policies.rules;
+
+import java.util.Map;
+import java.util.Objects;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import org.apache.spark.connect.proto.ExecutePlanRequest;
+import org.apache.spark.connect.proto.ExecutePlanResponse;
+import org.apache.spark.connect.proto.ReattachExecuteRequest;
+import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.libra.spark.common.BoundedMaps;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Plans;
+import org.libra.spark.compat.TableFormats;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import org.sparkproject.connect.grpc.ForwardingServerCall.SimpleForwardingServerCall;
+import org.sparkproject.connect.grpc.Metadata;
+import org.sparkproject.connect.grpc.ServerCall;
+import org.sparkproject.connect.grpc.Status;
+import org.sparkproject.connect.grpc.StatusRuntimeException;
+
+/**
+ * Removes what could tell about hidden rows from the responses of an operation under a policy: the
+ * metrics of its operators, the progress of its tasks, and the text of most errors ({@link
+ * RedactedErrors}).
+ */
+public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
+  private static final Logger LOG = LoggerFactory.getLogger(RedactingServerCall.class);
+
+  /** The operations that create a checkpoint whose scan runs in a later operation. */
+  private static final Map<String, Boolean> LAZY_CHECKPOINTS = BoundedMaps.withMaxSize(100_000);
+
+  /**
+   * The directories that each operation reads under a policy. The limit is far above the number of
+   * operations whose responses Spark keeps.
+   */
+  private static final Map<String, Set<String>> DIRECTORIES = BoundedMaps.withMaxSize(100_000);
+
+  private volatile String operation = "";
+
+  public RedactingServerCall(ServerCall<Q, A> call) {
+    super(call);
+  }
+
+  /** Notes that the current thread's operation reads the tables of this plan under a policy. */
+  static void protect(LogicalPlan plan) {
+    Set<String> directories =
+        DIRECTORIES.computeIfAbsent(
+            keyOf(DriverContext.operationId()), id -> ConcurrentHashMap.newKeySet());
+    for (LogicalPlan node : Plans.allNodes(plan)) {
+      if (node instanceof LogicalRelation it && it.relation() instanceof HadoopFsRelation files) {
+        files.location().rootPaths().foreach(path -> directories.add(path.toUri().getPath() + "/"));
+      } else if (node instanceof HiveTableRelation it) {
+        it.tableMeta().storage().locationUri().foreach(uri -> directories.add(uri.getPath() + "/"));
+      } else if (node instanceof DataSourceV2Relation it
+          && TableFormats.isIcebergTable(it.table())) {
+        directories.add(TableFormats.icebergLocation(it.table()).toUri().getPath() + "/");
+      }
+    }
+  }
+
+  /** A call without an operation, such as AnalyzePlan, runs and ends on one thread. */
+  private static String keyOf(String operation) {
+    return operation.isEmpty() ? "thread " + Thread.currentThread().getName() : operation;
+  }
+
+  /** Returns whether the plan of this thread will run in an operation that is not redacted. */
+  static boolean isLazyCheckpoint() {
+    return LAZY_CHECKPOINTS.containsKey(DriverContext.operationId());
+  }
+
+  /** Call this with the request of the call. */
+  public void onRequest(Object request) {
+    if (request instanceof ExecutePlanRequest execute) {
+      operation = execute.getOperationId();
+      org.apache.spark.connect.proto.Command command = execute.getPlan().getCommand();
+      if (command.hasCheckpointCommand() && !command.getCheckpointCommand().getEager()) {
+        LAZY_CHECKPOINTS.put(operation, true);
+      }
+    } else if (request instanceof ReattachExecuteRequest reattach) {
+      operation = reattach.getOperationId();
+    }
+  }
+
+  @Override
+  @SuppressWarnings("unchecked")
+  public void sendMessage(A message) {
+    if (message instanceof ExecutePlanResponse response
+        && (response.hasMetrics() || response.hasExecutionProgress())
+        && DIRECTORIES.containsKey(response.getOperationId())) {
+      // The response itself must stay, because a client reattaches by its id.
+      ExecutePlanResponse.Builder empty = response.toBuilder().clearMetrics();
+      if (response.hasExecutionProgress()) {
+        empty.setExecutionProgress(ExecutePlanResponse.ExecutionProgress.getDefaultInstance());
+      }
+      message = (A) empty.build();
+    }
+    super.sendMessage(message);
+  }
+
+  @Override
+  public void close(Status status, Metadata trailers) {
+    Set<String> directories =
+        operation.isEmpty() ? DIRECTORIES.remove(keyOf("")) : DIRECTORIES.get(operation);
+    if (directories == null || status.isOk()) {
+      super.close(status, trailers);
+      return;
+    }
+    StatusRuntimeException shown = RedactedErrors.redact(status, trailers, directories);
+    if (!Objects.equals(shown.getStatus().getDescription(), status.getDescription())) {
+      LOG.warn(
+          "the operation {} has failed under a policy: {}", operation, status.getDescription());
+    }
+    super.close(shown.getStatus(), shown.getTrailers());
+  }
+}

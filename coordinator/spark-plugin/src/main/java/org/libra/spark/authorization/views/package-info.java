@@ -1,0 +1,2 @@
+/** Metric views and global temporary views under privilege checks. */
+package org.libra.spark.authorization.views;

@@ -1,0 +1,336 @@
+package org.libra.spark.cache.tables;
+
+import com.google.common.collect.MapMaker;
+import java.io.IOException;
+import java.util.Arrays;
+import java.util.Collections;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.stream.Stream;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.command.DDLUtils;
+import org.apache.spark.sql.execution.datasources.CatalogFileIndex;
+import org.apache.spark.sql.execution.datasources.FileIndex;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.execution.datasources.v2.FileTable;
+import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
+import org.apache.spark.sql.types.NullType;
+import org.apache.spark.sql.types.StructField;
+import org.apache.spark.sql.types.StructType;
+import org.libra.spark.cache.tables.TableVersions.Version;
+import org.libra.spark.catalog.TableEntries;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.PlanRule;
+import org.libra.spark.common.Plans;
+import org.libra.spark.compat.CallStack;
+import org.libra.spark.compat.TableFormats;
+import scala.Option;
+
+/**
+ * Refreshes stale file lists, so that each statement sees the files that exist when it begins.
+ *
+ * <p>Spark lists a table's files once, and keeps that FileIndex in the plan. Sessions and temporary
+ * views would therefore miss the writes of others. After analysis, this rule records how long each
+ * list is valid. It refreshes stale ones before execution.
+ *
+ * <p>A list is valid while the table's {@linkplain TableVersions version} is unchanged. If there is
+ * no version, as for files read by path, the list is valid only for the request that made it.
+ */
+public final class RefreshFileLists implements PlanRule {
+  /**
+   * Maps each file list to the table version or request id for which the list is valid. The keys
+   * are weak, and are compared by identity.
+   */
+  private static final Map<FileIndex, String> LISTED_FOR = new MapMaker().weakKeys().makeMap();
+
+  /**
+   * The version that the table had when each FileIndex was created. If the table still has that
+   * version, a plan that uses the FileIndex has the table's current columns.
+   */
+  private static final Map<FileIndex, String> FIRST_VERSION = new MapMaker().weakKeys().makeMap();
+
+  /** The file lists that have been refreshed since their plan was made. */
+  private static final Set<FileIndex> REFRESHED =
+      Collections.newSetFromMap(new MapMaker().weakKeys().makeMap());
+
+  private final SparkSession session;
+  private final boolean afterAnalysis;
+
+  private RefreshFileLists(SparkSession session, boolean afterAnalysis) {
+    this.session = session;
+    this.afterAnalysis = afterAnalysis;
+  }
+
+  /**
+   * Returns the rule to run after analysis. For each new FileIndex, the rule records how long it is
+   * valid: until the table's version changes, or only for the current request.
+   */
+  public static RefreshFileLists afterAnalysis(SparkSession session) {
+    return new RefreshFileLists(session, true);
+  }
+
+  /** Returns the rule to run before execution. It refreshes stale file lists. */
+  public static RefreshFileLists beforeExecution(SparkSession session) {
+    return new RefreshFileLists(session, false);
+  }
+
+  /** Returns the FileIndex that a plan node reads; null if the node lists no files. */
+  public static FileIndex listOf(LogicalPlan node) {
+    if (node instanceof LogicalRelation table
+        && table.relation() instanceof HadoopFsRelation files) {
+      // A Delta table needs no refresh, because each statement gets the files from Delta's log.
+      return TableFormats.isDeltaObject(files.location()) ? null : files.location();
+    }
+    // A file source appears as a DataSourceV2Relation if its format is not listed in
+    // spark.sql.sources.useV1SourceList.
+    return node instanceof DataSourceV2Relation table && table.table() instanceof FileTable files
+        ? files.fileIndex()
+        : null;
+  }
+
+  /**
+   * Returns whether the table is known to be unchanged since Spark resolved this relation. If so,
+   * the relation has the table's current columns.
+   */
+  static boolean isCurrent(LogicalRelation table, SparkSession session) {
+    Version version = TableVersions.of(table, session);
+    return version != null && version.name().equals(FIRST_VERSION.get(listOf(table)));
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    return plan.transformDownWithSubqueries(
+        new PlanRewrite<>(afterAnalysis ? this::noteIfNew : this::refreshIfOld));
+  }
+
+  private LogicalPlan noteIfNew(LogicalPlan node) {
+    FileIndex list = listOf(node);
+    if (list == null || LISTED_FOR.containsKey(list)) {
+      return node;
+    }
+    Version version = TableVersions.of(node, session);
+    // Tie the file list to the table's version only if that version existed before the analysis
+    // began. A newer version may come from a write that ended after Spark listed the files.
+    if (version != null && InvalidateStaleTables.isOlderThanAnalysis(version)) {
+      FIRST_VERSION.put(list, version.name());
+      LISTED_FOR.putIfAbsent(list, version.name());
+    } else {
+      LISTED_FOR.putIfAbsent(list, request());
+    }
+    return node;
+  }
+
+  private LogicalPlan refreshIfOld(LogicalPlan node) {
+    bumpVersionOnRefreshTable(node);
+    FileIndex list = listOf(node);
+    // A micro-batch of a stream reads exactly the files that its source has chosen.
+    if (list == null || node.isStreaming()) {
+      return node;
+    }
+    Version version = TableVersions.of(node, session);
+    String wanted = version == null ? request() : version.name();
+    // Lock the file list, because concurrent statements of the session may share it.
+    synchronized (list) {
+      // Skip the refresh if the files were already listed for this table version or this request.
+      // `wanted` is empty if neither is known, and then the list is always refreshed.
+      if (!wanted.equals(LISTED_FOR.get(list)) || wanted.isEmpty()) {
+        FileIndex replacement = node instanceof LogicalRelation table ? newList(table) : null;
+        if (replacement != null) {
+          LISTED_FOR.put(replacement, wanted);
+          LogicalPlan replaced = withList((LogicalRelation) node, replacement);
+          checkPartitionColumns(replaced);
+          return replaced;
+        }
+        if (refresh(node, session)) {
+          LISTED_FOR.put(list, wanted);
+        }
+      }
+      if (REFRESHED.contains(list)) {
+        checkPartitionColumns(node);
+      }
+      return node;
+    }
+  }
+
+  /**
+   * Gives the table a new version on REFRESH TABLE, so that all sessions on all servers reload it.
+   * Spark itself refreshes only the current session.
+   */
+  private void bumpVersionOnRefreshTable(LogicalPlan node) {
+    CatalogTable table = tableOf(node);
+    // Detect a refresh from the call stack, because catalog.refreshTable() adds no plan node.
+    if (table != null && CallStack.isInRefreshTable() && TableVersions.areInUse()) {
+      // Bump the version of the default location too. If the table has moved, other sessions may
+      // still have it cached with that location.
+      Set<Path> directories = new HashSet<>();
+      directories.add(
+          new Path(session.sessionState().catalog().defaultTablePath(table.identifier())));
+      table.storage().locationUri().foreach(directory -> directories.add(new Path(directory)));
+      TableVersions.runAndBumpVersions(
+          directories, session.sessionState().newHadoopConf(), () -> {});
+    }
+  }
+
+  public static CatalogTable tableOf(LogicalPlan node) {
+    if (node instanceof LogicalRelation table && table.catalogTable().isDefined()) {
+      return table.catalogTable().get();
+    }
+    return node instanceof HiveTableRelation table ? table.tableMeta() : null;
+  }
+
+  /**
+   * For a read by path, throws if the directory's partition columns have changed since planning.
+   * Spark would otherwise return values under the wrong name, or read them as the wrong type.
+   */
+  private void checkPartitionColumns(LogicalPlan node) {
+    FileIndex list = listOf(node);
+    if (tableOf(node) == null
+        && !fits(node, list.partitionSchema())
+        && list.inputFiles().length > 0) {
+      throw new IllegalStateException(
+          ("The partition columns of %s have changed to %s, but the DataFrame or view has the"
+                  + " schema %s. Create the DataFrame or view again.")
+              .formatted(
+                  list.rootPaths().mkString(", "),
+                  list.partitionSchema().catalogString(),
+                  node.schema().catalogString()));
+    }
+  }
+
+  /**
+   * Returns whether a file source reads the right values from a directory with these partition
+   * columns.
+   */
+  private boolean fits(LogicalPlan node, StructType partitions) {
+    if (node instanceof LogicalRelation table) {
+      // A V1 source takes partition values by position, and all other columns from the files.
+      StructType planned = ((HadoopFsRelation) table.relation()).partitionSchema();
+      return planned.isEmpty()
+          ? Arrays.stream(partitions.fields())
+              .flatMap(it -> namedLike(it, node.schema()))
+              .findAny()
+              .isEmpty()
+          : planned.catalogString().equalsIgnoreCase(partitions.catalogString());
+    }
+    // A V2 source looks for each column by name, first among the partition columns.
+    FileTable table = (FileTable) ((DataSourceV2Relation) node).table();
+    return Arrays.stream(table.schema().fields())
+        .allMatch(
+            planned ->
+                Stream.concat(
+                        namedLike(planned, partitions), namedLike(planned, table.dataSchema()))
+                    .limit(1)
+                    .anyMatch(found -> found.dataType().sameType(planned.dataType())));
+  }
+
+  private Stream<StructField> namedLike(StructField column, StructType schema) {
+    var resolver = session.sessionState().conf().resolver();
+    return Arrays.stream(schema.fields())
+        .filter(it -> (Boolean) resolver.apply(it.name(), column.name()));
+  }
+
+  /**
+   * Returns a substitute version for unversioned tables, or "" if there is no request id. The value
+   * changes with each request. It also changes after each write, so that a SQL script sees its own
+   * writes.
+   */
+  private static String request() {
+    String id = DriverContext.clientOperationId();
+    return id.isEmpty() ? "" : id + " " + TableVersions.changes();
+  }
+
+  /**
+   * Refreshes the file list of a node, and returns true. If its directory or table is gone, this
+   * keeps the old list and returns false. A read then fails as in plain Spark, instead of returning
+   * no rows.
+   */
+  static boolean refresh(LogicalPlan node, SparkSession session) {
+    FileIndex list = listOf(node);
+    if (list instanceof InMemoryFileIndex
+        && list.rootPaths().size() == 1
+        && isGone(list.rootPaths().head(), session)
+        && !isStillInCatalog(tableOf(node), session)) {
+      return false;
+    }
+    synchronized (list) {
+      list.refresh();
+      REFRESHED.add(list);
+    }
+    return true;
+  }
+
+  /**
+   * Returns whether the catalog still has this table at the same location. If so, a missing
+   * directory just means that the table is empty.
+   */
+  private static boolean isStillInCatalog(CatalogTable table, SparkSession session) {
+    CatalogTable present = table == null ? null : TableEntries.load(table.identifier(), session);
+    return present != null && present.storage().locationUri().equals(table.storage().locationUri());
+  }
+
+  private static boolean isGone(Path directory, SparkSession session) {
+    try {
+      return !directory.getFileSystem(session.sessionState().newHadoopConf()).exists(directory);
+    } catch (IOException error) {
+      // Assume that the directory exists, because this check may lack credentials that the
+      // FileIndex
+      // has. If the directory is really unreadable, the listing fails later.
+      return false;
+    }
+  }
+
+  /**
+   * Returns a new FileIndex if {@code refresh()} cannot update the existing one; otherwise null.
+   */
+  private FileIndex newList(LogicalRelation table) {
+    HadoopFsRelation files = (HadoopFsRelation) table.relation();
+    // Spark reads the output of a streaming query with a MetadataLogFileIndex, which ignores
+    // refresh().
+    if (files.location() instanceof MetadataLogFileIndex old) {
+      // A partition column with only NULLs has the type VOID. Spark must infer it again, because it
+      // would turn each new value into NULL.
+      StructField[] typed =
+          Arrays.stream(files.schema().fields())
+              .filter(it -> !(it.dataType() instanceof NullType))
+              .toArray(StructField[]::new);
+      return new MetadataLogFileIndex(
+          files.sparkSession(),
+          old.rootPaths().head(),
+          files.options(),
+          Option.apply(new StructType(typed)));
+    }
+    // With manageFilesourcePartitions=false, refresh() does not find a Hive table's new partitions.
+    if (files.location() instanceof InMemoryFileIndex old
+        && files.partitionSchema().nonEmpty()
+        && table.catalogTable().exists(DDLUtils::isHiveTable)) {
+      return new CatalogFileIndex(session, table.catalogTable().get(), old.sizeInBytes())
+          .filterPartitions(Plans.seq(List.of()));
+    }
+    return null;
+  }
+
+  private static LogicalPlan withList(LogicalRelation table, FileIndex list) {
+    HadoopFsRelation files = (HadoopFsRelation) table.relation();
+    HadoopFsRelation relation =
+        files.copy(
+            list,
+            files.partitionSchema(),
+            files.dataSchema(),
+            files.bucketSpec(),
+            files.fileFormat(),
+            files.options(),
+            files.sparkSession());
+    return table.copy(
+        relation, table.output(), table.catalogTable(), table.isStreaming(), table.stream());
+  }
+}

@@ -1,0 +1,97 @@
+package org.libra.spark.catalog;
+
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.stream.Stream;
+import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.analysis.NoSuchNamespaceException;
+import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.apache.spark.sql.connector.catalog.Identifier;
+import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
+import org.apache.spark.sql.connector.catalog.Table;
+import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.connector.catalog.V1Table;
+import org.libra.spark.compat.TableFormats;
+import scala.Option;
+
+/**
+ * Finds Spark's description of a file-based or Delta table. Not only the metastore has such tables.
+ */
+public final class TableEntries {
+  private TableEntries() {}
+
+  /** Asks the catalog in the name, or else Spark's own. Returns null if it has no such table. */
+  public static CatalogTable load(TableIdentifier name, SparkSession session) {
+    CatalogPlugin catalog =
+        Catalogs.get(name.catalog().getOrElse(() -> Catalogs.SESSION_CATALOG), session);
+    SessionCatalog metastore = session.sessionState().catalog();
+    try {
+      if (CatalogAdapter.extendsMetastore(catalog) || name.database().isEmpty()) {
+        return metastore.tableExists(name) ? metastore.getTableMetadata(name) : null;
+      }
+      return catalog instanceof TableCatalog tables
+          ? of(tables.loadTable(Identifier.of(new String[] {name.database().get()}, name.table())))
+          : null;
+    } catch (NoSuchNamespaceException | NoSuchTableException missing) {
+      return null;
+    }
+  }
+
+  /**
+   * Lists the tables of a schema. In place of Spark's catalog, Iceberg would omit its own tables.
+   */
+  public static Set<Identifier> list(TableCatalog catalog, String[] namespace)
+      throws NoSuchNamespaceException {
+    Set<Identifier> names = new LinkedHashSet<>(List.of(catalog.listTables(namespace)));
+    if (CatalogAdapter.extendsMetastore(catalog) && CatalogAdapter.of(catalog).isIceberg()) {
+      TableCatalog iceberg = TableFormats.icebergPartOf(catalog);
+      if (((SupportsNamespaces) iceberg).namespaceExists(namespace)) {
+        names.addAll(List.of(iceberg.listTables(namespace)));
+      }
+    }
+    return names;
+  }
+
+  /** Returns the description in a loaded table; null if it has none. */
+  public static CatalogTable of(Table table) {
+    TableFormats.DeltaTable delta = TableFormats.deltaTable(table);
+    if (delta != null) {
+      return delta.entry().getOrElse(() -> null);
+    }
+    return table instanceof V1Table files ? files.catalogTable() : null;
+  }
+
+  /**
+   * Returns the catalog of a table; empty if no catalog has it. A description that names no catalog
+   * may come from any of them, so this looks for the same data under the same name.
+   */
+  public static Optional<String> catalogOf(CatalogTable entry, SparkSession session) {
+    TableIdentifier name = entry.identifier();
+    if (name.catalog().isDefined()) {
+      return Optional.of(name.catalog().get());
+    }
+    return Stream.concat(Stream.of(Catalogs.SESSION_CATALOG), Catalogs.names(session).stream())
+        .distinct()
+        .filter(catalog -> isIn(catalog, entry, session))
+        .findFirst();
+  }
+
+  private static boolean isIn(String catalog, CatalogTable entry, SparkSession session) {
+    TableIdentifier name = entry.identifier();
+    try {
+      CatalogTable found =
+          load(new TableIdentifier(name.table(), name.database(), Option.apply(catalog)), session);
+      return found != null
+          && found.storage().locationUri().equals(entry.storage().locationUri())
+          && found.viewText().equals(entry.viewText());
+    } catch (Exception unavailable) {
+      return false;
+    }
+  }
+}

@@ -1,0 +1,54 @@
+package org.libra.spark.catalog.commands;
+
+import java.util.List;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.SaveMode;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
+import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
+import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
+import org.libra.spark.common.Plans;
+import scala.Option;
+import scala.collection.immutable.Map;
+
+/** What an INSERT of Spark's own file writer writes. */
+public record FileInsert(InsertIntoHadoopFsRelationCommand insert) {
+  /** Returns null for all other commands. */
+  public static FileInsert of(LogicalPlan command) {
+    return command instanceof InsertIntoHadoopFsRelationCommand it ? new FileInsert(it) : null;
+  }
+
+  public Path directory() {
+    return insert.outputPath();
+  }
+
+  public Option<CatalogTable> table() {
+    return insert.catalogTable();
+  }
+
+  public Map<String, String> options() {
+    return insert.options();
+  }
+
+  /** Returns whether it empties the table, or its static partition. */
+  public boolean replaces() {
+    return insert.mode() == SaveMode.Overwrite && !insert.dynamicPartitionOverwrite();
+  }
+
+  public boolean keepsOtherFiles() {
+    return insert.mode() == SaveMode.Append
+        || (insert.mode() == SaveMode.Overwrite
+            && (insert.staticPartitions().nonEmpty() || insert.dynamicPartitionOverwrite()));
+  }
+
+  public boolean hasLogOfStream(SparkSession session) {
+    // Spark has looked for the log when it resolved the table. Most inserts need no second look.
+    return insert.fileIndex().forall(MetadataLogFileIndex.class::isInstance)
+        && FileStreamSink.hasMetadata(
+            Plans.seq(List.of(insert.outputPath().toString())),
+            session.sessionState().newHadoopConfWithOptions(insert.options()),
+            session.sessionState().conf());
+  }
+}

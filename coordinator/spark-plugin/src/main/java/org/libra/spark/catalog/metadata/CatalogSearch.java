@@ -1,0 +1,367 @@
+package org.libra.spark.catalog.metadata;
+
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.concurrent.Callable;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+import org.apache.commons.io.FilenameUtils;
+import org.apache.commons.io.IOCase;
+import org.apache.spark.sql.AnalysisException;
+import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
+import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
+import org.apache.spark.sql.catalyst.util.QuotingUtils;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogV2Util;
+import org.apache.spark.sql.connector.catalog.Identifier;
+import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
+import org.apache.spark.sql.connector.catalog.Table;
+import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTableCatalog;
+import org.apache.spark.sql.types.StructType;
+import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.common.Errors;
+import org.libra.spark.common.Plans;
+import org.libra.spark.protocol.Listing;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import scala.Option;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Finds the catalogs, schemas and tables that a {@link Listing} selects, for all ports. The names
+ * of tables come from SHOW statements, so users get only those that their privileges let them see.
+ */
+final class CatalogSearch {
+
+  private static final Logger LOG = LoggerFactory.getLogger(CatalogSearch.class);
+
+  /** An escaped character, or a wildcard. impyla sends {@code .*} in place of {@code %}. */
+  private static final Pattern SPECIAL = Pattern.compile("\\\\(.)|[.][*]|[%_]");
+
+  private static final Pattern ALTERNATIVES = Pattern.compile("(?<!\\\\)[|]");
+
+  /**
+   * A guard against a catalog whose namespaces never end, such as directories with a cyclic link.
+   */
+  private static final int MAX_DEPTH = 16;
+
+  /** A namespace at any depth. */
+  record Schema(String catalog, List<String> parts) {
+    /** The place of temporary views. Its catalog and name are null. */
+    static final Schema NONE = new Schema(null, List.of());
+
+    /** Returns the name for clients that know one level of schemas, such as {@code hr.eu}. */
+    String name() {
+      return catalog == null ? null : parts.size() == 1 ? parts.get(0) : dotted();
+    }
+
+    /** Returns the name within the catalog, with backquotes where SQL needs them. */
+    String dotted() {
+      return parts.stream().map(QuotingUtils::quoteIfNeeded).collect(Collectors.joining("."));
+    }
+
+    String inSql() {
+      return Stream.concat(Stream.of(catalog), parts.stream())
+          .map(QuotingUtils::quoteIdentifier)
+          .collect(Collectors.joining("."));
+    }
+
+    String[] namespace() {
+      return parts.toArray(String[]::new);
+    }
+  }
+
+  /**
+   * A table or view. Catalog and schema of a temporary view are null.
+   *
+   * @param columns empty if the catalog's entry does not have them
+   */
+  record Relation(Schema schema, String name, boolean isView, String comment, StructType columns) {
+    String type() {
+      return isView ? "VIEW" : "TABLE";
+    }
+  }
+
+  private final SparkSession session;
+  private final SessionCatalog sessionCatalog;
+  private final Listing listing;
+
+  CatalogSearch(SparkSession session, Listing listing) {
+    this.session = session;
+    this.listing = withCatalogOfSchema(listing, session);
+    sessionCatalog = session.sessionState().catalog();
+  }
+
+  /** As in SQL, {@code a.b} is a nested schema only if there is no catalog {@code a}. */
+  private static Listing withCatalogOfSchema(Listing listing, SparkSession session) {
+    if (listing.catalog() != null || listing.schema() == null) {
+      return listing;
+    }
+    String[] parts = listing.schema().split("[.](?![*])", 2);
+    String first = parts[0].replace("\\", "");
+    return parts.length == 2 && Catalogs.names(session).stream().anyMatch(first::equalsIgnoreCase)
+        ? new Listing(
+            listing.what(), parts[0], parts[1], listing.name(), listing.column(), listing.types())
+        : listing;
+  }
+
+  /**
+   * Returns whether a name matches a pattern of JDBC. Null and "" match all names. As in Spark's
+   * Thrift Server, {@code |} separates alternatives.
+   */
+  static boolean matches(String pattern, String name) {
+    return pattern == null
+        || pattern.isEmpty()
+        || ALTERNATIVES.splitAsStream(pattern).anyMatch(it -> matchesWhole(it, name));
+  }
+
+  private static boolean matchesWhole(String pattern, String name) {
+    String wildcards =
+        SPECIAL
+            .matcher(pattern)
+            .replaceAll(it -> it.group(1) != null ? "$1" : it.group().equals("_") ? "?" : "*");
+    return FilenameUtils.wildcardMatch(name, wildcards, IOCase.INSENSITIVE);
+  }
+
+  Set<String> catalogs() {
+    Set<String> names = Catalogs.names(session);
+    String wanted = listing.catalog();
+    // Spark's Thrift Server has no catalogs, so clients send SPARK, hive, or the schema's name.
+    if (wanted != null
+        && names.stream().noneMatch(wanted::equalsIgnoreCase)
+        && (wanted.matches("|(?i)spark|hive") || isSchema(wanted))) {
+      return Set.of(session.catalog().currentCatalog());
+    }
+    names.removeIf(name -> !matches(wanted, name));
+    return names;
+  }
+
+  private boolean isSchema(String name) {
+    return CollectionConverters.asJava(sessionCatalog.listDatabases()).stream()
+        .anyMatch(name::equalsIgnoreCase);
+  }
+
+  /** Returns the schemas, and that of the global temporary views. */
+  List<Schema> schemas() {
+    List<Schema> schemas = storedSchemas();
+    globalTempSchema().ifPresent(schemas::add);
+    schemas.sort(Comparator.comparing(Schema::catalog).thenComparing(Schema::name));
+    return schemas;
+  }
+
+  private Optional<Schema> globalTempSchema() {
+    return Optional.of(
+            new Schema(Catalogs.SESSION_CATALOG, List.of(sessionCatalog.globalTempDatabase())))
+        .filter(it -> catalogs().contains(it.catalog()) && isSelected(it));
+  }
+
+  List<Schema> storedSchemas() {
+    List<Schema> schemas = fromEach(catalogs(), this::schemasOf);
+    schemas.removeIf(it -> !isSelected(it));
+    return schemas;
+  }
+
+  private boolean isSelected(Schema schema) {
+    return matches(listing.schema(), schema.name())
+        || matches(listing.schema(), String.join(".", schema.parts()));
+  }
+
+  /** Returns the schemas of a catalog at all depths, sorted by name. */
+  List<Schema> schemasOf(String catalog) throws AnalysisException {
+    List<Schema> found = new ArrayList<>();
+    if (Catalogs.get(catalog, session) instanceof SupportsNamespaces namespaces) {
+      // Each question for children is a remote call, and these catalogs have none.
+      boolean isFlat =
+          catalog.equals(Catalogs.SESSION_CATALOG) || namespaces instanceof JDBCTableCatalog;
+      for (String[] name : namespaces.listNamespaces()) {
+        found.add(new Schema(catalog, List.of(name)));
+      }
+      for (int next = 0; next < found.size() && !isFlat; next++) {
+        found.addAll(childrenOf(found.get(next), namespaces));
+      }
+    }
+    return found.stream().distinct().sorted(Comparator.comparing(Schema::name)).toList();
+  }
+
+  private static List<Schema> childrenOf(Schema parent, SupportsNamespaces catalog) {
+    try {
+      // Some catalogs ignore the parent, and list their top level again.
+      return Stream.of(catalog.listNamespaces(parent.namespace()))
+          .filter(it -> it.length > parent.parts().size() && it.length <= MAX_DEPTH)
+          .map(it -> new Schema(parent.catalog(), List.of(it)))
+          .toList();
+    } catch (Exception error) {
+      // Catalogs without nested namespaces refuse the question, each in its own way.
+      LOG.debug("{} is listed without nested schemas: {}", parent.inSql(), error.toString());
+      return List.of();
+    }
+  }
+
+  private interface Lister<P, T> {
+    List<T> list(P place) throws AnalysisException;
+  }
+
+  /**
+   * Joins the lists of catalogs or schemas. Skips broken ones, and fails only if all are broken.
+   */
+  private static <P, T> List<T> fromEach(Collection<P> places, Lister<P, T> lister) {
+    List<T> found = new ArrayList<>();
+    int failures = 0;
+    for (P place : places) {
+      try {
+        found.addAll(lister.list(place));
+      } catch (Exception | LinkageError error) {
+        if (++failures == places.size() || error instanceof InterruptedException) {
+          throw Errors.throwUnchecked(error);
+        }
+        LOG.warn("Skipping {} in the listing: {}", place, error.toString());
+      }
+    }
+    return found;
+  }
+
+  /** Returns the tables and views with their comments, and the temporary views. */
+  List<Relation> relations() {
+    List<Relation> found = new ArrayList<>();
+    for (Relation it : storedRelations()) {
+      boolean isComplete = it.isView() || it.schema().catalog().equals(Catalogs.SESSION_CATALOG);
+      found.add(isComplete ? it : load(it.schema(), it.name()));
+    }
+    globalTempSchema()
+        .ifPresent(
+            schema -> {
+              for (String name :
+                  matching(sessionCatalog.globalTempViewManager().listViewNames("*"))) {
+                sessionCatalog
+                    .getRawGlobalTempView(name)
+                    .foreach(it -> found.add(relation(schema, it.tableMeta())));
+              }
+            });
+    for (String name : temporaryViews()) {
+      sessionCatalog
+          .getRawTempView(name)
+          .foreach(it -> found.add(relation(Schema.NONE, it.tableMeta())));
+    }
+    return found.stream().filter(this::hasSelectedType).toList();
+  }
+
+  List<String> temporaryViews() {
+    return matching(sessionCatalog.getTempViewNames());
+  }
+
+  /** Returns the tables and views. Only those of Spark's own catalog have comments and columns. */
+  List<Relation> storedRelations() {
+    return fromEach(storedSchemas(), this::relationsIn).stream()
+        .filter(this::hasSelectedType)
+        .toList();
+  }
+
+  private boolean hasSelectedType(Relation relation) {
+    return listing.types().isEmpty()
+        || listing.types().stream().anyMatch(relation.type()::equalsIgnoreCase);
+  }
+
+  private List<Relation> relationsIn(Schema schema) throws AnalysisException {
+    List<Relation> names = namesIn(schema);
+    if (!schema.catalog().equals(Catalogs.SESSION_CATALOG) || names.isEmpty()) {
+      return names;
+    }
+    // One call reads all entries. It lacks those that a replacement of Spark's catalog keeps
+    // elsewhere.
+    List<TableIdentifier> ids =
+        names.stream()
+            .map(it -> new TableIdentifier(it.name(), Option.apply(schema.name())))
+            .toList();
+    Map<String, Relation> entries = new HashMap<>();
+    details(schema.inSql(), () -> sessionCatalog.getTablesByName(Plans.seq(ids)))
+        .ifPresent(
+            all -> all.foreach(it -> entries.put(it.identifier().table(), relation(schema, it))));
+    return names.stream().map(it -> entries.getOrDefault(it.name(), it)).toList();
+  }
+
+  /** Returns the tables and views of a schema, sorted by name, without comments and columns. */
+  List<Relation> namesIn(Schema schema) throws AnalysisException {
+    Set<String> views = new TreeSet<>();
+    Set<String> names = new TreeSet<>(shown("TABLES", schema));
+    try {
+      views.addAll(shown("VIEWS", schema));
+    } catch (AnalysisException | UnsupportedOperationException hasNoViews) {
+      LOG.debug("{} is listed without views: {}", schema.inSql(), hasNoViews.toString());
+    }
+    names.addAll(views);
+    return names.stream()
+        .map(it -> new Relation(schema, it, views.contains(it), "", new StructType()))
+        .toList();
+  }
+
+  /** Delta keeps the columns of a table in its log, and a view of Iceberg must be analyzed. */
+  StructType columnsOf(Relation relation) {
+    if (!relation.columns().isEmpty() || relation.schema().name() == null) {
+      return relation.columns();
+    }
+    String name = relation.schema().inSql() + "." + QuotingUtils.quoteIdentifier(relation.name());
+    return relation.isView()
+        ? details(name, () -> session.table(name).schema()).orElseGet(StructType::new)
+        : load(relation.schema(), relation.name()).columns();
+  }
+
+  /** One table that is broken, or has just been dropped, must not hide all others. */
+  private static <T> Optional<T> details(String name, Callable<T> load) {
+    try {
+      return Optional.of(load.call());
+    } catch (Exception error) {
+      LOG.warn("{} is listed without its columns: {}", name, error.toString());
+      return Optional.empty();
+    }
+  }
+
+  private Relation load(Schema schema, String name) {
+    TableCatalog catalog = (TableCatalog) Catalogs.get(schema.catalog(), session);
+    Optional<Table> table =
+        details(name, () -> catalog.loadTable(Identifier.of(schema.namespace(), name)));
+    return new Relation(
+        schema,
+        name,
+        false,
+        table.map(it -> it.properties().get(TableCatalog.PROP_COMMENT)).orElse(""),
+        table
+            .map(it -> CatalogV2Util.v2ColumnsToStructType(it.columns()))
+            .orElseGet(StructType::new));
+  }
+
+  private static Relation relation(Schema schema, CatalogTable table) {
+    boolean isView =
+        table.viewText().isDefined() || table.tableType().equals(CatalogTableType.VIEW());
+    return new Relation(
+        schema,
+        table.identifier().table(),
+        isView,
+        table.comment().getOrElse(() -> ""),
+        table.schema());
+  }
+
+  private List<String> shown(String what, Schema schema) throws AnalysisException {
+    return session.sql("SHOW " + what + " IN " + schema.inSql()).collectAsList().stream()
+        .filter(row -> !row.getBoolean(2))
+        .map(row -> row.getString(1))
+        .filter(name -> matches(listing.name(), name))
+        .toList();
+  }
+
+  private List<String> matching(scala.collection.Seq<String> names) {
+    return CollectionConverters.asJava(names).stream()
+        .filter(it -> matches(listing.name(), it))
+        .toList();
+  }
+}

@@ -1,0 +1,4 @@
+/**
+ * Helpers without a subject: plans, hooks, errors, SQL tokens, and the current thread's operation.
+ */
+package org.libra.spark.common;

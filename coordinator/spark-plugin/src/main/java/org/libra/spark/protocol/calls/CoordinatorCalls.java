@@ -1,0 +1,118 @@
+package org.libra.spark.protocol.calls;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.Callable;
+import org.apache.spark.SparkContext;
+import org.apache.spark.SparkContext$;
+import org.libra.spark.authorization.grants.GrantRequest;
+import org.libra.spark.authorization.owners.CatalogLookupResult;
+import org.libra.spark.authorization.owners.OwnedObjects;
+import org.libra.spark.cache.results.ResultCache;
+import org.libra.spark.compat.SparkVersion;
+import org.libra.spark.protocol.CallRequest;
+import org.libra.spark.protocol.CallRequest.OperationKey;
+import org.libra.spark.protocol.CommitMessages;
+import org.libra.spark.protocol.GrantMessages;
+import org.libra.spark.protocol.Json;
+import org.libra.spark.protocol.LockMessages.ProcessReport;
+import org.libra.spark.protocol.LockMessages.RegistryResponse;
+import org.libra.spark.protocol.OperationsReport;
+import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
+import org.libra.spark.protocol.SessionMessages.ChangesRequest;
+import org.libra.spark.protocol.SessionMessages.RestoreRequest;
+import org.libra.spark.scheduling.CoreScheduler;
+import org.libra.spark.scheduling.usage.OperationTracker;
+import org.libra.spark.scheduling.usage.ProfileCollector;
+import org.libra.spark.session.CatalogId;
+import org.libra.spark.session.SessionStates;
+import org.libra.spark.write.WriteAttempts;
+import org.libra.spark.write.formats.LostCommits;
+import org.libra.spark.write.locks.registry.LockRegistries;
+import org.libra.spark.write.locks.registry.ProcessId;
+
+/** The calls that coordinators can make. {@code proto/plugin/README.md} describes each one. */
+public final class CoordinatorCalls {
+  private static final Map<String, Handler<JsonNode>> HANDLERS =
+      Map.ofEntries(
+          call("spark-version", SparkVersion::runtimeVersion),
+          call("catalog-id", () -> CatalogId.of(context())),
+          call("metastore-problem", () -> MetastoreProbe.problem(context())),
+          call("catalog-problems", () -> CatalogProbe.problems(context())),
+          call("cores", () -> CoreScheduler.of(context()).coresReport()),
+          call("guarantees", () -> Guarantees.check(context())),
+          call(
+              "push-state",
+              PoolsAndPrivilegesUpdate.class,
+              state -> PushedPoolsAndPrivileges.update(state, context())),
+          call("exchange-locks", RegistryResponse.class, CoordinatorCalls::exchangeLocks),
+          call("has-ended", String.class, ProcessId::hasEnded),
+          call("find-commit", CommitMessages.Query.class, LostCommits::find),
+          call("block-commit", CommitMessages.Query.class, LostCommits::block),
+          call("operations", Long.class, CoordinatorCalls::operationsSince),
+          call("running-tasks", () -> OperationTracker.runningTasks(context())),
+          call("profile", String.class, id -> ProfileCollector.reportFor(id, context())),
+          call(
+              "stopped-write",
+              OperationKey.class,
+              key -> WriteAttempts.of(key.joined()).cancelAndGetStatus()),
+          call("cache-report", OperationKey.class, key -> ResultCache.reportFor(key.joined())),
+          call("next-grant-request", () -> GrantRequest.pollNext().orElse(null)),
+          call("answer-grant", GrantMessages.Answer.class, CoordinatorCalls::answerGrant),
+          call("catalog-object", GrantMessages.Grant.class, CatalogLookupResult::lookUpObjectOf),
+          call("owned-objects", String.class, OwnedObjects::reportFor),
+          call("views-by-owner", OwnedObjects::viewsByOwner),
+          call("take-missing-privileges", OperationTracker::takeMissingPrivileges),
+          call(
+              "open-session",
+              RestoreRequest.class,
+              request ->
+                  SessionStates.restoreAndTrack(request, () -> ResultCache.environment(context()))),
+          call("session-changes", ChangesRequest.class, SessionStates::changes));
+
+  private interface Handler<T> {
+    Object handle(T argument) throws Exception;
+  }
+
+  private CoordinatorCalls() {}
+
+  public static Set<String> names() {
+    return HANDLERS.keySet();
+  }
+
+  /** Runs a call, and returns its result, which may be null. */
+  static Object dispatch(CallRequest request) throws Exception {
+    Handler<JsonNode> handler = HANDLERS.get(request.call());
+    if (handler == null) {
+      throw new IllegalArgumentException("unknown call: " + request.call());
+    }
+    return handler.handle(request.argument());
+  }
+
+  private static Map.Entry<String, Handler<JsonNode>> call(String name, Callable<?> handler) {
+    return Map.entry(name, argument -> handler.call());
+  }
+
+  private static <T> Map.Entry<String, Handler<JsonNode>> call(
+      String name, Class<T> type, Handler<T> handler) {
+    return Map.entry(name, argument -> handler.handle(Json.read(argument, type)));
+  }
+
+  private static ProcessReport exchangeLocks(RegistryResponse answer) throws InterruptedException {
+    return LockRegistries.OF_PROCESS.withId(answer.registryId()).awaitNextReport(answer);
+  }
+
+  private static Void answerGrant(GrantMessages.Answer answer) {
+    GrantRequest.deliverAnswer(answer);
+    return null;
+  }
+
+  private static OperationsReport operationsSince(long cursor) {
+    return OperationTracker.reportChangesSince(cursor, context());
+  }
+
+  private static SparkContext context() {
+    return SparkContext$.MODULE$.getActive().get();
+  }
+}

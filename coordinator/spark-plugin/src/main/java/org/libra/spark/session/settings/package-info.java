@@ -1,0 +1,2 @@
+/** The settings that are locked, hidden or refused. */
+package org.libra.spark.session.settings;

@@ -1,0 +1,264 @@
+package org.libra.spark.write;
+
+import java.io.IOException;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.concurrent.Callable;
+import org.apache.spark.SparkContext$;
+import org.apache.spark.connect.proto.ExecutePlanRequest;
+import org.libra.spark.common.BoundedMaps;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
+import org.libra.spark.write.WriteAttempt.Gate;
+import org.libra.spark.write.WriteAttempt.Grant;
+import org.libra.spark.write.WriteAttempt.State;
+import org.libra.spark.write.locks.registry.LockRegistries;
+import org.libra.spark.write.locks.registry.LockRegistryClient;
+import org.libra.spark.write.locks.registry.LockWaits;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Finds the {@link WriteAttempt} of a thread, and makes it wait for its commit grant. With a grant,
+ * its locks no longer time out.
+ *
+ * <p>A write that is a whole operation is <i>guarded</i>: the registry notes its grant on its
+ * statement, and refuses it if the statement has moved on.
+ *
+ * <p><b>Invariant:</b> a guarded write makes no visible change without a grant. So each change
+ * begins in this class.
+ */
+public final class WriteAttempts {
+  /** For a commit that no other server can look up. */
+  public static final Callable<String> NO_RECEIPT = () -> "";
+
+  private static final Logger LOG = LoggerFactory.getLogger(WriteAttempts.class);
+
+  /**
+   * By {@code SESSION/OPERATION}, so that no client can cancel another session's write. A running
+   * write is never evicted.
+   */
+  private static final Map<String, WriteAttempt> ALL =
+      BoundedMaps.withMaxSize(100_000, WriteAttempt::isRunning);
+
+  private WriteAttempts() {}
+
+  /** Starts the attempt of an operation. Ignores all other requests. */
+  public static void onRequest(Object message) {
+    if (message instanceof ExecutePlanRequest request) {
+      ALL.putIfAbsent(
+          request.getSessionId() + "/" + request.getOperationId(),
+          new WriteAttempt(request.getPlan()));
+    }
+  }
+
+  /** Returns the attempt of {@code SESSION/OPERATION}. An unknown one is not stored. */
+  public static WriteAttempt of(String key) {
+    return Objects.requireNonNullElseGet(ALL.get(key), WriteAttempt::new);
+  }
+
+  private static String key() {
+    return DriverContext.localProperty(DriverContext.SESSION_ID_PROPERTY)
+        + "/"
+        + DriverContext.operationId();
+  }
+
+  private static String user() {
+    return String.valueOf(DriverContext.localProperty(DriverContext.SESSION_USER_PROPERTY));
+  }
+
+  private static WriteAttempt stored() {
+    return ALL.computeIfAbsent(key(), it -> new WriteAttempt());
+  }
+
+  /**
+   * Returns the attempt that records this thread's changes. A streaming query records none: its
+   * statement says "unknown" from its start on.
+   */
+  public static WriteAttempt current() {
+    boolean isStream = DriverContext.localProperty(DriverContext.STREAM_ID_PROPERTY) != null;
+    return isStream ? new WriteAttempt() : of(key());
+  }
+
+  /** Returns the attempt whose state this thread changes. That needs the client's job group. */
+  public static WriteAttempt ofClient() {
+    return DriverContext.clientOperationId().isEmpty() ? new WriteAttempt() : of(key());
+  }
+
+  /** Registers this thread's operation as a single write. */
+  public static WriteAttempt register() {
+    WriteAttempt attempt = stored();
+    attempt.register();
+    return attempt;
+  }
+
+  /**
+   * Tells the registry that this thread's operation is guarded. Does not wait for the answer.
+   *
+   * @param createdTable the full name of the table that it creates or replaces; empty if none
+   * @param directory that of the one table whose rows it changes; empty if it can change more
+   */
+  public static void guard(List<String> createdTable, String directory) {
+    boolean isFromLibra = DriverContext.localProperty(LockRegistries.ID_PROPERTY) != null;
+    if (isFromLibra && stored().guard(user(), createdTable)) {
+      DriverContext.setLocalProperty(DriverContext.GUARDED_PROPERTY, "true");
+      LockRegistries.OF_PROCESS.current().reportGuarded(directory);
+    }
+  }
+
+  /** Returns null if this thread's operation is not guarded. */
+  private static Gate gate() {
+    // The property keeps the gate closed if the map has dropped its entry.
+    return DriverContext.localProperty(DriverContext.GUARDED_PROPERTY) == null
+        ? of(key()).gates.get(user())
+        : stored().gates.computeIfAbsent(user(), it -> new Gate(null));
+  }
+
+  /** Returns the argument of {@link #guard}. Only for the code that makes a receipt. */
+  public static List<String> createdTable() {
+    return gate().createdTable;
+  }
+
+  /**
+   * Waits for the grant. Throws Spark's kind of error if it is refused, or the wait is cancelled.
+   *
+   * @param locks the locks under which files will change
+   * @param receipt makes the text with which another server finds the commit in the table's log
+   * @throws IOException if one of the locks is lost
+   */
+  public static void awaitGrant(List<LockRegistryClient.Lock> locks, Callable<String> receipt)
+      throws IOException {
+    Gate gate = gate();
+    if (gate == null || gate.grant == Grant.FINAL) {
+      awaitGrantForLocks(locks);
+      return;
+    }
+    gate.ask(
+        () -> make(receipt),
+        text -> {
+          Errors.Action request = () -> LockRegistries.OF_PROCESS.current().awaitGrant(locks, text);
+          Errors.orThrow(() -> LockWaits.awaitCancellably(request));
+        });
+  }
+
+  /** Like {@link #awaitGrant}, for work that changes no table. The statement stays repeatable. */
+  public static void awaitGrantForLocks(List<LockRegistryClient.Lock> locks) throws IOException {
+    if (!locks.isEmpty()) {
+      LockWaits.awaitCancellably(() -> locks.get(0).client().awaitGrant(locks, null));
+    }
+  }
+
+  private static String make(Callable<String> receipt) {
+    try {
+      return receipt.call();
+    } catch (Exception error) {
+      LOG.warn(
+          "cannot record recovery data for this commit; if this server dies, the commit's"
+              + " outcome will be unknown",
+          error);
+      return "";
+    }
+  }
+
+  /** Like {@link #current}, but first waits for the grant of a guarded write that has none. */
+  private static WriteAttempt granted() {
+    Gate gate = gate();
+    if (gate != null && gate.grant == Grant.NONE) {
+      Errors.orThrow(() -> awaitGrant(List.of(), NO_RECEIPT));
+    }
+    return current();
+  }
+
+  /** Call this before code of a user runs that may have effects, such as a UDF. */
+  public static void noteUserCode() {
+    granted().noteUserCode();
+  }
+
+  /** Call this before work that may change anything, at any time. */
+  public static void beginChange() {
+    granted().beginChange();
+  }
+
+  /** Call this before a DDL command, which checks its input and then makes unseen changes. */
+  public static void beginUnseenCommand() {
+    granted().beginUnseenCommand();
+  }
+
+  /** Call this before each change of Spark's catalog. */
+  public static void beginCatalogCall() {
+    granted().beginCatalogCall();
+  }
+
+  /**
+   * Call this before modifying a table in a step that precedes the commit. It throws if the
+   * statement was cancelled.
+   */
+  public static void beginChangeBeforeCommit() {
+    ofClient().enter(State.MAY_HAVE_CHANGED_DATA);
+    beginChange();
+  }
+
+  /**
+   * Call this just before a write becomes visible. It throws if the statement was cancelled.
+   *
+   * @return an action that makes the write cancellable again. Run it only if the commit attempt has
+   *     certainly changed nothing, or was undone
+   */
+  public static Runnable beginCommit() {
+    Runnable restoreState = ofClient().enter(State.COMMITTING);
+    Runnable undo = granted().beginCommit();
+    return () -> {
+      undo.run();
+      restoreState.run();
+    };
+  }
+
+  /**
+   * Call this when a commit has certainly succeeded, or has certainly changed nothing. The first
+   * successful commit keeps the receipt, also if a compaction follows.
+   */
+  public static void endCommit(boolean hasSucceeded) {
+    Gate gate = gate();
+    if (gate != null) {
+      gate.endCommit(hasSucceeded);
+    }
+  }
+
+  /**
+   * Cancels an operation's jobs and stops it from waiting for locks. A single write is cancelled
+   * unless its commit has begun. Any other operation is cancelled here only if {@code onlyJobs} is
+   * set.
+   *
+   * @param onlyJobs whether the coordinator wants only the operation's jobs cancelled
+   * @return whether Spark may also interrupt the operation's thread
+   */
+  public static boolean cancelOperation(String session, String operation, boolean onlyJobs) {
+    WriteAttempt write = of(session + "/" + operation);
+    State state = write.cancel();
+    if (state == State.COMMITTING) {
+      return !write.isEnding();
+    }
+    if (state != State.UNREGISTERED || onlyJobs) {
+      LockWaits.cancel(operation);
+      SparkContext$.MODULE$
+          .getActive()
+          .foreach(
+              context -> {
+                context.cancelJobGroupAndFutureJobs(operation, "the statement was cancelled");
+                return null;
+              });
+    }
+    return !onlyJobs && (state == State.UNREGISTERED || !write.isEnding());
+  }
+
+  /** Returns whether the given Spark Connect session has a single write in progress. */
+  public static boolean isAnyRunningInSession(String session) {
+    return List.copyOf(ALL.entrySet()).stream()
+        .anyMatch(
+            it ->
+                it.getValue().isRunning()
+                    && it.getKey().startsWith(session + "/")
+                    && it.getValue().state() != State.UNREGISTERED);
+  }
+}

@@ -1,0 +1,82 @@
+package org.libra.spark.write.formats;
+
+import java.nio.file.FileAlreadyExistsException;
+import java.util.List;
+import java.util.function.Consumer;
+import java.util.regex.Pattern;
+import org.apache.hadoop.fs.Path;
+import org.libra.spark.common.Errors;
+import org.libra.spark.compat.DeltaLogStore;
+import org.libra.spark.write.WriteAttempts;
+import org.libra.spark.write.files.Directories;
+import org.libra.spark.write.locks.ClusterLock;
+
+/**
+ * Keeps servers from overwriting each other's Delta commits, and tells {@link WriteAttempts} when a
+ * commit begins.
+ *
+ * <p>Delta commits by creating the next numbered file in the table's log. On S3 and on local disks
+ * it first checks that the file does not exist, and then writes it. Two servers can both pass the
+ * check, and the second then overwrites the first one's commit. This class locks the file's name,
+ * so the second server finds the file and tries the next number.
+ */
+public final class DeltaCommits {
+  /**
+   * Matches the name of a commit file: the commit number, followed by an id if a catalog
+   * coordinates the commits.
+   */
+  private static final Pattern COMMIT_FILE = Pattern.compile("[0-9]{20}([.][^.]+)?[.]json");
+
+  private DeltaCommits() {}
+
+  /**
+   * Called before Delta writes a file to a table's log. Returns a callback to run after the write.
+   */
+  public static Consumer<Throwable> beginLogFileWrite(DeltaLogStore.LogFile log) {
+    Path file = log.path();
+    if (!COMMIT_FILE.matcher(file.getName()).matches()) {
+      return DeltaCommits::rethrow;
+    }
+    String name =
+        Errors.orThrow(() -> Directories.nameInRegistry(file.getParent())) + file.getName();
+    List<ClusterLock> locks =
+        DeltaReceipt.ATOMIC_FILES.matcher(name).matches()
+            ? List.of()
+            : List.of(Errors.orThrow(() -> ClusterLock.take(name, true)));
+    try {
+      // Delta writes the file unconditionally, so a late request would overwrite the next commit.
+      if (!name.startsWith("file:")) {
+        ClusterLock.inRegistry(locks)
+            .forEach(it -> it.outlastTerminationBy(Receipt.lateRequestMs(file)));
+      }
+      WriteAttempts.awaitGrant(
+          ClusterLock.inRegistry(locks),
+          () -> DeltaReceipt.of(file, log.firstLine().get(), log.conf()));
+      return afterCommit(locks, WriteAttempts.beginCommit());
+    } catch (Exception error) {
+      locks.forEach(ClusterLock::close);
+      throw Errors.throwUnchecked(error);
+    }
+  }
+
+  private static Consumer<Throwable> afterCommit(List<ClusterLock> locks, Runnable allowCancel) {
+    return failure -> {
+      locks.forEach(ClusterLock::close);
+      if (failure == null) {
+        WriteAttempts.endCommit(true);
+      } else if (failure instanceof FileAlreadyExistsException) {
+        // Another writer committed first, and this try changed nothing. Allow cancellation again,
+        // because Delta's retry may have to wait for a lock.
+        WriteAttempts.endCommit(false);
+        allowCancel.run();
+      }
+      rethrow(failure);
+    };
+  }
+
+  private static void rethrow(Throwable failure) {
+    if (failure != null) {
+      throw Errors.throwUnchecked(failure);
+    }
+  }
+}

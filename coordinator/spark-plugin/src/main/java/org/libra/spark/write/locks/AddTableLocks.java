@@ -1,0 +1,261 @@
+package org.libra.spark.write.locks;
+
+import java.net.URI;
+import java.util.List;
+import java.util.Locale;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.SaveMode;
+import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
+import org.apache.spark.sql.catalyst.catalog.CatalogStorageFormat;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
+import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.errors.QueryCompilationErrors;
+import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
+import org.apache.spark.sql.execution.command.DDLUtils;
+import org.apache.spark.sql.execution.datasources.FileIndex;
+import org.apache.spark.sql.execution.datasources.RefreshResource;
+import org.apache.spark.sql.execution.datasources.V1WriteCommand;
+import org.apache.spark.sql.util.CaseInsensitiveStringMap;
+import org.libra.spark.cache.tables.RefreshFileLists;
+import org.libra.spark.catalog.CatalogAdapter;
+import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.TableEntries;
+import org.libra.spark.catalog.commands.CommandEffects;
+import org.libra.spark.catalog.commands.CommandEffects.Changes;
+import org.libra.spark.catalog.commands.CommandEffects.Lock;
+import org.libra.spark.catalog.commands.CommandTable;
+import org.libra.spark.catalog.commands.FileInsert;
+import org.libra.spark.common.Errors;
+import org.libra.spark.common.PlanRule;
+import org.libra.spark.common.Plans;
+import org.libra.spark.compat.CallStack;
+import org.libra.spark.write.files.Directories;
+import org.libra.spark.write.files.HiveInsert;
+import org.libra.spark.write.files.TableSettings;
+import scala.Option;
+import scala.Product;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Finds the locks that a statement needs, and wraps the statement in a {@link LockedCommand}.
+ * Statements that replace, create or drop the same table then run one after the other.
+ *
+ * <p>An INSERT into an unpartitioned table needs no lock, because {@code
+ * JobDirectoryCommitProtocol} isolates it, and checks at the commit that the table is still the
+ * same. An INSERT into a partitioned table takes a shared lock, because other statements drop
+ * partitions from the catalog. So does an INSERT into a Hive table, because Hive's writer takes no
+ * lock for its commit.
+ */
+public record AddTableLocks(SparkSession session) implements PlanRule {
+
+  /**
+   * Returns whether EXPLAIN is planning this statement. EXPLAIN must show the original plan,
+   * without the plug-in's changes.
+   */
+  public static boolean isExplained() {
+    return CallStack.isInExplain();
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    List<LogicalPlan> commands = Plans.commands(plan);
+    if (commands.isEmpty() || LockedCommand.current() != null) {
+      return plan;
+    }
+    LockedCommand locked = new LockedCommand(session, plan);
+    commands.forEach(command -> add(command, locked));
+    if (locked.changesNothing() || isExplained()) {
+      return plan;
+    }
+    return Plans.wrapper(plan.nodeName(), locked);
+  }
+
+  /** Changes a table's entry in the catalog, while no other statement alters or drops the table. */
+  public static void runLocked(List<String> table, SparkSession session, Runnable change) {
+    LogicalPlan plan =
+        Plans.wrapper(
+            "ALTER",
+            (name, options) -> {
+              change.run();
+              return new String[0];
+            });
+    LockedCommand locked = new LockedCommand(session, plan);
+    locked.needs(name(table), true);
+    locked.needsGrantAtOnce();
+    locked.executeCommand("ALTER", CaseInsensitiveStringMap.empty());
+  }
+
+  private void add(LogicalPlan command, LockedCommand locked) {
+    CommandEffects effects = CommandTable.of(command);
+    boolean beginsWithJob =
+        command instanceof V1WriteCommand || effects.changes() == Changes.FILE_CTAS;
+    if (!beginsWithJob || !TableSettings.usesLibraCommitProtocol()) {
+      locked.needsGrantAtOnce();
+    }
+    Lock lock = effects.lock();
+    FileInsert insert = FileInsert.of(command);
+    if (lock == Lock.FILE_INSERT && insert != null) {
+      if (!TableSettings.usesLibraCommitProtocol()) {
+        locked.changes(insert.directory());
+      }
+      if (insert.table().isDefined()) {
+        addInsert((V1WriteCommand) command, insert.table().get(), insert.replaces(), locked);
+      }
+    } else if (lock == Lock.HIVE_INSERT) {
+      addHiveInsert(command, fields(command, CatalogTable.class).get(0), locked);
+    } else if (lock == Lock.DIRECTORY) {
+      Path directory =
+          new Path(fields(command, CatalogStorageFormat.class).get(0).locationUri().get());
+      locked.needs(directory.toString(), true);
+      locked.changes(directory);
+    } else if (lock == Lock.REFRESH && command instanceof RefreshResource refresh) {
+      locked.changes(new Path(refresh.path()));
+    } else if (lock == Lock.NEW_TABLE) {
+      addCreation(command, fields(command, CatalogTable.class).get(0), locked);
+    } else if (lock == Lock.NEW_TABLE_LIKE && command instanceof CreateTableLikeCommand like) {
+      addTable(like.targetTable(), true, locked);
+      if (like.fileFormat().locationUri().isEmpty()) {
+        locked.creates(like.targetTable(), Option.empty());
+      }
+    } else if (lock == Lock.TABLES) {
+      addTables(command, locked);
+    }
+  }
+
+  /**
+   * Adds the locks that an INSERT needs. An overwrite of a single partition locks only that
+   * partition exclusively, so that other partitions can be overwritten concurrently.
+   */
+  private void addInsert(
+      V1WriteCommand insert, CatalogTable table, boolean replaces, LockedCommand locked) {
+    locked.reliesOn(table);
+    List<String> columns = CollectionConverters.asJava(table.partitionColumnNames());
+    if (!replaces && columns.isEmpty() && !DDLUtils.isHiveTable(table)) {
+      return;
+    }
+    String name = name(table.identifier());
+    // IF NOT EXISTS needs an exclusive table lock, so that no other statement creates the partition
+    // after the existence check.
+    boolean mayBeSkipped = isSet((LogicalPlan) insert, "ifPartitionNotExists");
+    if (replaces && !mayBeSkipped && insert.staticPartitions().size() == columns.size()) {
+      for (String column : columns) {
+        locked.needs(name, false);
+        name += "/" + column + "=" + insert.staticPartitions().apply(column);
+      }
+    }
+    locked.needs(name, replaces || mayBeSkipped);
+  }
+
+  /**
+   * Adds the locks for an INSERT that uses Hive's writer. That writer empties a partition's
+   * directory if the partition is not in the catalog yet. So even an append could delete another
+   * statement's new files.
+   */
+  private void addHiveInsert(LogicalPlan insert, CatalogTable table, LockedCommand locked) {
+    boolean mayDelete = isSet(insert, "overwrite") || table.partitionColumnNames().nonEmpty();
+    addInsert((V1WriteCommand) insert, table, mayDelete, locked);
+    var staticPartitions =
+        CollectionConverters.asJava(((V1WriteCommand) insert).staticPartitions());
+    boolean overwrites = isSet(insert, "overwrite") && !isSet(insert, "ifPartitionNotExists");
+    locked.writesWithHive(
+        new HiveInsert(catalog().externalCatalog(), table, staticPartitions, overwrites));
+    // Spark's native writer can also append to Parquet and ORC tables, and takes no partition
+    // locks. For these formats, lock the whole table exclusively if files may be deleted.
+    boolean hasOtherWriter =
+        table.storage().serde().exists(it -> it.matches("(?i).*(parquet|orc).*"));
+    addTable(table.identifier(), mayDelete && hasOtherWriter, locked);
+  }
+
+  private void addCreation(LogicalPlan command, CatalogTable table, LockedCommand locked) {
+    List<SaveMode> mode = fields(command, SaveMode.class);
+    if (mode.contains(SaveMode.Append) && catalog().tableExists(table.identifier())) {
+      return;
+    }
+    if (mode.contains(SaveMode.Overwrite)) {
+      fields(command, LogicalPlan.class).forEach(query -> refuseIfRead(table.identifier(), query));
+    }
+    addTable(table.identifier(), true, locked);
+    Option<URI> location = table.storage().locationUri();
+    // Spark needs an empty directory for a managed table, and for CREATE TABLE AS with a LOCATION.
+    // Register the table, so that files left by a crashed attempt are deleted first.
+    if (location.isEmpty() || mode.contains(SaveMode.ErrorIfExists)) {
+      locked.creates(table.identifier(), location);
+    }
+  }
+
+  /**
+   * Throws if {@code saveAsTable} in overwrite mode would delete files that its own query reads.
+   * Spark has such a check too, but it misses subqueries, reads by path, and some uncached tables.
+   */
+  private void refuseIfRead(TableIdentifier name, LogicalPlan query) {
+    CatalogTable table = TableEntries.load(name, session);
+    if (table == null
+        || table.tableType() != CatalogTableType.MANAGED()
+        || table.storage().locationUri().isEmpty()) {
+      return;
+    }
+    Path directory = new Path(table.location());
+    for (LogicalPlan node : Plans.allNodes(query)) {
+      FileIndex list = RefreshFileLists.listOf(node);
+      if (list != null
+          && list.rootPaths().exists(root -> Directories.isSameOrAncestor(directory, root))) {
+        throw Errors.throwUnchecked(
+            (Exception) QueryCompilationErrors.cannotOverwriteTableThatIsBeingReadFromError(name));
+      }
+    }
+  }
+
+  private void addTables(LogicalPlan command, LockedCommand locked) {
+    fields(command, CatalogTable.class)
+        .forEach(table -> addTable(table.identifier(), true, locked));
+    List<TableIdentifier> tables = fields(command, TableIdentifier.class);
+    for (TableIdentifier table : tables) {
+      // In a RENAME, an unqualified new name uses the schema of the old name.
+      Option<String> schema = table.database().orElse(() -> tables.get(0).database());
+      addTable(new TableIdentifier(table.table(), schema), true, locked);
+    }
+    for (ResolvedIdentifier resolved : fields(command, ResolvedIdentifier.class)) {
+      List<String> parts = Catalogs.fullName(resolved.catalog(), resolved.identifier());
+      locked.needs(name(parts), true);
+      if (parts.size() == 3 && CatalogAdapter.extendsMetastore(resolved.catalog())) {
+        locked.changes(Catalogs.inMetastore(resolved.identifier()));
+      }
+    }
+  }
+
+  private void addTable(TableIdentifier table, boolean isExclusive, LockedCommand locked) {
+    locked.needs(name(table), isExclusive);
+    locked.changes(table);
+  }
+
+  /** Returns the command's fields of the given type. */
+  private static <T> List<T> fields(LogicalPlan command, Class<T> type) {
+    List<Object> all = CollectionConverters.asJava(((Product) command).productIterator().toList());
+    return all.stream().filter(type::isInstance).map(type::cast).toList();
+  }
+
+  private static boolean isSet(LogicalPlan command, String flag) {
+    Product fields = (Product) command;
+    return (Boolean) fields.productElement(fields.productElementNames().indexOf(flag));
+  }
+
+  private SessionCatalog catalog() {
+    return session.sessionState().catalog();
+  }
+
+  private String name(TableIdentifier table) {
+    return name(
+        List.of(
+            table.catalog().getOrElse(() -> Catalogs.SESSION_CATALOG),
+            table.database().getOrElse(() -> catalog().getCurrentDatabase()),
+            table.table()));
+  }
+
+  private static String name(List<String> parts) {
+    return String.join(".", parts).toLowerCase(Locale.ROOT);
+  }
+}

@@ -1,0 +1,357 @@
+package org.libra.spark.write.locks;
+
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.net.URI;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collections;
+import java.util.Deque;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import java.util.Set;
+import java.util.SortedMap;
+import java.util.TreeMap;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ConcurrentLinkedDeque;
+import java.util.concurrent.CopyOnWriteArrayList;
+import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.classic.Dataset$;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.types.StructField;
+import org.apache.spark.sql.types.StructType;
+import org.apache.spark.sql.util.CaseInsensitiveStringMap;
+import org.libra.spark.cache.tables.TableVersions;
+import org.libra.spark.catalog.TableEntries;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
+import org.libra.spark.common.Plans;
+import org.libra.spark.write.WriteAttempts;
+import org.libra.spark.write.files.HiveInsert;
+import org.libra.spark.write.files.JobDirectory;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import scala.Option;
+
+/**
+ * Runs a statement while holding its table locks, and then gives the changed tables new versions.
+ * The locks are released even if the statement fails.
+ *
+ * <p>Deadlocks are impossible, because table locks are taken in name order, and always before
+ * commit locks. A waiting statement can be cancelled.
+ */
+public final class LockedCommand implements Plans.Wrapper {
+  private static final Logger LOG = LoggerFactory.getLogger(LockedCommand.class);
+
+  /**
+   * The local property through which Spark's commit thread finds the running command. Its value is
+   * a key of {@link #RUNNING}, and the commit thread inherits it.
+   */
+  private static final String PROPERTY = "libra.lockedCommand";
+
+  private static final Map<String, LockedCommand> RUNNING = new ConcurrentHashMap<>();
+
+  private final SparkSession session;
+  private final LogicalPlan plan;
+
+  /** The locks that the statement needs. Each lock's name maps to true if the lock is exclusive. */
+  private final SortedMap<String, Boolean> needed = new TreeMap<>();
+
+  /**
+   * The tables that the statement changes outside of the commit protocol, for example by DDL. They
+   * get new versions afterwards.
+   */
+  private final Set<TableIdentifier> changedTables = new HashSet<>();
+
+  private final Set<Path> changedDirectories = new HashSet<>();
+
+  /** Tables that the statement may create, each with its LOCATION if one is given. */
+  private final Map<TableIdentifier, Option<URI>> created = new HashMap<>();
+
+  /** The directories of the tables that the statement creates and that do not exist yet. */
+  private final Set<Path> newDirectories = new HashSet<>();
+
+  /** The metadata of the statement's target tables, as it was when the statement was planned. */
+  private final List<CatalogTable> assumed = new ArrayList<>();
+
+  /** Null unless the statement is a single INSERT with Hive's writer. */
+  private HiveInsert hiveInsert;
+
+  private final List<ClusterLock> held = new CopyOnWriteArrayList<>();
+
+  /**
+   * Whether the statement may change data outside a commit of the plug-in's commit protocol. If so,
+   * {@link #awaitGrant} is called before the statement runs.
+   */
+  private boolean needsGrantAtOnce;
+
+  /** The actions to run after the statement ends. The last one added runs first. */
+  private final Deque<Runnable> atEnd = new ConcurrentLinkedDeque<>();
+
+  LockedCommand(SparkSession session, LogicalPlan plan) {
+    this.session = session;
+    this.plan = plan;
+  }
+
+  void needs(String lock, boolean isExclusive) {
+    needed.merge(lock, isExclusive, Boolean::logicalOr);
+  }
+
+  void needsGrantAtOnce() {
+    needsGrantAtOnce = true;
+  }
+
+  void writesWithHive(HiveInsert insert) {
+    hiveInsert = Plans.commands(plan).size() == 1 ? insert : null;
+  }
+
+  /** Call this when a job of the statement has moved its files into the given directory. */
+  public void afterJobCommit(Path directory, Configuration conf) throws IOException {
+    if (hiveInsert != null) {
+      hiveInsert.listTargets(directory, conf);
+    }
+  }
+
+  void changes(TableIdentifier table) {
+    changedTables.add(table);
+  }
+
+  void changes(Path directory) {
+    changedDirectories.add(directory);
+  }
+
+  /**
+   * Records that the statement may create this table, so that leftovers of a crashed attempt are
+   * removed from its directory first.
+   */
+  void creates(TableIdentifier table, Option<URI> location) {
+    created.put(table, location);
+  }
+
+  /** Records a table that the statement writes, for {@link #checkTablesStillMatchPlan}. */
+  void reliesOn(CatalogTable table) {
+    assumed.add(table);
+  }
+
+  /**
+   * Throws if a target table was dropped, or its layout changed, since the statement was planned.
+   * Appended columns are allowed.
+   */
+  public void checkTablesStillMatchPlan() throws IOException {
+    for (CatalogTable planned : assumed) {
+      CatalogTable present = TableEntries.load(planned.identifier(), session);
+      int columns = planned.dataSchema().size();
+      if (present == null || !layout(present, columns).equals(layout(planned, columns))) {
+        throw new IOException(
+            "another statement has dropped, renamed or changed "
+                + planned.identifier().unquotedString()
+                + " meanwhile");
+      }
+    }
+  }
+
+  /**
+   * Returns a table's location, format, partitioning, bucketing and first {@code columns} data
+   * columns.
+   */
+  private static List<Object> layout(CatalogTable table, int columns) {
+    StructField[] first =
+        Arrays.stream(table.dataSchema().fields()).limit(columns).toArray(StructField[]::new);
+    return List.of(
+        table.storage().locationUri(),
+        table.provider(),
+        new StructType(first).catalogString().toLowerCase(Locale.ROOT),
+        table.partitionColumnNames(),
+        table.bucketSpec());
+  }
+
+  /**
+   * Returns the locks that the statement needs, in acquisition order. Each lock's name maps to true
+   * if the lock is exclusive.
+   */
+  SortedMap<String, Boolean> neededLocks() {
+    return Collections.unmodifiableSortedMap(needed);
+  }
+
+  boolean changesNothing() {
+    return needed.isEmpty()
+        && assumed.isEmpty()
+        && changedTables.isEmpty()
+        && changedDirectories.isEmpty();
+  }
+
+  /**
+   * Returns the command that the current thread is running; null if there is none, or if it still
+   * waits for its locks.
+   */
+  public static LockedCommand current() {
+    String key = DriverContext.localProperty(PROPERTY);
+    return key == null ? null : RUNNING.get(key);
+  }
+
+  /** Throws if one of this statement's locks is known to be lost. */
+  public void checkLocksStillHeld() throws IOException {
+    for (ClusterLock lock : held) {
+      lock.checkStillHeld();
+    }
+  }
+
+  /**
+   * Waits for the commit grant, for the locks of this thread's statement and the given ones. Call
+   * this before deleting or renaming anything.
+   *
+   * @throws IOException if one of the locks is lost
+   */
+  public static void awaitGrant(ClusterLock... more) throws IOException {
+    List<ClusterLock> locks = new ArrayList<>(List.of(more));
+    LockedCommand command = current();
+    if (command != null) {
+      locks.addAll(command.held);
+    }
+    WriteAttempts.awaitGrant(ClusterLock.inRegistry(locks), WriteAttempts.NO_RECEIPT);
+  }
+
+  /**
+   * Tells readers that the running statement changes a directory outside of the commit protocol.
+   */
+  public void changesFromNowOn(Path directory) {
+    runAfterStatement(
+        TableVersions.beginChange(Set.of(directory), session.sessionState().newHadoopConf()));
+  }
+
+  /** Returns whether the statement creates a new table in this directory. */
+  public boolean createsTableIn(Path directory) {
+    return newDirectories.contains(directory);
+  }
+
+  /**
+   * Runs an action when the statement has ended, before its locks are released. The action must not
+   * fail.
+   */
+  public void runAfterStatement(Runnable action) {
+    atEnd.push(action);
+  }
+
+  @Override
+  public String[] executeCommand(String name, CaseInsensitiveStringMap options) {
+    String key = UUID.randomUUID().toString();
+    boolean hasBegun = false;
+    try {
+      Configuration conf = session.sessionState().newHadoopConf();
+      for (String table : needed.keySet()) {
+        ClusterLock lock = take(table, needed.get(table));
+        runAfterStatement(lock::close);
+        held.add(lock);
+      }
+      RUNNING.put(key, this);
+      session.sparkContext().setLocalProperty(PROPERTY, key);
+      if (!needed.isEmpty()) {
+        checkTablesStillMatchPlan();
+      }
+      hasBegun = true;
+      run(conf);
+      return new String[0];
+    } catch (IOException error) {
+      throw hasBegun
+          ? Errors.throwUnchecked(error)
+          : new UncheckedIOException("nothing was written: " + error.getMessage(), error);
+    } finally {
+      session.sparkContext().setLocalProperty(PROPERTY, null);
+      RUNNING.remove(key);
+      while (!atEnd.isEmpty()) {
+        atEnd.pop().run();
+      }
+      held.clear();
+    }
+  }
+
+  private void run(Configuration conf) throws IOException {
+    Set<Path> changed = directories();
+    for (Path directory : changedDirectories) {
+      changed.add(directory.getFileSystem(conf).makeQualified(directory));
+    }
+    removeFilesOfDeadWriters(conf);
+    if (needsGrantAtOnce) {
+      awaitGrant();
+    }
+    Runnable undo = WriteAttempts.current().undoOfNextCommit();
+    try {
+      TableVersions.runAndBumpVersions(changed, conf, () -> Dataset$.MODULE$.ofRows(session, plan));
+    } catch (Exception error) {
+      if (hiveInsert != null && hiveInsert.areTargetsUnchanged(conf)) {
+        undo.run();
+      }
+      throw error;
+    }
+    if (hiveInsert != null) {
+      hiveInsert.checkOldFilesAreDeleted(conf);
+    }
+  }
+
+  /**
+   * Removes the files of an earlier attempt to create a table, if the server died during that
+   * attempt. Spark refuses to create a table in a directory that is not empty.
+   */
+  private void removeFilesOfDeadWriters(Configuration conf) throws IOException {
+    for (Map.Entry<TableIdentifier, Option<URI>> table : created.entrySet()) {
+      if (catalog().tableExists(table.getKey())) {
+        continue;
+      }
+      Path directory =
+          new Path(table.getValue().getOrElse(() -> catalog().defaultTablePath(table.getKey())));
+      FileSystem fs = directory.getFileSystem(conf);
+      // Keep the files if the statement specifies a LOCATION that contains a _SUCCESS file. They
+      // may be another table's data.
+      boolean mayBeInUse =
+          table.getValue().isDefined() && fs.exists(new Path(directory, JobDirectory.SUCCESS));
+      if (!mayBeInUse && JobDirectory.hasOnlyUnfinishedJobs(fs, directory)) {
+        WriteAttempts.awaitGrantForLocks(ClusterLock.inRegistry(held));
+        LOG.warn("removing {}: it contains only files from unfinished writes", directory);
+        fs.delete(directory, true);
+      }
+      newDirectories.add(fs.makeQualified(directory));
+    }
+  }
+
+  /**
+   * Returns the directory of each changed table. A table that does not exist yet gets its default
+   * location in the warehouse.
+   */
+  private Set<Path> directories() {
+    Set<Path> directories = new HashSet<>();
+    for (TableIdentifier name : changedTables) {
+      CatalogTable table = TableEntries.load(name, session);
+      if (table != null) {
+        table.storage().locationUri().foreach(directory -> directories.add(new Path(directory)));
+      } else if (name.database().forall(catalog()::databaseExists)) {
+        directories.add(new Path(catalog().defaultTablePath(name)));
+      }
+    }
+    return directories;
+  }
+
+  private SessionCatalog catalog() {
+    return session.sessionState().catalog();
+  }
+
+  private ClusterLock take(String table, boolean isExclusive) throws IOException {
+    if (!session.conf().get("spark.sql.catalogImplementation").equals("hive")) {
+      return ClusterLock.takeInProcess(table, isExclusive);
+    }
+    // The registry treats a lock name that ends with a slash as a directory. A partition value can
+    // end
+    // with a slash too, so append a dot in that case.
+    String name = table.endsWith("/") ? table + "." : table;
+    return ClusterLock.take(name, isExclusive);
+  }
+}

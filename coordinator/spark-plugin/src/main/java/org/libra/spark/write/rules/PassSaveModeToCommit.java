@@ -1,0 +1,152 @@
+package org.libra.spark.write.rules;
+
+import java.io.IOException;
+import java.util.Objects;
+import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.SaveMode;
+import org.apache.spark.sql.catalyst.catalog.ExternalCatalogUtils;
+import org.apache.spark.sql.catalyst.expressions.Attribute;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
+import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.PlanRule;
+import org.libra.spark.common.Plans;
+import org.libra.spark.write.files.Directories;
+import org.libra.spark.write.files.IgnoreCommitProtocolSetting;
+import org.libra.spark.write.files.JobDirectory;
+import org.libra.spark.write.files.TableSettings;
+import org.libra.spark.write.locks.AddTableLocks;
+import org.libra.spark.write.locks.LockedCommand;
+import scala.Option;
+import scala.collection.immutable.Map;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Tells {@code JobDirectoryCommitProtocol} the save mode of each write.
+ *
+ * <p>Spark applies the mode before the job begins, depending on whether the directory exists at
+ * that time. So two concurrent writes into a new directory would both add their files, whatever
+ * their mode. The commit applies the mode again, under its lock.
+ */
+public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
+  /**
+   * The write option that carries the save mode. Its name is all lower case, because Spark
+   * sometimes lower-cases option names when it copies them into the job's settings.
+   */
+  private static final String OPTION = "libra.save-mode";
+
+  /**
+   * The write option that carries the directory of the static partitions, relative to the table.
+   */
+  private static final String PARTITION_OPTION = "libra.static-partitions";
+
+  private static final String HAS_PARTITIONS_OPTION = "libra.has-partitions";
+
+  /**
+   * Returns the save mode to apply at commit if the directory has files. Dynamic partition
+   * overwrites get {@code Append}, so that other partitions survive.
+   */
+  public static SaveMode saveModeOf(Configuration job) {
+    return job.getEnum(OPTION, SaveMode.Append);
+  }
+
+  /** Returns false if the job is known to write no partition directories. */
+  public static boolean mayHavePartitions(Configuration job) {
+    return job.getBoolean(HAS_PARTITIONS_OPTION, true);
+  }
+
+  /**
+   * Returns the directory that an overwrite replaces: the static partition's directory if there is
+   * one, or else the table's directory.
+   */
+  public static Path replacedDirectory(Path table, Configuration job) {
+    String partitions = Objects.requireNonNullElse(job.getRaw(PARTITION_OPTION), "");
+    return partitions.isEmpty() ? table : Directories.child(table, partitions.substring(1));
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    if (Plans.commands(plan).isEmpty()) {
+      return plan;
+    }
+    IgnoreCommitProtocolSetting.undo(session);
+    return plan.transformDown(
+        new PlanRewrite<>(
+            node -> node instanceof InsertIntoHadoopFsRelationCommand it ? withOption(it) : node));
+  }
+
+  @SuppressWarnings("unchecked")
+  private LogicalPlan withOption(InsertIntoHadoopFsRelationCommand write) {
+    if (!TableSettings.usesLibraCommitProtocol() || AddTableLocks.isExplained()) {
+      return write;
+    }
+    StringBuilder partitions = new StringBuilder();
+    for (Attribute column : CollectionConverters.asJava(write.partitionColumns())) {
+      Option<String> value = write.staticPartitions().get(column.name());
+      if (value.isDefined()) {
+        partitions
+            .append('/')
+            .append(ExternalCatalogUtils.getPartitionPathString(column.name(), value.get()));
+      }
+    }
+    Map<String, String> options =
+        (Map<String, String>) write.options().updated(OPTION, modeAtCommit(write).name());
+    return write.copy(
+        write.outputPath(),
+        write.staticPartitions(),
+        write.ifPartitionNotExists(),
+        write.partitionColumns(),
+        write.bucketSpec(),
+        write.fileFormat(),
+        (Map<String, String>)
+            options
+                .updated(PARTITION_OPTION, partitions.toString())
+                .updated(
+                    HAS_PARTITIONS_OPTION, String.valueOf(write.partitionColumns().nonEmpty())),
+        write.query(),
+        isBlockedByUnfinishedJobs(write) ? SaveMode.Append : write.mode(),
+        write.catalogTable(),
+        write.fileIndex(),
+        write.outputColumnNames());
+  }
+
+  private SaveMode modeAtCommit(InsertIntoHadoopFsRelationCommand write) {
+    if (write.dynamicPartitionOverwrite() || write.ifPartitionNotExists()) {
+      return SaveMode.Append;
+    }
+    // CREATE TABLE AS checks once that its directory is empty, and then overwrites it. Use
+    // ErrorIfExists at commit instead, so that files written by others since that check are not
+    // deleted.
+    LockedCommand command = LockedCommand.current();
+    boolean needsEmptyDirectory =
+        command != null
+            && command.createsTableIn(write.outputPath())
+            && !session.sessionState().conf().allowNonEmptyLocationInCTAS();
+    return needsEmptyDirectory ? SaveMode.ErrorIfExists : write.mode();
+  }
+
+  /**
+   * Returns whether the output directory holds only the files of unfinished jobs, and the save mode
+   * is ErrorIfExists or Ignore. Spark would then refuse or skip the write, although there is no
+   * data.
+   */
+  private boolean isBlockedByUnfinishedJobs(InsertIntoHadoopFsRelationCommand write) {
+    if (write.mode() != SaveMode.ErrorIfExists && write.mode() != SaveMode.Ignore) {
+      return false;
+    }
+    try {
+      Path directory = write.outputPath();
+      FileSystem fs =
+          directory.getFileSystem(session.sessionState().newHadoopConfWithOptions(write.options()));
+      return !JobDirectory.hasCommittedFiles(fs, directory)
+          && JobDirectory.hasOnlyUnfinishedJobs(fs, directory);
+    } catch (IOException error) {
+      // Leave the write unchanged. Spark accesses the same directory, and will report the I/O
+      // error.
+      return false;
+    }
+  }
+}

@@ -1,0 +1,241 @@
+package org.libra.spark.write.streams;
+
+import java.io.IOException;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.BiConsumer;
+import java.util.function.Function;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.streaming.WriteToStream;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.streaming.runtime.StreamExecution;
+import org.apache.spark.sql.internal.SQLConf;
+import org.apache.spark.sql.streaming.StreamingQueryException;
+import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
+import org.libra.spark.compat.CallStack;
+import org.libra.spark.compat.SparkThreads;
+import org.libra.spark.protocol.OperationsReport.StreamProgress;
+import org.libra.spark.write.WriteScope;
+import org.libra.spark.write.locks.registry.LockRegistries;
+import org.libra.spark.write.locks.registry.LockRegistryClient;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import scala.collection.immutable.Map$;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Accompanies one streaming query on a thread of its own: holds the lock of its checkpoint, and
+ * reports its progress. It ends the query if a change of privileges or policies forbids it.
+ *
+ * <p>The lock is taken when Spark has analyzed the query, before the first file of the checkpoint
+ * is written. It is released when the query's thread has ended, or its start has failed. A listener
+ * could not do this: Spark has no event for a failed start, drops events under load, and lets
+ * programs remove listeners.
+ */
+public final class StreamWatcher {
+  private static final Logger LOG = LoggerFactory.getLogger(StreamWatcher.class);
+  private static final long START_POLL_MS = 100;
+  private static final long REPORT_INTERVAL_MS = 1_000;
+  private static final Set<StreamWatcher> ALL = ConcurrentHashMap.newKeySet();
+
+  private final SparkSession session;
+  private final String checkpoint;
+  private final BiConsumer<String, StreamProgress> reports;
+  private final String operation = DriverContext.operationId();
+  private final Thread starter = Thread.currentThread();
+  private final CheckpointLock lock = new CheckpointLock();
+  private final ProgressReader progress = new ProgressReader();
+  private final Function<Grants, Optional<String>> newRefusal;
+  private Grants checkedGrants = Grants.current();
+  private volatile boolean isStartOver;
+  private volatile StreamExecution query;
+
+  /** Gives a new query of the current caller its check. */
+  public interface PrivilegeRecheck {
+    /**
+     * Returns a function that says why a change since its argument forbids the plan, if it does.
+     */
+    Function<Grants, Optional<String>> of(LogicalPlan plan, SparkSession session);
+  }
+
+  private StreamWatcher(
+      SparkSession session,
+      String checkpoint,
+      BiConsumer<String, StreamProgress> reports,
+      Function<Grants, Optional<String>> newRefusal) {
+    this.newRefusal = newRefusal;
+    this.session = session;
+    this.checkpoint = checkpoint;
+    this.reports = reports;
+  }
+
+  /**
+   * Returns an observer of analyzed plans, which gives each new streaming query a watcher.
+   *
+   * @param starts gets the plan of each query that may start
+   * @param check is asked for each running query after a change of the grants or policies
+   * @param reports gets the id of the query's operation, and its progress: each second, and at the
+   *     end
+   */
+  public static BiConsumer<LogicalPlan, SparkSession> observer(
+      BiConsumer<LogicalPlan, SparkSession> starts,
+      PrivilegeRecheck check,
+      BiConsumer<String, StreamProgress> reports) {
+    return (plan, session) -> {
+      if (plan instanceof WriteToStream stream) {
+        Caller caller = Caller.current();
+        Function<Grants, Optional<String>> ofPlan = check.of(plan, session);
+        Function<Grants, Optional<String>> newRefusal =
+            before -> caller.call(() -> session.withActive(() -> ofPlan.apply(before)));
+        new StreamWatcher(session, stream.resolvedCheckpointLocation(), reports, newRefusal)
+            .start(stream);
+        starts.accept(plan, session);
+        reportScope(stream);
+      } else if (SparkThreads.isOfStream(Thread.currentThread())) {
+        // A short query could end between two polls.
+        ALL.forEach(StreamWatcher::findQuery);
+      }
+    };
+  }
+
+  private static void reportScope(WriteToStream stream) {
+    LockRegistryClient registry = LockRegistries.OF_PROCESS.current();
+    if (registry != null && !DriverContext.clientOperationId().isEmpty()) {
+      registry.reportStream(WriteScope.ofStream(stream));
+    }
+  }
+
+  private void start(WriteToStream plan) {
+    for (StreamWatcher earlier : ALL) {
+      if (earlier.starter == starter) {
+        earlier.isStartOver = true;
+      }
+      if (earlier.session == session && earlier.checkpoint.equals(checkpoint)) {
+        earlier.stopForRestart(plan.name());
+      }
+    }
+    try {
+      // Only a temporary checkpoint is deleted, and no other query knows that.
+      if (!plan.deleteCheckpointOnStop()) {
+        lock.take(checkpoint);
+      }
+      ALL.add(this);
+      Thread thread = new Thread(null, this::watch, "libra-stream", 0, false);
+      thread.setDaemon(true);
+      thread.start();
+    } catch (Throwable error) {
+      release();
+      throw Errors.throwUnchecked(error);
+    }
+  }
+
+  /**
+   * Does what Spark does when a notebook runs its cell again. Spark refuses a name that is in use.
+   */
+  private void stopForRestart(String newName) {
+    if (findQuery()
+        && (newName == null || !newName.equals(query.name()))
+        && (Boolean)
+            session.sessionState().conf().getConf(SQLConf.STREAMING_STOP_ACTIVE_RUN_ON_RESTART())) {
+      Errors.orThrow(() -> query.stop());
+    }
+  }
+
+  /** Returns whether the query is known to have started. */
+  private synchronized boolean findQuery() {
+    if (query == null) {
+      query =
+          session.sharedState().activeStreamingQueries().values().stream()
+              .filter(
+                  it ->
+                      it.resolvedCheckpointRoot().equals(checkpoint)
+                          && it.queryExecutionThread().isAlive())
+              .findAny()
+              .orElse(null);
+    }
+    return query != null;
+  }
+
+  private void watch() {
+    boolean isInUse = true;
+    while (isInUse) {
+      try {
+        isInUse = query == null ? awaitStart() : awaitProgress();
+        if (query != null) {
+          reports.accept(operation, progress.read(query));
+        }
+      } catch (Exception | LinkageError | OutOfMemoryError error) {
+        // Go on, because nobody else would release the lock.
+        LOG.warn("cannot watch the streaming query with the checkpoint {}", checkpoint, error);
+      }
+    }
+    release();
+  }
+
+  /** Waits a moment. Returns false if the query does not run, and never will. */
+  private boolean awaitStart() throws InterruptedException {
+    Thread.sleep(START_POLL_MS);
+    // In the other order, the query could start between the two looks.
+    boolean mayStart = !isStartOver && CallStack.mayBeStartingStream(starter);
+    return findQuery() || mayStart;
+  }
+
+  /** Waits a moment. Returns false if the query has ended. */
+  private boolean awaitProgress() throws Exception {
+    Thread thread = query.queryExecutionThread();
+    thread.join(REPORT_INTERVAL_MS);
+    if (!thread.isAlive()) {
+      return false;
+    }
+    try {
+      lock.checkStillHeld();
+    } catch (IOException lost) {
+      // An operator took this process for dead.
+      stop(lost);
+      return true;
+    }
+    Grants grants = Grants.current();
+    if (grants != checkedGrants) {
+      Optional<String> refusal = newRefusal.apply(checkedGrants);
+      checkedGrants = grants;
+      if (refusal.isPresent()) {
+        stop(new SecurityException("[" + Errors.PERMISSION_DENIED + "] " + refusal.get()));
+      }
+    }
+    return true;
+  }
+
+  /** Without a cause, the stop would look like a success. */
+  private void stop(Exception cause) throws Exception {
+    query.streamDeathCause_$eq(failure(cause));
+    query.stop();
+  }
+
+  private StreamingQueryException failure(Exception cause) {
+    Map<String, String> parameters =
+        Map.of(
+            "id",
+            query.id().toString(),
+            "runId",
+            query.runId().toString(),
+            "message",
+            String.valueOf(cause.getMessage()));
+    return new StreamingQueryException(
+        "",
+        cause,
+        "",
+        "",
+        "STREAM_FAILED",
+        Map$.MODULE$.from(CollectionConverters.asScala(parameters)));
+  }
+
+  private void release() {
+    ALL.remove(this);
+    lock.release();
+  }
+}

@@ -1,0 +1,2 @@
+/** Streaming queries: their checkpoint locks, progress and files. */
+package org.libra.spark.write.streams;

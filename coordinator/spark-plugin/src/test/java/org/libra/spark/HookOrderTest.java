@@ -1,0 +1,159 @@
+package org.libra.spark;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import org.apache.commons.lang3.reflect.FieldUtils;
+import org.apache.spark.sql.SparkSessionExtensions;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.MethodSource;
+import org.libra.spark.common.Hook;
+import org.libra.spark.common.Hook.Point;
+import scala.collection.mutable.Buffer;
+import scala.jdk.javaapi.CollectionConverters;
+
+class HookOrderTest {
+  static List<List<Hook>> serverAndBatch() {
+    return List.of(HookOrder.ofServer(), HookOrder.ofBatch("alice"));
+  }
+
+  private static List<String> names(List<Hook> hooks, Point point) {
+    return hooks.stream().filter(it -> it.point() == point).map(Hook::name).toList();
+  }
+
+  /** Each row has a point, the earlier hooks and the later ones. A star means all others. */
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      textBlock =
+          """
+          # All rules need the thread's user.
+          BEFORE_ANALYSIS | RequireLiveCaller | *
+          # Later rules evaluate current_user().
+          BEFORE_ANALYSIS | SetUser | *
+          # No table is looked up without a privilege.
+          BEFORE_ANALYSIS | EarlyCheck | CheckProcedurePrivileges CheckTableFormatPrivileges InvalidateStaleTables RefreshCachedSnapshots
+          # A refused CALL has changed nothing.
+          BEFORE_ANALYSIS | CheckProcedurePrivileges | RecordVisibleChanges
+          # The outer parser checks variables before any other substitutes them.
+          PARSER | GrantStatements PolicyStatements JdbcMetadata MetricViews | CheckVariables
+          # The outermost parser sees the final plan of a text.
+          PARSER | * | ResultCache
+          # Iceberg's own rule would resolve a view without its owner.
+          RESOLUTION | IcebergViews | *
+          # Nobody locks or probes a checkpoint without a privilege.
+          CHECK_ANALYSIS | PrivilegeCheck | StreamWatcher
+          # All rules need the thread's user.
+          BEFORE_EXECUTION | RequireLiveCaller | *
+          # Later rules evaluate current_user().
+          BEFORE_EXECUTION | SetUser | *
+          # The check must not see the policies' own tables.
+          BEFORE_EXECUTION | PrivilegeCheck | ApplyPolicies
+          # The check finds user code, which must not be repeated.
+          BEFORE_EXECUTION | PrivilegeCheck | GuardWrites
+          # File lists and result keys cover the policies' own tables.
+          BEFORE_EXECUTION | ApplyPolicies | RefreshFileLists ResultCache
+          # A wrapper hides the command.
+          BEFORE_EXECUTION | PrivilegeCheck RefuseNestedCommands ApplyPolicies RegisterCancellableWrites GuardWrites | RecordOwners KeepOwnerOnReplace AddTableLocks
+          # A wrapper hides the command.
+          BEFORE_EXECUTION | Lineage | KeepOwnerOnReplace AddTableLocks
+          # These see a command only under its locks.
+          BEFORE_EXECUTION | AddTableLocks | RecordVisibleChanges PassSaveModeToCommit IgnoreCommitProtocolSetting RefuseIncompleteCommits RefreshFileLists InlineCurrentUser RefreshCachedSnapshots
+          # It needs the plan that Spark looks up in its cache.
+          BEFORE_EXECUTION | ApplyPolicies RefreshFileLists InlineCurrentUser RefreshCachedSnapshots | RefreshStaleCacheEntries
+          # A result key describes the final plan.
+          BEFORE_EXECUTION | RefreshStaleCacheEntries | ResultCache
+          # These replace commands that the others must see as written.
+          BEFORE_EXECUTION | PrivilegeCheck RecordVisibleChanges ResultCache | HideCatalogSettings KeepLockedSettings ClearOwnCache
+          # It records the key of Spark's cache.
+          BEFORE_EXECUTION | * | NoteCachedPlans
+          # The rules of other extensions are checked before a barrier changes.
+          OPTIMIZER | WatchOptimizer | OptimizeBarriers
+          """)
+  void hookComesBeforeThoseThatDependOnIt(Point point, String earlier, String later) {
+    for (String first : earlier.split(" ")) {
+      for (String second : later.split(" ")) {
+        boolean isDeclared = false;
+        for (List<Hook> hooks : serverAndBatch()) {
+          List<String> names = names(hooks, point);
+          int one = first.equals("*") ? names.size() - 2 : names.indexOf(first);
+          int other = second.equals("*") ? 1 : names.indexOf(second);
+          if (one >= 0 && other >= 0) {
+            isDeclared = true;
+            assertTrue(one < other, first + " must precede " + second);
+          }
+        }
+        assertTrue(isDeclared, first + " or " + second + " is missing");
+      }
+    }
+  }
+
+  @Test
+  void sessionOfAServerHasTheRulesInTheDeclaredOrder(@TempDir Path warehouse) {
+    try (var server = new ServerWithAuthorization(warehouse)) {
+      var state = server.session("admin").spark().sessionState();
+      Map.of(
+              Point.BEFORE_ANALYSIS,
+              state.analyzer().hintResolutionRules(),
+              Point.RESOLUTION,
+              state.analyzer().extendedResolutionRules(),
+              Point.AFTER_ANALYSIS,
+              state.analyzer().postHocResolutionRules(),
+              Point.BEFORE_EXECUTION,
+              state.planNormalizationRules())
+          .forEach(
+              (point, rules) ->
+                  assertEquals(
+                      names(HookOrder.ofServer(), point),
+                      CollectionConverters.asJava(rules).stream()
+                          .map(Rule::ruleName)
+                          .filter(it -> it.startsWith("org.libra.spark."))
+                          .map(it -> it.replace("org.libra.spark.", ""))
+                          .toList()));
+    }
+  }
+
+  /** Spark applies the checks of executed plans in reverse order, so they are put in front. */
+  @ParameterizedTest
+  @MethodSource("serverAndBatch")
+  void eachHookIsAppendedToSparksListUnlessItMustPrecedeOtherExtensions(List<Hook> hooks)
+      throws IllegalAccessException {
+    SparkSessionExtensions extensions = new SparkSessionExtensions();
+    extensions.injectResolutionRule(session -> null);
+    for (Hook hook : hooks) {
+      List<?> before = builders(extensions, hook.point());
+      hook.installer().accept(extensions);
+      List<?> after = builders(extensions, hook.point());
+      boolean isFirst = hook.point() == Point.EXECUTED_PLAN || hook.name().equals("IcebergViews");
+      after.remove(isFirst ? 0 : after.size() - 1);
+      assertEquals(before, after, hook.name());
+    }
+  }
+
+  private static List<?> builders(SparkSessionExtensions extensions, Point point)
+      throws IllegalAccessException {
+    String field =
+        switch (point) {
+          case PARSER -> "parserBuilders";
+          case BEFORE_ANALYSIS -> "hintResolutionRuleBuilders";
+          case RESOLUTION -> "resolutionRuleBuilders";
+          case AFTER_ANALYSIS -> "postHocResolutionRuleBuilders";
+          case CHECK_ANALYSIS -> "checkRuleBuilders";
+          case BEFORE_EXECUTION -> "planNormalizationRules";
+          case OPTIMIZER -> "optimizerRules";
+          case PLANNER -> "plannerStrategyBuilders";
+          case ADAPTIVE_PLAN -> "queryStagePrepRuleBuilders";
+          case COLUMNAR, EXECUTED_PLAN -> "columnarRuleBuilders";
+        };
+    return new ArrayList<>(
+        CollectionConverters.asJava((Buffer<?>) FieldUtils.readField(extensions, field, true)));
+  }
+}
