@@ -81,8 +81,10 @@ libra:
     replicas: 2
     # Enables the result cache: equal queries share a result until their tables change.
     cache: true
-    # Declares that only this cluster writes the tables, so that the result cache can answer without Spark.
-    sole-writer: false
+  tables:
+    # Declares who writes the tables; plugin lets Spark cache file lists, and cluster also enables the
+    # coordinator cache; see docs/catalog.md.
+    writers: any
   history:
     # Retention of the query history in days; the history has ended statements without their results.
     days: 30

@@ -83,7 +83,7 @@ mod tests {
     const PERIOD: Duration = Duration::from_secs(10);
 
     #[tokio::test(start_paused = true)]
-    async fn rounds_begin_at_each_election_and_follow_the_period() {
+    async fn the_periodic_timer_restarts_at_each_election() {
         let (leadership, receiver) = watch::channel(None);
         let mut rounds = LeaderRounds::new(receiver, PERIOD);
         assert!(timeout(PERIOD * 3, rounds.next()).await.is_err());
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn each_loss_of_leadership_resets_the_state() {
+    async fn the_state_of_a_periodic_task_is_reset_when_leadership_is_lost() {
         let (leadership, receiver) = watch::channel(Some(4));
         let mut rounds = LeaderRounds::new(receiver, PERIOD);
         let mut state = 1;
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_wake_up_starts_an_early_round_only_on_the_leader() {
+    async fn waking_the_timer_fires_it_early_only_on_the_leader() {
         let (leadership, receiver) = watch::channel(Some(4));
         let mut rounds = LeaderRounds::new(receiver, PERIOD);
         for is_early in [false, true] {

@@ -87,7 +87,7 @@ fn bytes_after_the_trailer_are_rejected() {
 }
 
 #[test]
-fn an_oversized_frame_or_a_wrong_magic_number_is_rejected() {
+fn a_backup_with_invalid_framing_is_rejected() {
     let mut bytes = file(&records(2));
     bytes[8..12].copy_from_slice(&u32::MAX.to_le_bytes());
     let error = read(&bytes, 10).unwrap_err();

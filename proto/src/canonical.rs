@@ -23,7 +23,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hash_depends_on_values_but_not_on_key_order_or_whitespace() {
+    fn the_hash_ignores_json_key_order_and_whitespace() {
         assert_ne!(hash(r#"{"a":1}"#), hash(r#"{"a":"1"}"#));
         assert_ne!(hash(r#"["a","b"]"#), hash(r#"["a,b"]"#));
         assert_eq!(

@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_plug_in_refuses_the_same_old_keys() {
+    fn the_plugin_lists_the_same_renamed_spark_settings() {
         let source = include_str!(
             "../../coordinator/spark-plugin/src/main/java/org/libra/spark/session/settings/RenamedSettings.java"
         );

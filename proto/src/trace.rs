@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_that_is_too_long_or_not_printable_is_dropped() {
+    fn an_invalid_tracestate_is_dropped() {
         for state in ["x".repeat(513), "a=\u{7f}".to_owned(), "a=\tb".to_owned()] {
             let context = TraceContext::read(EXAMPLE, Some(&state)).unwrap();
             assert_eq!(context.state, "", "{state}");

@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn events_after_a_position_are_returned_in_order_and_in_pages() {
+    fn events_are_paged_in_order_from_a_given_position() {
         let (log, events) = log(9);
         assert_eq!(
             read(&events, at(10, LAST_ORDINAL), 5),
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_is_read_as_it_was_published() {
+    fn an_event_is_unchanged_when_read_back() {
         let (log, events) = log(9);
         let published = vec![Event {
             at_ms: 7,

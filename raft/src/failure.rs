@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_raft_core_panic_is_fatal_and_stops_the_node() {
+    async fn the_node_stops_if_the_raft_core_panics() {
         let dir = tempfile::tempdir().unwrap();
         let (node, mut fatal) = node(&dir).await;
         let handle = node.handle();

@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_slow_subscriber_receives_lagged_once_and_then_resumes() {
+    async fn a_slow_subscriber_resumes_after_one_lag_notification() {
         let publisher = Publisher::new(2);
         let mut feed = publisher.subscribe();
         for index in 1..=5 {
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn replacing_the_registry_sends_lagged_to_subscribers() {
+    async fn subscribers_get_a_lag_notification_when_the_registry_is_replaced() {
         let publisher = Publisher::new(2);
         let mut feed = publisher.subscribe();
         publisher.replaced();

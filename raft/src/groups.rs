@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_group_exceeds_the_byte_limit_only_with_a_single_command() {
+    fn commands_are_batched_up_to_the_byte_limit() {
         let groups = |limit| groups([3, 4, 3, 9, 20, 0, 0], |bytes| *bytes, limit);
         assert_eq!(
             groups(10 + 3 * FRAME_BYTES),

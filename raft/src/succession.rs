@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn the_previous_leader_counts_as_silent_for_a_lease_except_just_after_startup() {
+    fn the_previous_leader_is_not_reported_just_after_startup() {
         let succession = Succession::new(true, LEASE);
         succession.note_leader(NodeId(2), 4);
         assert_eq!(succession.predecessor(LEASE), None, "only just started");
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_forced_election_leaves_the_predecessor_unknown_until_a_new_leader_is_seen() {
+    fn the_previous_leader_is_unknown_after_a_forced_election() {
         let succession = Succession::new(true, LEASE);
         let up = LEASE * LEASES_AFTER_START;
         succession.note_leader(NodeId(2), 4);

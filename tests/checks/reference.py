@@ -12,6 +12,7 @@ import sys
 import tomllib
 
 from service import ROOT, shipped
+from vocabulary import old_names
 
 JAVA = ROOT / "coordinator/spark-plugin/src/main"
 KEY = r"spark\.libra\.\w+(?:\.\w+)*"
@@ -27,9 +28,7 @@ def sources():
     """The shipped code of each Rust crate and each Java file, by path."""
     crates = tomllib.loads((ROOT / "Cargo.toml").read_text(encoding="utf-8"))["workspace"]["members"]
     code = {crate: shipped(ROOT / crate / "src") for crate in crates if not crate.startswith("tests")}
-    # RenamedSettings has the old keys only to refuse them.
-    java = [path for path in JAVA.rglob("*.java") if path.stem != "RenamedSettings"]
-    return code | {path.name: path.read_text(encoding="utf-8") for path in java}
+    return code | {path.name: path.read_text(encoding="utf-8") for path in JAVA.rglob("*.java")}
 
 
 def rows(page, name):
@@ -40,7 +39,7 @@ def rows(page, name):
 
 def differences(page, listed, pattern, code):
     used = {name: place for place, text in code.items() for name in re.findall(pattern, text)}
-    for name in sorted(used.keys() - listed.keys()):
+    for name in sorted(used.keys() - listed.keys() - {*old_names()}):
         yield f"{page}: add a row for {name}, which {used[name]} uses"
     for name in sorted(listed.keys() - used.keys()):
         yield f"{page}: remove {name}, which no source uses"

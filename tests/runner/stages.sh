@@ -19,7 +19,7 @@ STUB="(binary(=stub) - $REAL)"
 CORE="(binary(=main) - $REAL)"
 UNIT="(all() - ($CORE | $REAL | $STUB | $SIMULATION))"
 GUARANTEES='(test(=connect::failover::real_a_query_and_a_write_continue_after_their_coordinator_is_killed)
-  | test(=pools::real_pools_share_sparks_cores_by_weight_and_min_share)
+  | test(=pools::real_cores_are_divided_among_pools_by_weight_and_min_share)
   | test(=failover::kills::real_a_running_statement_continues_after_its_owner_node_is_killed))'
 MAIN_PATHS='(binary(=real) & test(/^skeleton::(guide|results)::real_/))'
 PRIVILEGES='(binary(=real) & test(/^privileges::/))'

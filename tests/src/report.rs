@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn too_few_events_give_unknown_and_lost_or_duplicate_writes_are_violations() {
+    fn a_lost_or_duplicate_write_fails_the_report() {
         let mut report = Report::default();
         report.add("writes", 2);
         report.require("writes", 2);

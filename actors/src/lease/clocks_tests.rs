@@ -58,7 +58,7 @@ fn a_new_leader_waits_a_lease_plus_margin_before_declaring_a_node_down() {
 }
 
 #[test]
-fn known_silence_of_the_previous_leader_shortens_the_wait_for_its_lease() {
+fn a_node_is_declared_down_sooner_if_it_was_silent_before_the_election() {
     let mut clocks = clocks();
     clocks.was_silent(NodeId(2), ms(600), ms(10_000));
     assert_eq!(ticks(&mut clocks, 10_000, 10_750), [0; 0]);
@@ -76,7 +76,7 @@ fn a_renewal_overrides_an_earlier_report_of_silence() {
 }
 
 #[test]
-fn a_silent_node_is_suspect_after_half_a_lease_and_down_after_expiry() {
+fn a_silent_node_becomes_suspect_before_it_is_declared_down() {
     let mut clocks = clocks();
     clocks.renewed(renewal(2, "b"), ms(10_100)).unwrap();
     let mut ticked = 10_000;
@@ -130,7 +130,7 @@ fn a_renewal_from_an_old_incarnation_or_unknown_node_is_rejected() {
 }
 
 #[test]
-fn a_restarted_node_gets_a_new_timer_and_its_old_incarnation_is_rejected() {
+fn a_restarted_node_gets_a_new_lease_timer() {
     let mut clocks = clocks();
     ticks(&mut clocks, 10_000, 11_350);
     clocks.admit(&[member(1, "a"), member(2, "b2")], ms(11_350));
@@ -141,7 +141,7 @@ fn a_restarted_node_gets_a_new_timer_and_its_old_incarnation_is_rejected() {
 }
 
 #[test]
-fn a_node_reported_as_ended_is_declared_down_at_the_next_tick() {
+fn a_terminated_node_is_declared_down_at_the_next_tick() {
     let mut clocks = clocks();
     clocks.renewed(renewal(2, "b"), ms(10_040)).unwrap();
     clocks.ended(NodeId(2), "an older start");
@@ -153,7 +153,7 @@ fn a_node_reported_as_ended_is_declared_down_at_the_next_tick() {
 }
 
 #[test]
-fn a_node_down_decision_is_repeated_until_it_is_committed() {
+fn the_leader_keeps_declaring_a_node_down_until_that_is_committed() {
     let mut clocks = clocks();
     assert_eq!(ticks(&mut clocks, 10_000, 11_400), [2]);
     let refused = clocks.renewed(renewal(2, "b"), ms(11_401));
@@ -168,7 +168,7 @@ fn a_node_down_decision_is_repeated_until_it_is_committed() {
 }
 
 #[test]
-fn a_node_down_decision_lists_the_servers_that_nodes_cannot_reach() {
+fn declaring_a_node_down_also_reports_the_unreachable_servers() {
     let mut clocks = clocks();
     let cut_off = Renewal {
         unreachable: BTreeSet::from(["sc://spark:15002".to_owned()]),

@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unobserved_expiration_still_starts_a_new_lease_period() {
+    fn a_renewal_just_after_expiry_starts_a_new_lease_period() {
         let mut lease = OwnerLease::new(ms(1_200));
         lease.renewed(ms(0), ms(10));
         lease.renewed(ms(1_100), ms(1_199));

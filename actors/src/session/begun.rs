@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn a_statement_running_at_the_first_update_is_never_fresh() {
+    fn a_statement_counts_as_possibly_sent_if_it_was_running_at_takeover() {
         let mut sent = SentStatements::default();
         assert!(!sent.is_fresh(JobId(1)), "nobody has looked yet");
         sent.update(jobs(&[1, 2]));
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_statement_started_after_an_empty_first_update_is_fresh() {
+    fn a_statement_counts_as_unsent_if_it_started_after_takeover() {
         let mut sent = SentStatements::default();
         sent.update(jobs(&[]));
         sent.update(jobs(&[7]));

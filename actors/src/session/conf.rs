@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn spark_settings_reveal_the_risk_of_stale_reads_and_lost_writes() {
+    fn unsafe_file_settings_of_a_spark_server_are_detected() {
         let spark = "org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol";
         let cloud = "org.apache.spark.internal.io.cloud.PathOutputCommitProtocol";
         let ours = "org.libra.spark.JobDirectoryCommitProtocol";
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn the_task_reaper_is_on_only_if_enabled_with_a_timeout_on_a_cluster() {
+    fn the_task_reaper_counts_as_on_only_if_it_can_kill_executors() {
         for (master, enabled, timeout, expected) in [
             ("", "", "", TaskReaper::Unspecified),
             ("local", "true", "5s", TaskReaper::Local),

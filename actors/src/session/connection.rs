@@ -256,7 +256,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_keep_alive_period_is_a_sixth_of_the_timeout_within_bounds() {
+    fn the_keep_alive_period_is_derived_from_the_timeout() {
         let longest = Duration::from_secs(600);
         for (timeout_ms, expected_ms) in [
             (0, 600_000),

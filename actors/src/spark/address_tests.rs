@@ -46,7 +46,7 @@ fn an_address_is_normalized_to_a_name_and_a_uri() {
 }
 
 #[test]
-fn parameters_are_decoded_and_unknown_parameters_become_headers() {
+fn unknown_address_parameters_become_headers() {
     let address = parsed(
         "sc://h/;user_id=ann%20b;user_agent=me/1;X-Team=a%3Bb;token=s%3Dt;grpc_max_message_size=1048576",
     );
@@ -66,7 +66,7 @@ fn parameters_are_decoded_and_unknown_parameters_become_headers() {
 }
 
 #[test]
-fn parse_errors_name_the_field_and_hide_secrets() {
+fn an_invalid_address_is_reported_without_its_secrets() {
     for (text, field, value) in [
         ("", "form", ""),
         ("http://h:1", "form", "http://h:1"),
@@ -117,7 +117,7 @@ fn parse_errors_name_the_field_and_hide_secrets() {
 }
 
 #[test]
-fn debug_shows_no_secret() {
+fn the_debug_output_of_an_address_hides_secrets() {
     let address = parsed("sc://h/;token=hush;x-api-key=hush");
     let shown = format!("{address:?} {address}");
     assert!(!shown.contains("hush"), "{shown}");
@@ -126,7 +126,7 @@ fn debug_shows_no_secret() {
 
 proptest! {
     #[test]
-    fn arbitrary_text_is_rejected_or_parses_to_a_stable_name(text in "(sc://)?[ -~é]{0,40}") {
+    fn normalizing_an_address_twice_gives_the_same_name(text in "(sc://)?[ -~é]{0,40}") {
         if let Ok(address) = ServerAddress::parse(&text) {
             let again = parsed(address.name());
             prop_assert_eq!(again.name(), address.name());

@@ -41,7 +41,7 @@ fn fetched_error(message: &str, cause: Option<i32>, of: Option<SparkThrowable>) 
 }
 
 #[test]
-fn error_class_sqlstate_and_parameters_are_parsed_from_the_grpc_status() {
+fn a_spark_error_is_parsed_from_the_grpc_status() {
     let status = spark_status(
         Code::Internal,
         "\n[X] message \n",
@@ -84,7 +84,7 @@ fn error_info_of_another_domain_is_not_a_spark_error() {
 }
 
 #[test]
-fn fetched_details_complete_a_truncated_error() {
+fn a_truncated_error_is_completed_from_the_fetched_details() {
     let mut error = from_status(&spark_status(
         Code::Internal,
         "[X] cu…",

@@ -562,7 +562,7 @@ mod tests {
     }
 
     #[test]
-    fn protocol_names_and_messages_match_the_example_files() {
+    fn the_plugin_protocol_matches_the_example_files() {
         let names = json!({
             "protocol": PLUGIN_PROTOCOL,
             "keys": [CALL_KEY, RESULT_KEY],

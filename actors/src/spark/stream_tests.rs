@@ -41,7 +41,7 @@ fn read(response: ExecutePlanResponse) -> Result<Vec<Body>, &'static str> {
 }
 
 #[test]
-fn a_response_with_schema_and_payload_is_split_into_two_parts() {
+fn a_response_yields_its_schema_before_its_payload() {
     let schema = || Body::Result(ResultPart::Schema(SCHEMA));
     let rows = || {
         Body::Result(ResultPart::Batch {
@@ -90,7 +90,7 @@ fn progress_is_summed_over_stages() {
 }
 
 #[test]
-fn batches_with_invalid_counts_offsets_or_chunk_indexes_are_rejected() {
+fn a_batch_with_invalid_metadata_is_rejected() {
     for odd in [
         batch(-1, None, None),
         batch(1, Some(-1), None),
@@ -116,7 +116,7 @@ fn batches_with_invalid_counts_offsets_or_chunk_indexes_are_rejected() {
 }
 
 #[test]
-fn batch_chunks_are_decoded_with_their_index_and_last_flag() {
+fn a_decoded_chunk_keeps_its_position_in_the_batch() {
     for (at, last) in [(0, false), (1, false), (2, true)] {
         let piece = ArrowBatch {
             chunk_index: Some(at),
@@ -137,7 +137,7 @@ fn batch_chunks_are_decoded_with_their_index_and_last_flag() {
 /// If a node crashes after it has poisoned an id and before it has released the id, the next owner finds the
 /// poison.
 #[test]
-fn a_poison_query_is_recognized_by_the_operation_id_in_its_schema() {
+fn a_poisoned_operation_is_recognized_by_its_schema() {
     use libra_proto::spark::data_type::{Integer, Struct, StructField};
     let schema = |column: &str| {
         let field = StructField {

@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_statement_counts_as_having_no_effect_only_with_evidence() {
+    fn a_failed_statement_is_assumed_to_have_effects_unless_proven_otherwise() {
         use VisibleChanges::{InCommand, Possible};
         let (missing, hive) = (
             ("SCHEMA_NOT_FOUND", "42704"),

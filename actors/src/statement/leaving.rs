@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_move_prefers_replica_nodes_and_excludes_nodes_that_failed_to_store() {
+    fn a_session_prefers_to_move_to_a_node_with_a_working_replica() {
         let node = |node_id, state: NodeState| NodeRecord {
             node_id,
             state: state.into(),

@@ -7,7 +7,7 @@ use super::*;
 const PARTS: [Part; 3] = [Part::Sessions, Part::Scheduler, Part::Reaper];
 
 #[test]
-fn leader_only_actors_start_and_stop_with_leadership() {
+fn a_leader_only_actor_runs_only_while_its_node_leads() {
     let mut roster = Roster::new(&PARTS);
     assert_eq!(roster.lead(None), [Step::Start(Part::Sessions, 0)]);
     let started = [

@@ -67,7 +67,7 @@ fn declared(registry: &FakeRegistry) -> Vec<(u64, String, u64)> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_rejects_renewals_and_declares_no_node_down() {
+async fn a_follower_rejects_lease_renewals() {
     let (registry, node) = node().await;
     let detector = node.detector();
     sleep(LIMIT * 3).await;
@@ -96,7 +96,7 @@ async fn a_silent_node_is_declared_down_in_the_leaders_term() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unanswered_node_down_proposal_is_retried_until_committed() {
+async fn a_proposal_to_declare_a_node_down_is_retried_until_committed() {
     let (registry, node) = node().await;
     let detector = node.detector();
     registry.set_unknown(true);
@@ -141,7 +141,7 @@ async fn a_node_that_has_ended_is_declared_down_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_crash_reported_before_the_election_is_declared_in_the_new_term() {
+async fn a_new_leader_declares_a_node_down_if_it_crashed_before_the_election() {
     let (registry, node) = node().await;
     let detector = node.detector();
     detector.ended(NodeId(1), "an earlier start".to_owned());

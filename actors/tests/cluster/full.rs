@@ -49,7 +49,7 @@ async fn responds(fixture: &Fixture) {
 }
 
 #[tokio::test]
-async fn a_full_disk_moves_the_session_and_the_next_owner_stores_the_result() {
+async fn the_next_owner_stores_the_result_if_the_first_owners_disk_is_full() {
     for step in [Step::Open, Step::Append, Step::Sync, Step::Seal] {
         let fixture = among(&[2, 3]).await;
         fixture.store.fill(Some(step));
@@ -95,7 +95,7 @@ async fn a_sent_statement_keeps_running_if_its_result_file_cannot_be_opened() {
 }
 
 #[tokio::test]
-async fn a_session_moves_to_a_replica_node_first_and_falls_back_if_it_is_down() {
+async fn a_session_moves_to_another_node_if_the_replica_node_is_down() {
     let fixture = among(&[2, 3, 4]).await;
     fixture.store.fill(Some(Step::Append));
     let _node = fixture.start(None).await;

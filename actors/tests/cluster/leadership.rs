@@ -102,7 +102,7 @@ async fn the_reaper_removes_old_statements_as_fast_as_they_accumulate() {
 
 /// Without an answer, the next sweep tries again. The reaper does not repeat the proposal at once.
 #[tokio::test(start_paused = true)]
-async fn an_unanswered_retire_proposal_is_retried_only_at_the_next_sweep() {
+async fn the_reaper_retries_an_unanswered_proposal_only_at_the_next_sweep() {
     let (registry, _node) = node().await;
     registry.set_old(1_500);
     registry.set_unknown(true);
@@ -123,7 +123,7 @@ async fn a_crashed_reaper_is_restarted_in_the_same_term() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reaper_in_a_crash_loop_ends_the_node() {
+async fn a_node_stops_if_its_reaper_keeps_crashing() {
     let (registry, mut node) = node().await;
     registry.panic_times(usize::MAX);
     registry.lead(Some(3));

@@ -36,7 +36,7 @@ async fn lose(port: &Port, node: &Node) {
 }
 
 #[tokio::test]
-async fn nothing_is_sent_stored_or_committed_without_a_lease() {
+async fn a_node_pauses_its_sessions_while_it_has_no_lease() {
     let fixture = Fixture::with_session(1).await;
     let (port, node) = start(&fixture).await;
     fixture.run(1).await;
@@ -96,7 +96,7 @@ async fn a_retry_after_lease_expiry_waits_for_ownership_confirmation() {
 
 /// The node was suspended. Its registry is out of date, and the session has another owner.
 #[tokio::test]
-async fn a_stale_owner_checks_ownership_before_it_stores_sends_or_commits() {
+async fn a_stale_owner_does_not_resume_its_statements_after_regaining_a_lease() {
     let fixture = Fixture::with_session(1).await;
     let (port, node) = start(&fixture).await;
     fixture.run(1).await;
@@ -140,7 +140,7 @@ async fn a_former_owner_does_not_release_a_finished_operation() {
 
 /// A session that moves here while the lease is expired must wait, too.
 #[tokio::test]
-async fn a_session_moved_to_a_node_without_a_lease_waits_for_the_lease() {
+async fn a_new_owner_waits_for_its_lease_before_serving_a_session() {
     let fixture = Fixture::with_session(2).await;
     fixture.registry.run(1);
     fixture.spark.know(1);
@@ -159,7 +159,7 @@ async fn a_session_moved_to_a_node_without_a_lease_waits_for_the_lease() {
 /// The session has another owner, but its previous owner continues.
 #[cfg(feature = "safety-switches")]
 #[tokio::test]
-async fn without_the_epoch_check_a_stale_owner_ends_the_statement() {
+async fn a_stale_owner_ends_the_statement_if_the_epoch_check_is_disabled() {
     use libra_proto::safety::{Safety, turn_off};
 
     turn_off(&[Safety::EpochCheck]);

@@ -108,7 +108,7 @@ async fn a_new_owner_sends_an_unsent_statement_with_its_original_id() {
 /// By the registry clock, the statement has been running for four minutes, although this node's own clock is
 /// behind. So it is not sent again.
 #[tokio::test]
-async fn a_statement_too_old_by_the_registry_clock_is_not_resent() {
+async fn a_new_owner_does_not_resend_an_old_statement_even_if_its_clock_lags() {
     let fixture = Fixture::with_session(2).await;
     fixture.registry.run(1);
     fixture
@@ -171,7 +171,7 @@ async fn a_former_owner_leaves_its_operations_untouched() {
 }
 
 #[tokio::test]
-async fn a_session_moved_while_opening_is_opened_by_the_next_owner() {
+async fn the_next_owner_opens_a_session_that_moved_while_it_was_opening() {
     let fixture = Fixture::with_session(1).await;
     fixture.registry.change(|view| {
         view.session.set_state(SessionState::Starting);
@@ -195,7 +195,7 @@ async fn a_session_moved_while_opening_is_opened_by_the_next_owner() {
 }
 
 #[tokio::test]
-async fn a_session_reopened_on_another_node_is_not_opened_by_its_former_owner() {
+async fn a_former_owner_does_not_open_a_session_that_another_node_reopened() {
     let fixture = Fixture::with_session(1).await;
     let _node = fixture.start(None).await;
     fixture.run(1).await;

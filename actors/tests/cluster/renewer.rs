@@ -98,7 +98,7 @@ async fn ms_until_expiry(port: &Port, node: &Node) -> u128 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lease_is_held_while_renewed_and_expires_afterwards() {
+async fn a_lease_expires_after_its_renewals_stop() {
     let (port, node) = node().await;
     let lease = node.lease();
     let period = lease.period();
@@ -117,7 +117,7 @@ async fn a_lease_is_held_while_renewed_and_expires_afterwards() {
 
 /// A lease starts when the renewal was sent: after an answer that took 0.5 s, 0.7 s are left.
 #[tokio::test(start_paused = true)]
-async fn slow_renewal_replies_do_not_extend_the_lease_beyond_its_duration() {
+async fn a_lease_does_not_last_longer_if_renewals_are_answered_slowly() {
     let (port, node) = node().await;
     port.set(Leader::RenewsAfter(Duration::from_millis(500)));
     let lease = node.lease();

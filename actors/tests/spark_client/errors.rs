@@ -3,7 +3,7 @@ use libra_actors::spark::SparkErrorKind;
 use super::support::{open, run};
 
 #[tokio::test]
-async fn real_a_failed_statement_reports_error_class_sqlstate_and_context() {
+async fn real_a_failed_statement_reports_the_details_of_its_error() {
     let spark = open().await.spark;
     for (code, class, sql_state, fragment) in [
         ("SELEC 1", "PARSE_SYNTAX_ERROR", "42601", None),

@@ -8,7 +8,7 @@ use prost::Message as _;
 use super::support::{id, open, open_with, read, run, sleeper};
 
 #[tokio::test]
-async fn real_a_query_streams_its_schema_all_rows_and_a_completion() {
+async fn real_spark_streams_the_whole_result_even_if_reads_time_out() {
     let spark = open().await.spark;
     let code = "SELECT id, 'é' AS text FROM range(0, 10000, 1, 30)";
     let mut stream = spark.execute(&id(), code, "default").await.unwrap();
@@ -57,7 +57,7 @@ fn columns(schema: &[u8]) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn real_compressed_batches_have_all_rows_in_fewer_bytes() {
+async fn real_compression_shrinks_a_result_without_losing_rows() {
     let mut plain = 0;
     for codec in ["none", "lz4", "zstd"] {
         let conf = [("spark.sql.execution.arrow.compression.codec", codec)];

@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_patch_keeps_missing_fields_and_null_resets_only_limits_and_reservations() {
+    fn a_pool_patch_leaves_omitted_fields_unchanged() {
         let mut pool = PoolRecord::named("interactive");
         let body = json!({"weight": 3.0, "maxRunning": 5, "maxReadBytes": 7, "reservedSlots": 4, "users": ["ann"]});
         assert_eq!(patched(&mut pool, body), [""; 0]);
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_put_refuses_duplicate_null_and_missing_fields() {
+    fn a_put_request_must_set_each_required_field_exactly_once() {
         for (body, problem) in [
             (r#"{"weight": 1, "weight": 2}"#, "duplicate field `weight`"),
             (r#"{"weight": null}"#, "expected a whole number"),

@@ -414,7 +414,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_ended_statement_has_its_times_and_the_node_that_ran_it() {
+    fn an_ended_statement_reports_the_node_that_ran_it() {
         let mut record = StatementRecord {
             state: registry::StatementState::Failed.into(),
             submitted_at_ms: 1_000,

@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_trimmed_and_must_be_one_ascii_word() {
+    fn a_token_must_be_a_single_ascii_word() {
         assert_eq!(parse_token(" abc\n").unwrap(), "abc");
         for bad in ["", "\n", "a b", "a\nb", "ä"] {
             assert!(parse_token(bad).is_err(), "{bad:?}");

@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn the_overview_shows_pools_sessions_and_statements() {
+    fn the_overview_shows_the_current_workload() {
         let expected = "\
 libra   6 running, 12 queued   2 of 3 nodes up, leader 2
 

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn batch_settings_are_rejected_only_for_a_limit_or_a_privilege() {
+    fn each_spark_setting_of_a_batch_is_classified_by_whether_users_may_set_it() {
         for (master, setting, expected) in [
             ("local", "master=yarn", "Ignored"),
             ("local", "submit.deployMode=cluster", "Ignored"),

@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_collector_url_must_be_http_or_https_without_path_or_query() {
+    fn a_collector_url_must_be_an_http_base_url() {
         for text in [
             "http://127.0.0.1:4317",
             "https://collector.example:443",

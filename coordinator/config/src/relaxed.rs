@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelled_key_suggests_the_nearest_key() {
+    fn the_nearest_key_is_suggested_for_a_misspelled_key() {
         for (typo, meant) in [
             ("libra.session.mod", "libra.session.mode"),
             ("libra.sesion.mode", "libra.session.mode"),

@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_maps_nulls_and_aliases_are_flattened_to_values() {
+    fn a_yaml_document_is_flattened_to_keys_with_values() {
         let list = |items: &[&str]| Value::List(items.iter().map(|s| (*s).to_owned()).collect());
         assert_eq!(flat("k: [1, x, 4.10]")[0].1, list(&["1", "x", "4.10"]));
         assert_eq!(flat("k:\n- 007\n- b\n")[0].1, list(&["007", "b"]));

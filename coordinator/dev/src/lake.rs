@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn each_format_gets_the_newest_supported_spark_that_has_jars() {
+    fn each_table_format_uses_the_newest_compatible_spark() {
         let directory = TempDir::new().unwrap();
         let versions = include_str!("../../spark-plugin/spark-versions");
         for format in [
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn a_spark_configured_for_iceberg_rejects_delta() {
+    fn delta_is_rejected_if_spark_is_configured_for_iceberg() {
         let directory = TempDir::new().unwrap();
         let conf = directory.path().join("4.1.4/conf");
         fs::create_dir_all(&conf).unwrap();
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn relinking_spark_home_removes_added_jars_and_keeps_the_originals() {
+    fn added_jars_are_removed_when_spark_home_is_relinked() {
         let directory = TempDir::new().unwrap();
         let (original, home) = (
             directory.path().join("pyspark"),

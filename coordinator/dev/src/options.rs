@@ -257,7 +257,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn dedicated_options_override_values_given_with_set() {
+    fn dedicated_flags_override_the_generic_set_flag() {
         let options = parsed(&[
             "--port",
             "0",

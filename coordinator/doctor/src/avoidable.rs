@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_is_avoidable_if_its_users_may_name_a_looser_pool() {
+    fn a_pool_limit_is_avoidable_if_users_can_choose_a_looser_pool() {
         let users = [
             ("bob".to_owned(), words("interns etl")),
             ("cy".to_owned(), words("interns")),

@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unsupported_key_is_skipped_and_the_other_keys_are_loaded() {
+    fn an_unsupported_key_does_not_invalidate_the_key_set() {
         let [mut curve, ed] = known();
         curve["use"] = json!("sig");
         for unknown in [

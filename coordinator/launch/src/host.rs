@@ -328,7 +328,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn after_a_node_restart_a_driver_has_its_log_truncated_and_can_be_killed() {
+    async fn a_driver_can_still_be_killed_after_its_node_restarts() {
         let directory = tempfile::tempdir().unwrap();
         let mut config = Config::default();
         config.node.data_dir = directory.path().to_owned();

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spark_defaults_are_parsed_with_space_equals_and_colon_separators() {
+    fn spark_defaults_are_parsed_with_any_valid_separator() {
         let conf = parse("# spark.x 1\nspark.a  -Db=c d\n spark.b = e:f\nspark.c:1").unwrap();
         assert_eq!(
             properties(&conf),

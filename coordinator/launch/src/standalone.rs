@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_exit_that_the_worker_has_seen_confirms_termination() {
+    fn termination_is_confirmed_only_if_the_worker_saw_the_exit() {
         let of = |state| {
             (DIALECT.evidence)(&format!("State of driver driver-1 is {state}, exiting")).is_some()
         };

@@ -33,7 +33,7 @@ fn evidence(output: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_lost_machine_or_a_kill_does_not_confirm_termination() {
+    fn termination_is_not_confirmed_unless_yarn_saw_the_container_exit() {
         let of = |code| {
             super::evidence(&format!(
                 "due to AM Container for appattempt_1 exited with  exitCode: {code}\nx"

@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_condition_masks_values_that_are_not_in_the_statement_text() {
+    fn predicate_values_are_masked_unless_they_appear_in_the_sql() {
         let text = "SELECT * FROM v WHERE Price > 9.5 AND day = '2026-01-31' AND pin = my_pin";
         let visible = VisibleWords::new(text, [].into_iter());
         for (condition, shown) in [

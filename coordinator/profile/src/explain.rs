@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn a_redacted_plan_lists_its_steps_and_explains_the_missing_metrics() {
+    fn a_redacted_plan_still_lists_its_steps() {
         let mut plan = join();
         for operator in plan.as_array_mut().unwrap() {
             *operator = with(

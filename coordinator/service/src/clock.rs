@@ -89,7 +89,7 @@ mod tests {
 
     /// Columns: description, the registry's time (ms), seconds since the start, expected time (ms).
     #[test]
-    fn the_clock_advances_slightly_slower_from_a_registry_time_in_the_future() {
+    fn the_clock_runs_slower_if_the_registry_time_is_in_the_future() {
         let rows = [
             ("ahead of all", 600_000, 0, 600_000),
             ("nothing was committed since", 600_000, 16, 615_000),

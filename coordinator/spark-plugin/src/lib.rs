@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_build_reports_the_cause_and_leaves_no_files() {
+    fn a_failed_plugin_build_reports_its_cause() {
         register_sources(&[("build.sh", include_str!("../build.sh"))]);
         let directory = tempfile::tempdir().unwrap();
         let error = build(Path::new("/no/spark"), directory.path()).unwrap_err();

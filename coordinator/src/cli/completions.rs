@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bash_zsh_and_fish_completions_include_commands_and_options() {
+    fn shell_completions_include_commands_and_options() {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
             let script = String::from_utf8(script(shell)).unwrap();
             for word in [

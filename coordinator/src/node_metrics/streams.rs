@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stream_name_labels_are_limited_per_user_and_in_total() {
+    fn the_number_of_metric_labels_for_stream_names_is_limited() {
         let mut labels = Labels::default();
         let mut granted = |user: &str, names: std::ops::Range<u32>, now_ms| {
             labels.forget_unused(now_ms);

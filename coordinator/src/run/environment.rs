@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_advertises_its_peer_list_address_if_equivalent() {
+    async fn a_node_prefers_the_spelling_of_its_address_in_the_peer_list() {
         for (listed, public, same) in [
             ("localhost:1", "localhost:1", true),
             ("LocalHost.:1", "localhost:1", true),

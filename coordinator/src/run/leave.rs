@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_drain_is_retried_on_stale_boot_but_not_on_unknown_node() {
+    async fn a_rejected_drain_is_retried_only_if_the_error_is_transient() {
         let applied = || Proposed::Applied(Box::default());
         let (result, attempts) = drained(|turn| match turn {
             3 => applied(),

@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_status_is_kept_until_cleared_and_each_change_notifies_once() {
+    fn a_subscriber_is_notified_once_per_status_change() {
         let live = LiveStatuses::default();
         let mut changed = live.subscribe();
         let job = JobId(1);

@@ -7,7 +7,7 @@ use crate::rest::client::request;
 use crate::rest::node::TestNode;
 
 #[tokio::test]
-async fn the_actuator_serves_health_metrics_and_prometheus_endpoints() {
+async fn the_actuator_serves_its_monitoring_endpoints() {
     let node = TestNode::shared().await;
     let client = &node.client;
     client.submit("SELECT 1").await;

@@ -336,7 +336,7 @@ fn bad_headers() -> Vec<Case> {
 }
 
 #[tokio::test]
-async fn invalid_requests_are_rejected_with_a_reason_and_change_no_state() {
+async fn invalid_requests_are_rejected_without_side_effects() {
     let node = TestNode::isolated().await;
     // Create the session `default` and the statement `job-1`, so that each case has only one mistake.
     node.client.submit("a").await;

@@ -224,7 +224,7 @@ async fn a_program_runs_once_though_two_drivers_start() {
 
 /// A batch ends if its driver seems to be silent for long.
 #[tokio::test]
-async fn reports_with_a_wrong_secret_or_driver_do_not_affect_liveness() {
+async fn a_forged_driver_report_does_not_count_as_a_heartbeat() {
     let node = TestNode::shared().await;
     let id = start_batch(&node).await;
     let last_report = || node.service.last_batch_report(id.parse().unwrap());
@@ -241,7 +241,7 @@ async fn reports_with_a_wrong_secret_or_driver_do_not_affect_liveness() {
 }
 
 #[tokio::test]
-async fn a_cancel_ends_a_batch_that_waits_for_log_replication() {
+async fn a_batch_cancelled_after_exit_0_still_succeeds() {
     let node = TestNode::shared().await;
     let id = start_batch(&node).await;
     put_log(&node, &id, 0, "first\n").await;
@@ -290,7 +290,7 @@ async fn the_same_idempotency_key_returns_the_same_batch() {
 }
 
 #[tokio::test]
-async fn a_batch_ends_as_cancelled_or_failed_when_its_driver_reports_the_exit() {
+async fn a_batch_ends_when_its_driver_reports_the_exit() {
     let node = TestNode::shared().await;
     let ids = [start_batch(&node).await, start_batch(&node).await];
     let running = json!({ "driver": "d", "phase": "running" });
@@ -335,7 +335,7 @@ async fn a_batch_ends_as_cancelled_or_failed_when_its_driver_reports_the_exit() 
 }
 
 #[tokio::test]
-async fn an_invalid_batch_is_rejected_with_field_value_and_allowed_values() {
+async fn an_invalid_batch_is_rejected_with_the_offending_field() {
     let node = TestNode::shared().await;
     for (body, field, value, allowed) in [
         (json!({ "file": "" }), "file", "", "uploaded file"),
@@ -448,7 +448,7 @@ async fn grant_code_to_bob(admin: &Client) {
 }
 
 #[tokio::test]
-async fn submitting_a_batch_requires_the_code_privilege_with_authorization_on() {
+async fn a_batch_requires_the_code_privilege_if_authorization_is_on() {
     let node = TestNode::with_users().await;
     let bob = node.user("bob").await;
     let reader = node.user_with_role("bob", "reader").await;
@@ -470,7 +470,7 @@ async fn submitting_a_batch_requires_the_code_privilege_with_authorization_on() 
 }
 
 #[tokio::test]
-async fn a_program_on_the_coordinator_host_needs_a_code_grant_with_authorization_off() {
+async fn a_batch_on_the_coordinator_host_always_requires_the_code_privilege() {
     for master in ["yarn", "k8s://https://127.0.0.1:1"] {
         let mut config = guarded();
         config.batches.master = Some(master.to_owned());

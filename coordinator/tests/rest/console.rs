@@ -112,7 +112,7 @@ async fn only_assets_with_the_current_hash_are_cached() {
 }
 
 #[tokio::test]
-async fn errors_are_html_in_the_console_and_problem_json_in_the_api() {
+async fn errors_are_rendered_as_html_only_on_console_paths() {
     let node = TestNode::shared().await;
     for (path, status, said) in [
         ("/nothing", 404, "there is nothing at this path"),
@@ -136,7 +136,7 @@ async fn errors_are_html_in_the_console_and_problem_json_in_the_api() {
 }
 
 #[tokio::test]
-async fn the_console_lists_statement_errors_and_offers_result_downloads() {
+async fn the_console_shows_the_outcome_of_each_statement() {
     let node = TestNode::shared().await;
     let client = &node.client;
     let hostile = "SELECT '<script>alert(1)</script>' FROM nowhere";
@@ -264,7 +264,7 @@ async fn the_page_of_a_queued_statement_shows_the_wait_reason() {
 }
 
 #[tokio::test]
-async fn forms_change_pools_and_settings_unless_sent_cross_site() {
+async fn a_console_form_is_applied_unless_another_site_sent_it() {
     let node = TestNode::shared().await;
     let client = &node.client;
     let pool = "weight=5&minShare=1&maxRunning=&schedulingMode=FIFO&state=paused\
@@ -378,7 +378,7 @@ async fn a_token_created_in_the_console_is_shown_only_once() {
 }
 
 #[tokio::test]
-async fn the_settings_page_shows_description_default_and_allowed_values() {
+async fn the_settings_page_documents_the_settings() {
     let node = TestNode::shared().await;
     let page = page(&node.client, "/settings").await;
     let slots = page
@@ -476,7 +476,7 @@ async fn the_live_stream_reports_changes() {
 }
 
 #[tokio::test]
-async fn the_editor_name_lookup_returns_504_when_spark_does_not_respond() {
+async fn autocompletion_returns_504_if_spark_does_not_respond() {
     let node = TestNode::shared().await;
     let names = node.client.get("/sql/names?session=default&in=[]").await;
     names.assert_problem(504, "deadline-exceeded");
@@ -484,7 +484,7 @@ async fn the_editor_name_lookup_returns_504_when_spark_does_not_respond() {
 }
 
 #[tokio::test]
-async fn the_overview_tile_and_list_stay_consistent_under_concurrent_submits() {
+async fn the_overview_stays_consistent_while_statements_are_submitted() {
     let node = TestNode::shared().await;
 
     let work = async {

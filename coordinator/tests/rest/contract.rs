@@ -9,7 +9,7 @@ use crate::rest::client::request;
 use crate::rest::node::TestNode;
 
 #[tokio::test]
-async fn routes_support_allow_head_and_options() {
+async fn each_route_advertises_its_allowed_methods() {
     let node = TestNode::shared().await;
     let client = &node.client;
     for (path, allow) in [

@@ -200,7 +200,7 @@ async fn an_expired_token_can_access_only_its_statements_during_the_grace_period
 }
 
 #[tokio::test]
-async fn revoking_a_token_ends_its_streams_polls_and_statements() {
+async fn revoking_a_token_ends_its_work_in_progress() {
     let node = TestNode::with(guarded()).await;
     let (revoked, kept) = (node.user("alice").await, node.user("alice").await);
     revoked.submit("SELECT 1").await;
@@ -220,7 +220,7 @@ async fn revoking_a_token_ends_its_streams_polls_and_statements() {
 }
 
 #[tokio::test]
-async fn denied_job_lookups_are_audited_and_unauthenticated_floods_are_capped() {
+async fn a_denied_statement_lookup_is_audited() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("audit.log");
     let mut config = guarded();

@@ -25,7 +25,7 @@ async fn share_per_user(admin: &Client) {
 }
 
 #[tokio::test]
-async fn with_per_user_sharing_each_user_has_a_separate_default_session() {
+async fn each_user_has_a_separate_default_session_if_sharing_is_per_user() {
     let node = TestNode::start_as(Mode::Shared, HttpOptions::default(), guarded()).await;
     let admin = node.user_with_role("root", "admin").await;
     let (ann, bob) = (node.user("ann").await, node.user("bob").await);
@@ -81,7 +81,7 @@ async fn with_per_user_sharing_each_user_has_a_separate_default_session() {
 }
 
 #[tokio::test]
-async fn a_sharing_change_reports_a_session_reset_and_keeps_idempotency_keys() {
+async fn changing_the_sharing_level_resets_the_default_session() {
     let node = TestNode::with(guarded()).await;
     let admin = node.user_with_role("root", "admin").await;
     let ann = node.user("ann").await;
@@ -107,7 +107,7 @@ async fn a_sharing_change_reports_a_session_reset_and_keeps_idempotency_keys() {
 }
 
 #[tokio::test]
-async fn with_server_per_user_only_sessions_of_the_same_user_share_a_server() {
+async fn users_never_share_a_server_in_server_per_user_mode() {
     let mut config = guarded();
     config.spark.launch.master = Some("local[1]".to_owned());
     let node = TestNode::start_as(Mode::Shared, HttpOptions::default(), config).await;

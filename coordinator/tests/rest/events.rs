@@ -130,7 +130,7 @@ async fn the_event_stream_reports_state_and_progress_until_the_statement_ends() 
 }
 
 #[tokio::test]
-async fn streams_report_a_session_reset_and_end_on_drain() {
+async fn the_event_stream_reports_a_session_reset() {
     let node = TestNode::shared().await;
     node.client.submit("SELECT 1").await;
     node.client.submit("SELECT 2").await;

@@ -52,7 +52,7 @@ async fn a_statement_stays_in_the_history_after_its_result_expires() {
 }
 
 #[tokio::test]
-async fn statement_lists_merge_the_registry_and_the_history() {
+async fn listing_statements_merges_the_registry_with_the_history() {
     let node = node().await;
     for (query, expected) in [
         ("", &["job-3", "job-2", "job-1"][..]),

@@ -49,7 +49,7 @@ async fn a_token_for_a_reserved_user_name_is_rejected_with_401() {
 }
 
 #[tokio::test]
-async fn after_key_rotation_new_tokens_are_accepted_and_old_tokens_rejected() {
+async fn only_new_tokens_are_accepted_after_key_rotation() {
     let (old, new) = (Issuer::new("old"), Issuer::new("new"));
     let mut config = old.config();
     config.security.authentication = Some(vec![Authentication::Jwt]);
@@ -117,7 +117,7 @@ async fn concurrent_revocations_keep_the_last_administrator_token() {
 }
 
 #[tokio::test]
-async fn a_page_opened_by_a_previous_user_is_rejected_with_409() {
+async fn a_request_returns_409_if_the_user_changed_since_the_page_loaded() {
     let node = TestNode::with(guarded()).await;
     let cookie = node.user("bob").await.cookie();
     let submit = async |page_user: &str| {
@@ -148,7 +148,7 @@ async fn a_page_opened_by_a_previous_user_is_rejected_with_409() {
 }
 
 #[tokio::test]
-async fn a_jwt_user_can_join_local_groups_and_be_disabled() {
+async fn local_user_management_also_applies_to_jwt_users() {
     let issuer = Issuer::new("k");
     let node = TestNode::with(issuer.config()).await;
     let jwt = issuer.token(json!({ "sub": "ann", "groups": ["staff"] }));

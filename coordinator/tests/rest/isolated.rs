@@ -8,7 +8,7 @@ use crate::rest::node::{TestNode, operator};
 const SESSIONS: &str = "/api/v1/sessions";
 
 #[tokio::test]
-async fn sessions_are_created_listed_and_closed() {
+async fn the_rest_api_supports_the_session_lifecycle() {
     let node = TestNode::isolated().await;
     let client = &node.client;
     let body = json!({
@@ -77,7 +77,7 @@ async fn sessions_are_created_listed_and_closed() {
 }
 
 #[tokio::test]
-async fn a_submit_right_after_a_delete_reopens_the_session() {
+async fn a_deleted_session_is_reopened_by_an_immediate_submission() {
     let node = TestNode::isolated().await;
 
     node.client.query_in("a").await.assert_status(202);

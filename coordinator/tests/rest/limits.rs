@@ -14,7 +14,7 @@ use crate::rest::client::{Client, SUBMIT, request};
 use crate::rest::node::TestNode;
 
 #[tokio::test]
-async fn submits_over_the_queue_or_sql_size_limits_are_rejected() {
+async fn a_statement_is_rejected_if_too_large_or_if_the_queue_is_full() {
     let node = TestNode::shared().await;
     for _ in 0..5 {
         node.client.submit("SELECT 1").await;
@@ -154,7 +154,7 @@ async fn a_request_past_its_deadline_returns_504() {
 }
 
 #[tokio::test]
-async fn a_draining_node_rejects_submits_and_ends_long_polls() {
+async fn a_draining_node_rejects_new_statements_with_503() {
     let node = TestNode::shared().await;
     node.client.submit("SELECT 1").await;
     let begin = Instant::now();
@@ -181,7 +181,7 @@ async fn a_draining_node_rejects_submits_and_ends_long_polls() {
 }
 
 #[tokio::test]
-async fn without_a_leader_requests_return_503_but_stale_reads_succeed() {
+async fn only_stale_reads_succeed_when_there_is_no_leader() {
     let node = TestNode::shared().await;
     let client = node.client.clone();
     client.submit("SELECT 1").await;

@@ -115,7 +115,7 @@ async fn login_redirects_only_to_local_paths() {
 }
 
 #[tokio::test]
-async fn only_browser_page_requests_redirect_to_the_login() {
+async fn only_page_loads_by_a_browser_are_redirected_to_the_login() {
     let node = TestNode::with(guarded()).await;
     let html = [("accept", "text/html,*/*;q=0.8")];
     let page = visit(&node, "/actuator/metrics?stale=true", &html).await;
@@ -243,7 +243,7 @@ impl PendingLogin {
 }
 
 #[tokio::test]
-async fn single_sign_on_issues_a_token_that_logout_revokes() {
+async fn logout_revokes_the_token_from_single_sign_on() {
     let provider = Provider::start().await;
     let directory = tempfile::tempdir().unwrap();
     let audit = directory.path().join("audit.log");
@@ -290,7 +290,7 @@ async fn single_sign_on_issues_a_token_that_logout_revokes() {
 }
 
 #[tokio::test]
-async fn single_sign_on_rejects_a_mismatched_state_code_or_claim() {
+async fn single_sign_on_fails_if_the_callback_does_not_match_the_login() {
     let provider = Provider::start().await;
     let node = TestNode::with(provider.config()).await;
     let (begun, other) = (

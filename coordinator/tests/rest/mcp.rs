@@ -165,7 +165,7 @@ async fn the_mcp_mode_determines_the_listed_tools() {
 }
 
 #[tokio::test]
-async fn a_call_survives_a_disconnect_and_only_its_owner_can_resume_it() {
+async fn only_the_caller_can_resume_a_tool_call_after_a_disconnect() {
     let node = TestNode::shared().await;
     let call = json!({"jsonrpc": "2.0", "id": 5, "method": "tools/call", "params": {"name": "query", "arguments": {"sql": "SELECT 1"}}});
     let headers = [

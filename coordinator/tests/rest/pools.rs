@@ -10,7 +10,7 @@ use crate::rest::node::{TestNode, guarded, operator};
 const POOL: &str = "/api/v1/pools/interactive";
 
 #[tokio::test]
-async fn pool_updates_change_limits_and_keep_omitted_members() {
+async fn updating_a_pool_keeps_its_members_if_they_are_omitted() {
     let node = TestNode::shared().await;
     let client = &node.client;
     let body = json!({ "maxRunSeconds": 60, "maxReadBytes": 1_000, "users": ["ann"], "defaultForGroups": ["etl"] });
@@ -92,7 +92,7 @@ async fn pool_members_set_by_api_override_the_config_file() {
 }
 
 #[tokio::test]
-async fn a_retry_gets_only_the_groups_and_pools_its_user_still_has() {
+async fn a_retried_statement_loses_access_that_its_user_has_lost() {
     let node = TestNode::with_users().await;
     let (admin, ann) = (
         node.user_with_role("root", "admin").await,

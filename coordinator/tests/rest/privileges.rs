@@ -26,7 +26,7 @@ async fn listed(client: &Client, query: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn privileges_are_granted_listed_and_revoked() {
+async fn the_rest_api_supports_the_lifecycle_of_a_grant() {
     let node = TestNode::shared().await;
     let orders = json!({"privilege": "SELECT", "object": "ice.sales.orders", "to": "user:bob"});
     for grant in [
@@ -76,7 +76,7 @@ async fn privileges_are_granted_listed_and_revoked() {
 }
 
 #[tokio::test]
-async fn users_grant_only_on_owned_objects_and_list_only_related_grants() {
+async fn a_user_can_grant_privileges_only_on_owned_objects() {
     let node = TestNode::with(guarded()).await;
     let admin = node.user_with_role("root", "admin").await;
     let reader = node.user_with_role("ann", "reader").await;

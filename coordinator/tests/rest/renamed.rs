@@ -8,7 +8,7 @@ const STATEMENTS: &str = "/api/v1/sessions/a/statements";
 const NEW_SWITCH: &str = "replaced by spark.libra.resultCache.enabled";
 
 #[tokio::test]
-async fn an_old_header_field_or_setting_is_rejected_with_the_new_name() {
+async fn an_obsolete_name_is_rejected_with_its_replacement() {
     let node = TestNode::isolated().await;
     let client = &node.client;
     let (query, header) = (r#"{"code": "TABLE t"}"#, [("x-libra-reuse", "false")]);
@@ -37,7 +37,7 @@ async fn an_old_header_field_or_setting_is_rejected_with_the_new_name() {
 }
 
 #[tokio::test]
-async fn set_of_an_old_key_fails_with_the_new_name() {
+async fn setting_an_obsolete_key_in_sql_fails_with_its_replacement() {
     let node = TestNode::isolated().await;
     let set = json!({"code": "SET spark.libra.reuseResults = false"});
     let statement = node.client.try_submit("a", set).await;

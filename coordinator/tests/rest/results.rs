@@ -52,7 +52,7 @@ async fn json_results_are_paged_by_offset_and_limit() {
 }
 
 #[tokio::test]
-async fn csv_has_a_header_and_distinguishes_null_from_empty() {
+async fn csv_results_distinguish_null_from_an_empty_string() {
     let node = with_result().await;
     let csv = [("accept", "text/csv")];
     let all = node.client.get_with(RESULT, &csv).await;

@@ -108,7 +108,7 @@ async fn open_ann(node: &TestNode, remembers_operations: bool) -> String {
 }
 
 #[tokio::test]
-async fn put_replaces_all_settings_but_preserves_redacted_secrets() {
+async fn a_secret_is_preserved_if_its_redacted_value_is_sent_back() {
     let config = json!({ "spark.a.password": "hunter2", "spark.url": "https://ann:hunter2@a/" });
     let node =
         node_with(&json!({ "max": 2, "idleMinutes": 0.5, "config": config }).to_string()).await;
@@ -206,7 +206,7 @@ async fn deleting_the_default_group_restores_its_configured_kind() {
 }
 
 #[tokio::test]
-async fn a_group_referenced_by_a_pool_must_exist_and_cannot_be_deleted() {
+async fn a_group_cannot_be_deleted_while_a_pool_uses_it() {
     let node = node_with("{}").await;
     let client = &node.client;
     let mut body =
@@ -312,7 +312,7 @@ async fn a_group_reports_launch_progress_for_a_suspended_session() {
 }
 
 #[tokio::test]
-async fn a_group_requires_a_catalog_and_on_standalone_max_cores() {
+async fn a_group_is_rejected_if_a_required_spark_setting_is_missing() {
     let mut config = launching();
     config.spark.launch.master = Some("spark://127.0.0.1:1".to_owned());
     config.spark.catalog.metastore = None;
@@ -377,7 +377,7 @@ async fn a_group_reports_a_server_that_forgets_operation_ids() {
 }
 
 #[tokio::test]
-async fn a_secret_pins_its_server_unless_the_group_has_a_shared_directory() {
+async fn a_session_with_a_secret_pins_its_server_if_no_directory_is_shared() {
     for (config, loses) in [
         (json!({}), Some("its uploads and secrets")),
         (
@@ -409,7 +409,7 @@ async fn a_secret_pins_its_server_unless_the_group_has_a_shared_directory() {
 }
 
 #[tokio::test]
-async fn only_the_first_driver_with_the_secret_is_admitted_and_counts_as_alive() {
+async fn a_server_admits_only_the_first_driver_with_the_correct_secret() {
     let node = node_with("{}").await;
     let mut server = launch(&node).await;
     let id = server.id.clone();

@@ -34,7 +34,7 @@ fn get(path: &str, more: &str) -> String {
 }
 
 #[tokio::test]
-async fn the_server_rejects_invalid_headers_and_shuts_down_gracefully() {
+async fn the_http_server_shuts_down_gracefully() {
     let options = HttpOptions {
         shutdown_grace: Duration::from_secs(600),
         ..HttpOptions::default()

@@ -39,7 +39,7 @@ async fn a_changed_setting_takes_effect_immediately() {
 }
 
 #[tokio::test]
-async fn an_invalid_patch_reports_all_errors_and_changes_no_setting() {
+async fn an_invalid_patch_leaves_all_settings_unchanged() {
     let node = TestNode::isolated().await;
     let body = r#"{"scheduler.slots": 0, "results.max-rows": 5, "node.http": "h:1",
         "nothing": 1, "scheduler.max-queued": [1], "results.replicas": true}"#;

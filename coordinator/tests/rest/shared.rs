@@ -103,7 +103,7 @@ async fn a_submit_blocks_until_completion_or_the_wait_timeout() {
 }
 
 #[tokio::test]
-async fn cancel_is_idempotent_and_asynchronous_for_running_statements() {
+async fn cancelling_a_statement_twice_has_no_further_effect() {
     let node = TestNode::shared().await;
     let client = &node.client;
     for _ in 0..3 {
@@ -139,7 +139,7 @@ async fn cancel_is_idempotent_and_asynchronous_for_running_statements() {
 }
 
 #[tokio::test]
-async fn statement_lists_are_filtered_and_paged_newest_first() {
+async fn statements_are_listed_newest_first_across_pages() {
     let node = TestNode::shared().await;
     let client = &node.client;
     for _ in 0..4 {
@@ -283,7 +283,7 @@ async fn a_session_reset_is_reported_once_in_a_header() {
 }
 
 #[tokio::test]
-async fn pools_are_listed_created_and_deleted() {
+async fn the_rest_api_supports_the_pool_lifecycle() {
     let node = TestNode::shared().await;
     let client = &node.client;
     client.submit("a").await;
@@ -322,7 +322,7 @@ async fn pools_are_listed_created_and_deleted() {
 }
 
 #[tokio::test]
-async fn only_one_of_concurrent_puts_creates_the_pool() {
+async fn a_pool_is_created_only_once_by_concurrent_requests() {
     let node = TestNode::shared().await;
     let client = &node.client;
     let body = r#"{"weight":3,"minShare":4,"schedulingMode":"FIFO"}"#;
@@ -337,7 +337,7 @@ async fn only_one_of_concurrent_puts_creates_the_pool() {
 }
 
 #[tokio::test]
-async fn cluster_status_is_served_as_a_local_stale_read() {
+async fn cluster_status_is_read_from_the_local_replica() {
     let node = TestNode::shared().await;
     let answer = node.client.get("/api/v1/cluster").await;
     assert_eq!(answer.header("libra-stale"), "true");

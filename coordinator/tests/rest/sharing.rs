@@ -145,7 +145,7 @@ async fn each_client_session_header_gets_its_own_session_in_shared_mode() {
 }
 
 #[tokio::test]
-async fn concurrent_pool_patches_lose_no_changes() {
+async fn no_change_is_lost_when_a_pool_is_patched_concurrently() {
     let node = TestNode::shared().await;
     let client = &node.client;
     let path = "/api/v1/pools/interactive";

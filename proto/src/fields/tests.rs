@@ -40,13 +40,13 @@ fn check_table<M: FieldTable>() {
 }
 
 #[test]
-fn each_field_stores_its_whole_range_and_changes_no_other_field() {
+fn each_field_round_trips_without_changing_other_fields() {
     check_table::<PoolRecord>();
     check_table::<ServerGroupSettings>();
 }
 
 #[test]
-fn text_of_another_type_or_out_of_range_is_refused() {
+fn a_value_is_rejected_if_its_type_or_range_is_wrong() {
     for (kind, texts) in [
         (Kind::Limit { max: 20 }, ["0", "21", "2.0", "010"]),
         (Kind::Delay, ["-1", "NaN", "inf", "1000001"]),

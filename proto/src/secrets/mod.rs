@@ -253,7 +253,7 @@ mod tests {
 
     /// `X1` is the secret. The last text is what Spark makes of it.
     #[test]
-    fn a_secret_is_redacted_in_sparks_errors_and_column_names() {
+    fn a_secret_is_redacted_if_spark_echoes_it() {
         let url = "jdbc:postgresql://db/x?user=u&password=X1";
         for (code, parameters, repeated) in [
             ("SELECT length(?)", json!([url]), &*format!("length({url})")),
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_columns_are_hidden_only_in_a_statement_with_secrets() {
+    fn column_names_are_hidden_only_if_the_statement_has_secrets() {
         for (code, is_hidden) in [
             ("SELECT count(1), token", false),
             ("SELECT '${my.token}'", true),

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_are_known_by_their_names() {
+    fn secret_settings_are_detected_by_name() {
         for name in [
             "spark.hadoop.fs.s3a.secret.key",
             "spark.hadoop.fs.s3a.access.key",

@@ -278,7 +278,7 @@ mod tests {
 
     /// In each text, `X1` is a secret, and nothing else is.
     #[test]
-    fn secrets_are_redacted_in_sql_urls_json_and_arguments() {
+    fn secrets_are_redacted_in_every_supported_syntax() {
         for text in [
             "SET spark.hadoop.fs.s3a.secret.key=X1",
             "set spark.x.password = X1 X1; SELECT 1",

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn connection_setup_excludes_statements_that_read_tables_or_the_clock() {
+    fn sql_is_not_connection_setup_if_it_reads_tables_or_the_clock() {
         for sql in [
             "USE `a`.`b`",
             "set a.b = 1",

@@ -425,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn grants_are_parsed_from_sql_style_names_and_validated() {
+    fn a_grant_parses_only_if_its_fields_are_valid() {
         for (privilege, object, to, expected) in [
             (
                 "select",
@@ -548,7 +548,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_folded_for_searches_and_quoted_for_sql() {
+    fn object_names_are_normalized_with_correct_quoting() {
         assert_eq!(folded_name("c.`Hr`.`A-b`"), "c.hr.`a-b`");
         assert_eq!(quoted_name(" Hr.`a.b` "), "`Hr`.`a.b`");
         assert_eq!(quoted_name("t` x"), "`t`` x`");

@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn session_ids_allow_only_up_to_128_safe_characters() {
+    fn a_session_id_is_rejected_if_too_long_or_unsafe() {
         let longest = "a".repeat(128);
         for good in [
             "default",
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn pool_names_must_be_printable_ascii_without_slashes_or_outer_spaces() {
+    fn a_malformed_pool_name_is_rejected() {
         for (name, valid) in [
             ("default", true),
             ("high-priority", true),

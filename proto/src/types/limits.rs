@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_user_share_of_a_limit_is_rounded_up_to_at_least_one() {
+    fn a_per_user_quota_is_rounded_up() {
         for (limit, share, expected) in [
             (10, 500, 5),
             (10, 1_000, 10),

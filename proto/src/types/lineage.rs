@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lineage_parent_has_a_namespace_a_job_and_a_uuid() {
+    fn a_parent_run_tag_parses_only_if_well_formed() {
         let id = "01936f5e-1111-7000-8000-000000000001";
         let parse = |rest: String| {
             let tag = format!("{PARENT_TAG}{rest}");

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reservations_shrink_to_half_of_the_slots() {
+    fn reservations_are_scaled_down_if_they_exceed_half_of_the_slots() {
         assert_eq!(fit_reservations(10, &[1, 4]), [1, 4]);
         assert_eq!(fit_reservations(10, &[2, 8]), [1, 4]);
         assert_eq!(fit_reservations(9, &[3, 0, 6]), [1, 0, 3]);

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_progress_report_is_truncated_to_100_streams_and_200_character_names() {
+    fn an_oversized_progress_report_is_truncated() {
         let stream = StreamProgress {
             name: "ä".repeat(1_000),
             ..StreamProgress::default()

@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_of_a_new_statement_spread_by_job() {
+    fn consecutive_statements_get_their_replicas_on_different_nodes() {
         let up = [1, 2, 3, 4];
         let first = |job, owner, wanted| choose(&candidates(job, owner, &up, wanted), &[]);
         assert_eq!(first(0, 2, 2), [2, 3]);
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_with_a_replica_stays_listed_after_the_session_moves() {
+    fn an_existing_replica_is_kept_after_its_session_moves() {
         let up = [1, 2, 3];
         let moved = |to, wanted, before: &[u64]| choose(&candidates(0, to, &up, wanted), before);
         assert_eq!(moved(2, 2, &[9, 3]), [2, 3], "the dead owner goes");
@@ -151,7 +151,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_replica_list_starts_with_the_owner_and_has_enough_distinct_nodes(
+        fn replicas_are_always_placed_on_enough_distinct_nodes(
             (job, owner, wanted) in (0..50_u64, 1..8_u64, 0..5_usize),
             (up, draining, before) in (nodes(), nodes(), proptest::collection::vec(1..8_u64, 0..4)),
         ) {

@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_first_node_bootstraps_and_only_when_all_peers_are_empty() {
+    fn the_first_node_bootstraps_only_if_all_peers_are_empty() {
         let members = (1..=3).map(|id| (id, peer(id))).collect();
         let step = decide(&this_node(1), &all_empty(1));
         assert_eq!(step, Step::Initialise { members });
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn differing_peer_lists_prevent_the_bootstrap() {
+    fn a_node_does_not_bootstrap_if_the_peer_lists_differ() {
         let mut answers = all_empty(1);
         answers.answer(3).peers_hash = 8;
         waits_for(1, &answers, "node 3 is configured with different peers");

@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hello_with_a_conflicting_identity_is_rejected_with_a_reason() {
+    fn a_handshake_is_rejected_if_the_peer_identity_conflicts() {
         let me = myself();
         let good = wire::HelloRequest {
             cluster_name: "c".to_owned(),
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn only_hello_responses_from_group_members_are_trusted() {
+    fn a_handshake_response_is_trusted_only_from_a_group_member() {
         let peer = |id: u64, store: &str| {
             let peer = Peer {
                 address: format!("a:{id}"),

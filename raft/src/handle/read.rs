@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn reads_arriving_during_a_read_index_request_share_the_next_request() {
+    async fn waiting_readers_share_the_next_read_index_request() {
         let (queue, callers) = ReadQueue::new();
         let (begun, mut requests) = mpsc::channel(8);
         let serving = tokio::spawn(serve(callers, TestSource(begun)));

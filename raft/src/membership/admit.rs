@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_join_request_is_checked_against_member_ids_addresses_and_stores() {
+    fn a_node_cannot_join_if_it_conflicts_with_a_member() {
         let members = BTreeMap::from([
             (1, peer("a:1", "s1")),
             (2, peer("a:2", "s2")),

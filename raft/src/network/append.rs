@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_request_ends_a_stream_on_the_bulk_connection() {
+    fn a_bulk_stream_closes_when_the_next_request_is_small() {
         let (requests, gate) = small_requests(ConnectionKind::Bulk);
         let mut requests = Box::pin(requests);
         assert!(requests.next().now_or_never().flatten().is_some());

@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_for_another_cluster_node_or_store_is_rejected() {
+    fn a_message_is_rejected_if_addressed_to_another_recipient() {
         let peers = peers();
         let right = peers.envelope(2, "store-2".to_owned());
         assert_eq!(peers.misdirected(Some(&right)), None);

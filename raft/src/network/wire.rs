@@ -188,7 +188,7 @@ mod tests {
         }
 
         #[test]
-        fn append_responses_and_vote_messages_round_trip(vote in votes(), id in log_ids(), granted in any::<bool>()) {
+        fn raft_votes_and_append_responses_survive_encoding(vote in votes(), id in log_ids(), granted in any::<bool>()) {
             let conflict = id.map(|id| Err(StreamAppendError::Conflict(id)));
             let results = [Some(Ok(id)), conflict, Some(Err(StreamAppendError::HigherVote(vote)))];
             for result in results.into_iter().flatten() {

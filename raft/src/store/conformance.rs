@@ -115,7 +115,7 @@ async fn a_truncated_log_opens_again() {
 }
 
 #[tokio::test]
-async fn purged_entries_are_hidden_at_once_and_deleted_by_close() {
+async fn purged_entries_are_deleted_by_the_time_the_store_closes() {
     let dir = tempfile::tempdir().unwrap();
     let memory = Arc::new(MemoryBackend::default());
     let (store, _) = open_on(
@@ -214,7 +214,7 @@ impl StorageBackend for NoSync {
 }
 
 #[tokio::test]
-async fn a_failed_sync_is_fatal_and_acknowledges_nothing() {
+async fn an_append_is_not_acknowledged_if_its_sync_fails() {
     let dir = tempfile::tempdir().unwrap();
     let (messages, mut hook) = tokio::sync::mpsc::unbounded_channel();
     let mut options = options(&dir);

@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn truncate_removes_a_suffix_and_purge_removes_a_prefix() {
+    fn truncating_and_purging_remove_opposite_ends_of_the_log() {
         let mut index = filled(0..10);
         assert_eq!(index.truncate_from(8), vec![(9, 1), (8, 1)]);
         assert_eq!(index.purge(log_id(1, 2)).len(), 3);
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_byte_limited_range_contains_at_least_one_entry() {
+    fn a_range_includes_one_entry_even_if_it_exceeds_the_byte_limit() {
         let index = filled(0..10);
         assert_eq!(index.head(2..9, 1), 2..3);
         assert_eq!(index.head(2..9, 35), 2..5);

@@ -176,7 +176,7 @@ mod tests {
     const LIMIT: Duration = Duration::from_secs(10);
 
     #[test]
-    fn the_marker_persists_the_vote_and_the_log_floor() {
+    fn the_marker_file_persists_its_raft_metadata() {
         let dir = tempfile::tempdir().unwrap();
         assert!(Marker::read(dir.path()).unwrap().is_none());
         let marker = Marker::create(dir.path(), "c", NodeId(3)).unwrap();
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_byte_is_noticed() {
+    fn any_corrupted_byte_in_the_marker_file_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         Marker::create(dir.path(), "c", NodeId(3)).unwrap();
         let whole = fs::read(dir.path().join(FILE)).unwrap();

@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_corrupt_snapshot_falls_back_to_the_previous_if_the_log_covers_the_gap() {
+    fn a_corrupt_snapshot_is_skipped_if_the_log_covers_the_gap() {
         let temp = tempfile::tempdir().unwrap();
         let (dir, _) = SnapshotDir::open(temp.path(), "c", None).unwrap();
         snapshot_at(&dir, 10);

@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn histogram_buckets_are_cumulative_and_outliers_count_in_the_total() {
+    fn the_sync_histogram_has_cumulative_buckets() {
         let clock = SyncRecorder::default();
         for time in [us(100), us(1_000), us(1_001), us(60_000_000)] {
             clock.record(time);

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_newer_or_corrupt_version_file_is_rejected() {
+    fn a_store_is_rejected_without_a_supported_version_file() {
         let dir = tempfile::tempdir().unwrap();
         let write = |text: &str| fs::write(dir.path().join(FILE), text).unwrap();
         assert!(matches!(

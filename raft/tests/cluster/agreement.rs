@@ -80,7 +80,7 @@ async fn the_largest_commands_reach_every_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_partitioned_node_fails_requests_in_bounded_time_and_recovers_after_healing() {
+async fn a_partitioned_node_fails_requests_in_bounded_time() {
     let mut group = Group::new(3);
     group.adjust = |options| options.propose_timeout = Duration::from_secs(2);
     group.start_all().await;

@@ -45,7 +45,7 @@ async fn a_leader_steps_down_when_it_loses_its_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_command_is_accepted_only_on_the_leader_in_its_term() {
+async fn a_leader_only_command_requires_the_current_leader_and_term() {
     let group = Group::patient(3).await;
     let leader = group.leader().await;
     let handle = group.handle(leader);

@@ -8,7 +8,7 @@ use libra_raft::{ChangeError, FormError, Role};
 use crate::cluster::support::{Group, LIMIT, Load, address, named, pools, put_pool, read_pools};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn adding_and_removing_a_member_under_load_fails_no_command() {
+async fn commands_succeed_while_the_membership_changes() {
     let mut group = Group::formed(3).await;
     let load = Load::start(&[group.handle(2), group.handle(3)]);
     load.progress(10).await;

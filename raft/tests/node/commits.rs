@@ -22,7 +22,7 @@ async fn propose_from(handle: &Handle, proposers: u64, total: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_proposers_share_a_sync() {
+async fn concurrent_proposals_share_one_disk_sync() {
     const TOTAL: u64 = 6400;
     let (_dir, node, handle) = start_new(|_| {}).await;
     handle.read_index().await.unwrap();

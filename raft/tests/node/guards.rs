@@ -58,7 +58,7 @@ async fn refuses_the_directory_of_another_cluster_or_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_directory_of_another_format_is_refused_and_left_unchanged() {
+async fn a_directory_is_left_unchanged_if_its_format_is_unsupported() {
     let dir = used().await;
     fs::write(dir.path().join("version"), "libra-raft 1\n").unwrap();
     let contents =
@@ -104,7 +104,7 @@ async fn refuses_a_deleted_or_empty_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn refuses_an_outdated_log() {
+async fn startup_fails_if_the_log_is_outdated() {
     let dir = used().await;
     let copy = tempfile::tempdir().unwrap();
     copy_dir(&dir.path().join("log"), copy.path());
@@ -119,7 +119,7 @@ async fn refuses_an_outdated_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn refuses_a_damaged_or_missing_marker() {
+async fn startup_fails_if_the_marker_file_is_damaged_or_missing() {
     let dir = used().await;
     let marker = dir.path().join("marker");
     let mut bytes = fs::read(&marker).unwrap();

@@ -74,7 +74,7 @@ async fn the_change_feed_reports_every_command_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stopped_node_rejects_proposals_and_read_index_requests() {
+async fn a_node_rejects_requests_after_it_stops() {
     let (_dir, node, handle) = start_new(|_| {}).await;
     propose_all(&handle, 0..1).await;
     node.shutdown().await.unwrap();
@@ -117,7 +117,7 @@ async fn a_statement_of_the_maximum_size_is_accepted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_with_a_full_disk_rejects_proposals_and_keeps_running() {
+async fn a_node_rejects_proposals_while_its_disk_is_full() {
     let (_dir, node, handle) = start_new(|it| it.disk.min_free_bytes = u64::MAX).await;
     handle.read_index().await.unwrap();
     let error = handle.propose(put_pool(1)).await.unwrap_err();

@@ -127,7 +127,7 @@ async fn startup_fails_when_all_snapshots_are_corrupt() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn large_entries_trigger_a_snapshot_by_size_and_create_no_sled_blobs() {
+async fn a_snapshot_is_taken_when_the_log_reaches_its_byte_limit() {
     let (dir, node, handle) = start_new(|it| {
         it.snapshot = SnapshotPolicy {
             entries: u64::MAX,

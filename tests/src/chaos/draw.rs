@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn the_seed_decides_the_actions_and_victims_have_the_right_role() {
+    fn the_same_seed_selects_the_same_fault_actions() {
         let place = Place::Loopback("test".to_owned());
         for fault in Fault::all() {
             let draw = |seed| {

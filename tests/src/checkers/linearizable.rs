@@ -348,7 +348,7 @@ mod tests {
         /// Histories of a real register are linearizable. They no longer are when one read returns
         /// a value that was never written.
         #[test]
-        fn random_register_histories_are_linearizable_until_a_read_is_corrupted(
+        fn a_history_is_not_linearizable_after_one_read_is_corrupted(
             calls in prop::collection::vec((any::<bool>(), 0..40u64, 0..40u64, any::<bool>()), 1..40),
             spoil in any::<prop::sample::Index>(),
         ) {

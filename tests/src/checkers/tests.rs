@@ -124,7 +124,7 @@ fn detects_a_lost_acknowledged_statement() {
 }
 
 #[test]
-fn detects_a_duplicate_execution_by_code_and_by_operation_id() {
+fn detects_a_statement_that_ran_twice() {
     let mut run = Run::well();
     run.execute();
     assert_eq!(
@@ -167,7 +167,7 @@ fn detects_a_statement_whose_submit_was_refused() {
 }
 
 #[test]
-fn detects_changed_result_bytes_and_wrong_rows() {
+fn detects_a_corrupted_result() {
     let mut run = Run::well();
     run.read(1, None);
     run.read(2, None);
@@ -222,7 +222,7 @@ fn detects_a_leaked_slot() {
 }
 
 #[test]
-fn a_tolerated_error_class_allows_a_failure_and_one_rerun() {
+fn a_failure_is_no_violation_if_its_error_class_is_tolerated() {
     let mut run = Run::well();
     let mut failed = statement("job-1", &run.work.code, "op", "failed");
     failed.error = serde_json::from_value(serde_json::json!({
@@ -329,7 +329,7 @@ fn detects_calls_to_spark_under_an_old_epoch() {
 }
 
 #[test]
-fn detects_a_decreasing_epoch_and_two_owners_in_one_epoch() {
+fn detects_inconsistent_ownership_epochs() {
     let of = |sights: &[OwnerSeen]| {
         let mut run = Run::well();
         run.evidence.history.owners = sights.to_vec();
@@ -350,7 +350,7 @@ fn newest(job: u64, began: u64, ended: u64) -> NewestSeen {
 }
 
 #[test]
-fn detects_a_stale_read_of_a_sessions_newest_statement() {
+fn detects_a_stale_read_of_the_newest_statement() {
     let verdict = |reads: &[NewestSeen]| {
         let mut run = Run::well();
         run.evidence.history.newest = reads.to_vec();
@@ -483,7 +483,7 @@ fn served(session: &str, began: u64, ended: u64) -> Served {
 }
 
 #[test]
-fn downtime_lasts_until_a_probe_after_the_fault_succeeds() {
+fn downtime_ends_with_the_first_successful_probe() {
     let injection = Injection {
         began: 100,
         healed: 500,
@@ -510,7 +510,7 @@ fn downtime_lasts_until_a_probe_after_the_fault_succeeds() {
 }
 
 #[test]
-fn too_few_samples_give_unknown_and_a_missing_recovery_is_a_violation() {
+fn a_fault_without_a_recovery_is_a_violation() {
     let minimums = Minimums {
         injections: 2,
         served: 1,
@@ -535,7 +535,7 @@ fn too_few_samples_give_unknown_and_a_missing_recovery_is_a_violation() {
 }
 
 #[test]
-fn detects_an_end_committed_by_a_former_owner() {
+fn detects_a_statement_completed_by_a_former_owner() {
     let logged = |index, ordinal, session: &str, epoch, what| Logged {
         index,
         ordinal,

@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn violated_overrides_unknown_and_unknown_overrides_pass() {
+    fn combining_two_verdicts_returns_the_worse_verdict() {
         let unknown = || Verdict::Unknown("x".to_owned());
         assert_eq!(Verdict::Pass.and(&Verdict::Pass), Verdict::Pass);
         assert_eq!(Verdict::Pass.and(&unknown()), unknown());

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_marker_counts_once_for_every_text_that_holds_it() {
+    fn a_marker_is_counted_once_per_text_that_contains_it() {
         let texts = ["range(17, 18) (17)", "SELECT 17", "171"];
         let executions = Executions(texts.map(text).to_vec());
         let counts = executions.by_marker(&BTreeSet::from([17, 19]));

@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn the_row_check_rejects_missing_extra_and_wrong_rows() {
+    fn a_result_is_rejected_if_its_rows_are_not_as_expected() {
         let rows = Rows {
             first: 5,
             count: 3,

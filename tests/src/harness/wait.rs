@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn until_returns_on_success_and_names_the_condition_on_timeout() {
+    async fn a_wait_that_times_out_reports_its_condition() {
         let mut looks = 0;
         until("third look", Duration::from_secs(1), || {
             looks += 1;

@@ -26,7 +26,7 @@ async fn long_real_failed_commits_on_local_files_and_hdfs_report_what_they_wrote
 
 /// The cancels come while Spark parses, plans or runs. The scenario `lake` has those at each step of a commit.
 #[tokio::test]
-async fn real_the_rows_of_a_write_cancelled_early_match_its_reported_outcome() -> Result<()> {
+async fn real_a_write_reports_its_true_outcome_if_it_is_cancelled_early() -> Result<()> {
     let (_, node) = coordinator().await?;
     let api = &node.api;
 

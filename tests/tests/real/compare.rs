@@ -20,8 +20,7 @@ async fn real_writes_of_two_servers_are_no_worse_than_on_plain_spark() -> Result
 }
 
 #[tokio::test]
-async fn long_real_statements_match_their_oracles_if_not_all_writers_use_the_plug_in() -> Result<()>
-{
+async fn long_real_results_are_correct_even_if_writers_may_bypass_the_plugin() -> Result<()> {
     let line = "compare --cases as_in_plain_spark,with_the_plug_in";
     passes(line, seed() & !1).await
 }

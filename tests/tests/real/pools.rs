@@ -72,7 +72,7 @@ async fn real_each_statement_runs_in_its_own_pool_whatever_the_session_sets() ->
 
 /// Has its own Spark, because the pools of a server are those of the cluster that has sent them last.
 #[tokio::test]
-async fn real_pools_share_sparks_cores_by_weight_and_min_share() -> Result<()> {
+async fn real_cores_are_divided_among_pools_by_weight_and_min_share() -> Result<()> {
     // Each task sleeps for half a second. There are more of them than the test has time for.
     const WIDE: &str = "SELECT id, reflect('java.lang.Thread', 'sleep', bigint(500)) \
                         FROM range(0, 5000, 1, 5000)";

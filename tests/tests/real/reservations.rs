@@ -21,6 +21,6 @@ async fn long_real_reservations_hold_against_barrier_stages_and_long_statements(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_preemption_changes_no_result_and_kills_no_executor() -> Result<()> {
+async fn long_real_preemption_does_not_change_query_results() -> Result<()> {
     scenarios::run("preemption --short").await?.passed()
 }

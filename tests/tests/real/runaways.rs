@@ -19,7 +19,7 @@ const LONG_MS: u64 = 15_000;
 
 /// Ann cancels the join, Bob waits for its cores, and Cleo's statement runs in the same executors.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_a_cancelled_join_that_ignores_interrupts_frees_its_cores() -> Result<()> {
+async fn long_real_a_cancelled_join_frees_its_cores_even_if_it_ignores_interrupts() -> Result<()> {
     let cluster = Standalone::start(4, 2).await?;
     let spark = SparkServer::builder()
         .master(&cluster.master())

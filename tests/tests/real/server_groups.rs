@@ -29,11 +29,11 @@ async fn run_steps(steps: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_servers_are_added_replaced_and_killed_under_load() -> Result<()> {
+async fn long_real_a_server_group_keeps_serving_while_its_servers_change() -> Result<()> {
     run_steps("day,replacement,killed-driver").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_caches_pin_a_server_and_clients_survive_failed_and_slow_starts() -> Result<()> {
+async fn long_real_clients_survive_a_failed_or_slow_server_start() -> Result<()> {
     run_steps("cache,bad-settings,slow-start").await
 }

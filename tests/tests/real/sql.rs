@@ -160,7 +160,7 @@ async fn real_statement_parameters_reach_spark_with_their_types() -> Result<()> 
 }
 
 #[tokio::test]
-async fn real_libra_sql_draws_no_table_after_ddl() -> Result<()> {
+async fn real_the_sql_cli_prints_no_result_for_ddl() -> Result<()> {
     let (_, node) = coordinator().await?;
     let url = node.api.base();
     // These two formats show rows while the statement still runs.

@@ -31,7 +31,7 @@ async fn execute(libra: &Libra, sql: &str) -> Result<String> {
 }
 
 #[tokio::test]
-async fn a_retry_runs_a_write_that_never_reached_spark() -> Result<()> {
+async fn a_retried_write_runs_if_the_first_attempt_never_reached_spark() -> Result<()> {
     const INSERT: &str = "/* stub: writes=1 */ INSERT INTO t VALUES (1)";
     let (spark, libra) = one_node(&[("libra.mcp", "write")]).await?;
     execute(&libra, "/* stub: writes=0 */ CREATE TABLE t (id INT)").await?;
@@ -54,7 +54,7 @@ async fn a_retry_runs_a_write_that_never_reached_spark() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_retry_after_a_lost_response_is_deduplicated_despite_a_later_write() -> Result<()> {
+async fn a_retried_write_is_deduplicated_even_after_another_write() -> Result<()> {
     const INSERT: &str = "/* stub: writes=1 delay_ms=3000 */ INSERT INTO t VALUES (1)";
     let (spark, libra) = one_node(&[("libra.mcp", "write")]).await?;
     let runs = || {

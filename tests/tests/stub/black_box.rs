@@ -21,7 +21,7 @@ fn run(line: &str, variables: &[(&str, &str)], code: i32) -> Result<String> {
 }
 
 #[test]
-fn prints_help_and_version_and_names_bad_settings() -> Result<()> {
+fn an_invalid_setting_is_reported_with_exit_code_2() -> Result<()> {
     assert_contains(&run("--help", &[], 0)?, &["serve", "sql", "health"]);
     for (line, code, part) in [
         ("--version", 0, env!("CARGO_PKG_VERSION")),
@@ -55,7 +55,7 @@ fn prints_help_and_version_and_names_bad_settings() -> Result<()> {
 
 /// For chaos tests, `SAFETY_OFF` switches safety checks off. The log names them, and unknown names are refused.
 #[tokio::test]
-async fn logs_disabled_safety_checks_and_rejects_unknown_names() -> Result<()> {
+async fn disabled_safety_checks_are_logged_at_startup() -> Result<()> {
     let refusal = run("serve", &[("SAFETY_OFF", "epoch-check,everything")], 2)?;
     assert_contains(&refusal, &["`everything`", "slot-referee"]);
     let safeties = "slot-referee,epoch-check";
@@ -106,7 +106,7 @@ async fn a_data_directory_in_use_is_refused() -> Result<()> {
 }
 
 #[tokio::test]
-async fn without_spark_a_statement_waits_across_a_restart() -> Result<()> {
+async fn a_statement_keeps_waiting_for_spark_after_a_coordinator_restart() -> Result<()> {
     let mut libra = Libra::on(NOWHERE).start().await?;
     libra
         .api
@@ -125,7 +125,7 @@ async fn without_spark_a_statement_waits_across_a_restart() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_coordinator_at_localhost_starts_with_localhost_among_its_peers() -> Result<()> {
+async fn a_coordinator_starts_if_its_peer_list_uses_localhost() -> Result<()> {
     for (listens, listed) in [("localhost", "localhost"), ("127.0.0.1", "LocalHost.")] {
         let port = free_port()?;
         let libra = Libra::on(NOWHERE)

@@ -24,7 +24,7 @@ fn run(name: &str, line: &str) -> Result<PathBuf> {
 }
 
 #[test]
-fn a_cluster_survives_a_kill_a_network_cut_and_session_moves() -> Result<()> {
+fn a_cluster_stays_consistent_under_three_common_faults() -> Result<()> {
     let report = run(
         "three-faults",
         "cluster --count 1 --faults leader-kill,raft-cut,session-moves",
@@ -44,7 +44,7 @@ fn a_cluster_survives_a_kill_a_network_cut_and_session_moves() -> Result<()> {
 }
 
 #[test]
-fn a_crash_at_each_fail_point_loses_nothing_and_runs_nothing_twice() -> Result<()> {
+fn a_crash_at_any_failpoint_preserves_exactly_once_execution() -> Result<()> {
     run("fail-points", "cluster --count 1 --faults fail-points").map(drop)
 }
 
@@ -58,7 +58,7 @@ fn sessions_keep_their_state_while_spark_servers_are_killed() -> Result<()> {
 }
 
 #[test]
-fn a_fault_that_cannot_be_injected_is_named_and_fails_the_run() -> Result<()> {
+fn a_chaos_run_fails_if_a_fault_cannot_be_injected() -> Result<()> {
     let report = tempfile::tempdir()?;
     let line = "cluster --loopback --faults black-hole --report";
     let output = Command::new(PROGRAM)
@@ -82,7 +82,7 @@ fn long_a_cluster_survives_each_fault_of_the_short_run() -> Result<()> {
 }
 
 #[test]
-fn long_real_crashes_and_kills_lose_nothing_and_run_nothing_twice() -> Result<()> {
+fn long_real_statements_run_exactly_once_despite_coordinator_crashes() -> Result<()> {
     let SharedSpark { address, ui, .. } = SharedSpark::find()?;
     let line = format!(
         "cluster --count 1 --faults fail-points,owner-kill,all-kill --slots 6 --spark {address} --spark-ui {ui}"

@@ -125,7 +125,7 @@ fn nodes(first: u16) -> Result<Vec<Api>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_nodes_serve_with_prefixed_logs_and_end_with_libra_dev() -> Result<()> {
+async fn all_nodes_stop_when_libra_dev_exits() -> Result<()> {
     let (stub, directory) = (stub().await?, tempfile::tempdir()?);
     let (port, grpc) = (free_ports(NODES)?, free_ports(NODES)?);
     let first = port.to_string();
@@ -185,7 +185,7 @@ async fn three_nodes_serve_with_prefixed_logs_and_end_with_libra_dev() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn dev_replaces_a_taken_port_and_prints_working_login_commands() -> Result<()> {
+async fn dev_mode_picks_another_port_if_its_port_is_in_use() -> Result<()> {
     let (stub, directory) = (stub().await?, tempfile::tempdir()?);
     let port = free_ports(NODES)?;
     let _taken = std::net::TcpListener::bind(("127.0.0.1", port))?;
@@ -224,8 +224,7 @@ async fn dev_replaces_a_taken_port_and_prints_working_login_commands() -> Result
 }
 
 #[tokio::test]
-async fn long_real_elastic_dev_scales_to_zero_and_its_tables_survive_a_plain_restart() -> Result<()>
-{
+async fn long_real_elastic_dev_mode_scales_to_zero_without_losing_tables() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let (port, spark) = (free_port()?.to_string(), free_port()?.to_string());
     let grpc = format!("libra.node.grpc=127.0.0.1:{}", free_port()?);

@@ -91,7 +91,7 @@ async fn an_idle_connection_is_used_again(libra: &Api) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_polls_return_before_proxy_timeouts_and_idle_connections_stay_open() -> Result<()> {
+async fn long_waiting_clients_do_not_hit_proxy_timeouts() -> Result<()> {
     let stub = stub().await?;
     let libra = Libra::on(stub.connection_string()).set("libra.http.hosts", "libra");
     let libra = libra.start().await?;

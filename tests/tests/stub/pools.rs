@@ -34,7 +34,7 @@ fn logged_once(libra: &Libra, text: &str) -> Result<String> {
 }
 
 #[tokio::test]
-async fn the_allocation_file_seeds_pools_and_warnings_are_logged_once() -> Result<()> {
+async fn the_allocation_file_defines_only_the_initial_pools() -> Result<()> {
     let file = tempfile::NamedTempFile::new()?;
     let write = |more: &str| {
         let alpha = "<pool name='alpha'><weight>2</weight><minShare>3</minShare></pool>";
@@ -86,7 +86,7 @@ async fn the_allocation_file_seeds_pools_and_warnings_are_logged_once() -> Resul
 }
 
 #[tokio::test]
-async fn an_invalid_allocation_file_fails_the_startup_with_line_and_reason() -> Result<()> {
+async fn startup_fails_if_the_allocation_file_is_invalid() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let file = directory.path().join("fairscheduler.xml");
     std::fs::write(
@@ -241,7 +241,7 @@ async fn check_shares(api: &Api, shares: [usize; 3]) -> Result<()> {
 }
 
 #[tokio::test]
-async fn pool_shares_survive_a_restart_and_follow_a_weight_change() -> Result<()> {
+async fn slots_are_divided_by_pool_weight_even_after_a_restart() -> Result<()> {
     let (_spark, mut libra) = one_node(&[("libra.scheduler.slots", "10")]).await?;
     check_shares(&libra.api, [5, 3, 2]).await?;
     libra.kill()?;

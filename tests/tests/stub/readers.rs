@@ -82,7 +82,7 @@ fn resident_mb(libra: &Libra) -> Result<f64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stalled_readers_use_bounded_memory_and_are_disconnected() -> Result<()> {
+async fn memory_stays_bounded_when_readers_stall() -> Result<()> {
     let (_stub, libra) = one_node(&[("libra.limits.stalled-reader-seconds", "10")]).await?;
     let job = libra
         .api

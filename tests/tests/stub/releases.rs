@@ -263,7 +263,7 @@ fn run(command: &mut Command) -> Result<()> {
 }
 
 #[test]
-fn the_api_check_allows_additions_and_rejects_breaking_changes() {
+fn the_api_check_rejects_only_breaking_changes() {
     let old = json!({
         "paths": {"/a": {"post": {"summary": "Runs", "parameters": [], "requestBody": {"$ref": "#/A"}}}},
         "A": {"required": ["code"], "properties": {"code": {"type": "string"}, "description": {"type": "string"}}},
@@ -292,7 +292,7 @@ fn the_api_check_allows_additions_and_rejects_breaking_changes() {
 
 /// Also records this build, so that the next release can.
 #[tokio::test]
-async fn the_data_the_backup_and_the_api_of_each_release_still_work() -> Result<()> {
+async fn this_build_is_compatible_with_every_archived_release() -> Result<()> {
     let (stub, directory) = (stub_with_authorization().await?, tempfile::tempdir()?);
     // The archived sessions are of another Spark. With this, they are restored.
     stub.configure(json!({"keeps_state": true})).await?;

@@ -17,7 +17,7 @@ async fn started() -> (StubSpark, Probe) {
 }
 
 #[tokio::test]
-async fn a_call_takes_effect_if_its_response_is_lost_but_not_if_its_request_is() {
+async fn the_stub_executes_a_failed_call_only_if_the_request_arrived() {
     let (stub, probe) = started().await;
     for (lose, runs) in [(Lose::Request, 0), (Lose::Answer, 1)] {
         let operation = new_id();

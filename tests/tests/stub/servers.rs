@@ -107,7 +107,7 @@ async fn start_isolated(servers: &[&str]) -> Result<Libra> {
 }
 
 #[tokio::test]
-async fn a_server_is_added_with_its_own_slots_and_another_is_drained_and_removed() -> Result<()> {
+async fn servers_can_be_added_and_removed_at_runtime() -> Result<()> {
     let (_stubs, [first, second]) = two_stubs(Settings::default()).await?;
     let coordinator = start_isolated(&[&first]).await?;
     let api = &coordinator.api;
@@ -139,7 +139,7 @@ async fn a_server_is_added_with_its_own_slots_and_another_is_drained_and_removed
 }
 
 #[tokio::test]
-async fn a_pool_runs_on_the_addresses_of_its_group_with_its_sharing_level() -> Result<()> {
+async fn a_statement_runs_in_the_server_group_of_its_pool() -> Result<()> {
     let (_stubs, [first, second]) = two_stubs(Settings::default()).await?;
     let node = Libra::on(&first)
         .set("spark.server-groups.etl.addresses", &second)
@@ -185,8 +185,7 @@ async fn the_shared_session_leaves_a_drained_server_when_it_is_idle() -> Result<
 }
 
 #[tokio::test]
-async fn draining_moves_small_sessions_at_once_and_resets_large_ones_if_the_server_stops()
--> Result<()> {
+async fn draining_a_server_moves_only_small_sessions_immediately() -> Result<()> {
     let settings = Settings {
         plug_in: true,
         keeps_state: true,
@@ -238,7 +237,7 @@ async fn draining_moves_small_sessions_at_once_and_resets_large_ones_if_the_serv
 }
 
 #[tokio::test]
-async fn sessions_leave_a_drained_server_two_at_a_time_and_spread() -> Result<()> {
+async fn at_most_two_sessions_leave_a_drained_server_at_a_time() -> Result<()> {
     let settings = Settings {
         keeps_state: true,
         ..Settings::default()
@@ -324,7 +323,7 @@ async fn drain_under_a_busy_client(settings: Settings) -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_stopped_spark_context_marks_the_server_down_and_rejects_statements() -> Result<()> {
+async fn statements_are_rejected_if_the_spark_context_has_stopped() -> Result<()> {
     let (stub, libra) = one_node(&[]).await?;
     let server = stub.connection_string();
     let api = &libra.api;
@@ -351,7 +350,7 @@ async fn a_stopped_spark_context_marks_the_server_down_and_rejects_statements() 
 }
 
 #[tokio::test]
-async fn a_pools_max_running_limit_applies_across_spark_servers() -> Result<()> {
+async fn the_concurrency_limit_of_a_pool_applies_across_servers() -> Result<()> {
     let (_stubs, [first, second]) = two_stubs(Settings::default()).await?;
     let libra = start_isolated(&[&first, &second]).await?;
     let api = &libra.api;
@@ -389,7 +388,7 @@ async fn a_pools_max_running_limit_applies_across_spark_servers() -> Result<()> 
 }
 
 #[tokio::test]
-async fn status_names_the_limit_of_sessions_that_applies_in_shared_mode() -> Result<()> {
+async fn the_status_command_shows_the_session_limit_of_shared_mode() -> Result<()> {
     let (_stub, node) = one_node(&[]).await?;
     let admin = Admin::of(&node);
     admin

@@ -25,7 +25,7 @@ fn sql_command(url: &str, format: &str, code: &str) -> Result<Command> {
 }
 
 #[tokio::test]
-async fn a_truncated_result_prints_a_warning_and_stops_a_script() -> Result<()> {
+async fn a_script_stops_if_a_result_is_truncated() -> Result<()> {
     let (_spark, coordinator) = one_node(&[("libra.results.max-rows", "10")]).await?;
     let url = coordinator.api.base();
     let cut = "/* stub: rows=100 batch_rows=5 */ SELECT 1";
@@ -242,7 +242,7 @@ async fn a_query_exits_with_1_if_its_output_cannot_be_written() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_prompt_supports_help_multiline_input_and_ctrl_c() -> Result<()> {
+async fn the_interactive_prompt_handles_terminal_input() -> Result<()> {
     let (_spark, coordinator) = one_node(&[]).await?;
     let url = ["sql", "--url", coordinator.api.base()];
     let home = tempfile::tempdir()?;
@@ -301,7 +301,7 @@ async fn the_prompt_supports_help_multiline_input_and_ctrl_c() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_long_table_opens_in_the_pager_and_a_short_one_does_not() -> Result<()> {
+async fn a_result_opens_in_the_pager_only_if_it_is_long() -> Result<()> {
     let (_spark, coordinator) = one_node(&[]).await?;
     let url = coordinator.api.base();
     let directory = tempfile::tempdir()?;

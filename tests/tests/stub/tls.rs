@@ -60,7 +60,7 @@ async fn until_certificates_loaded(cluster: &Cluster, certificates: &Certificate
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_certificates_and_cas_change_under_load_and_no_request_fails() -> Result<()> {
+async fn long_no_request_fails_while_certificates_are_rotated() -> Result<()> {
     let (stub, certificates) = (stub().await?, Certificates::new(&[]).await?);
     let builder = three_nodes(&stub).isolated(2 * CLIENTS + 3);
     let mut cluster = start_with_tls(builder, &certificates).await?;
@@ -99,7 +99,7 @@ async fn long_certificates_and_cas_change_under_load_and_no_request_fails() -> R
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_a_running_cluster_changes_to_tls_and_no_request_fails() -> Result<()> {
+async fn long_no_request_fails_while_a_cluster_migrates_to_tls() -> Result<()> {
     let (stub, certificates) = (stub().await?, Certificates::new(&[]).await?);
     let mut cluster = three_nodes(&stub).isolated(2 * CLIENTS + 3).start().await?;
     for optional in [Some("true"), None] {
@@ -195,7 +195,7 @@ async fn check_calls_of_nodes(ours: &Certificates, port: u16) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn certificates_authenticate_nodes_users_and_operators() -> Result<()> {
+async fn certificates_authenticate_every_kind_of_caller() -> Result<()> {
     let (stub, certificates) = (stub().await?, Certificates::new(&["alice", "root"]).await?);
     let admin = free_port()?;
     let builder = three_nodes(&stub)
@@ -268,7 +268,7 @@ async fn certificates_authenticate_nodes_users_and_operators() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn both_nodes_log_a_certificate_with_the_wrong_host_name() -> Result<()> {
+async fn a_host_name_mismatch_is_logged_by_both_nodes() -> Result<()> {
     let (stub, certificates) = (stub().await?, Certificates::new(&[]).await?);
     // The certificates are valid for 127.0.0.1 only.
     let addresses = [("127.0.0.1", free_port()?), ("127.0.0.2", free_port()?)];
@@ -298,7 +298,7 @@ async fn both_nodes_log_a_certificate_with_the_wrong_host_name() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rest_and_node_certificates_can_have_different_cas() -> Result<()> {
+async fn the_rest_api_can_use_a_different_ca_than_the_nodes() -> Result<()> {
     let (stub, public, nodes) = (
         stub().await?,
         Certificates::new(&[]).await?,

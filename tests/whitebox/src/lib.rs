@@ -10,7 +10,7 @@ pub mod sandbox;
 #[cfg(test)]
 mod tests {
     #[test]
-    fn chaos_uses_the_products_failpoints() {
+    fn every_chaos_failpoint_exists_in_the_coordinator() {
         for (name, _) in libra_tests::chaos::FAIL_POINTS {
             assert!(
                 libra_actors::failpoint::NAMES.contains(name),

@@ -193,7 +193,7 @@ fn any_order() -> impl Strategy<Value = SchedulingOrder> {
 
 proptest! {
     #[test]
-    fn allocation_is_work_conserving_and_respects_pool_limits_and_order(
+    fn no_slot_stays_free_while_a_statement_can_start(
         order in any_order(), free in 0_u32..24, pools in any_pools(),
     ) {
         let assigned = assignments(order, free, &pools);
@@ -249,7 +249,7 @@ proptest! {
     }
 
     #[test]
-    fn slots_are_split_by_weight_within_one_slot(
+    fn a_pool_deviates_from_its_weight_by_at_most_one_slot(
         slots in 1_u32..40, weights in prop::collection::vec(1_u32..8, 2..6),
     ) {
         let pools: Vec<PoolShare> = weights.iter().map(|weight| share(*weight, 0)).collect();

@@ -141,7 +141,7 @@ fn removing_all_statements_empties_the_queue() {
 }
 
 #[test]
-fn empty_lanes_of_past_users_are_evicted() {
+fn the_queue_evicts_users_that_have_no_statements_left() {
     let mut queue = Queue::default();
     for job in 0..10_000 {
         queue.put(&QueueEntry {

@@ -80,7 +80,7 @@ fn not_found(recovery: RecoveryState) -> (Machine, Action) {
 }
 
 #[test]
-fn reattach_to_a_just_sent_statement_waits_for_spark_to_start_it() {
+fn a_new_owner_delays_reattaching_if_the_statement_was_just_sent() {
     let mut machine = machine(RECOVERED);
     let after = |running_for_ms| Now {
         monotonic_ms: 0,
@@ -99,7 +99,7 @@ fn reattach_to_a_just_sent_statement_waits_for_spark_to_start_it() {
 }
 
 #[test]
-fn a_fresh_statement_is_sent_immediately_and_succeeds_on_completion() {
+fn a_new_statement_succeeds_when_spark_reports_completion() {
     let mut machine = machine(FRESH);
     assert_eq!(machine.on(Event::Begin, at(0)), Action::Execute);
     assert_eq!(machine.on(Event::Attached, at(1)), Action::Read);
@@ -167,7 +167,7 @@ fn an_abandoned_write_has_an_unknown_outcome_even_if_cancelled() {
 }
 
 #[test]
-fn an_already_existing_operation_id_leads_to_a_reattach() {
+fn a_statement_is_reattached_if_its_operation_id_already_exists() {
     let (mut machine, _) = not_found(RECOVERED);
     assert_eq!(
         machine.on(Event::Status(KnownStatus::Unknown), at(2)),
@@ -235,7 +235,7 @@ fn a_write_that_spark_may_have_forgotten_does_not_end_as_cancelled() {
 }
 
 #[test]
-fn a_result_that_completed_wins_over_a_cancel() {
+fn a_cancelled_statement_succeeds_if_its_result_is_complete() {
     let mut machine = begun(FRESH);
     machine.on(Event::Attached, at(1));
     machine.set_intents(CANCEL);
@@ -269,7 +269,7 @@ fn a_stopped_write_ends_as_cancelled_only_if_it_had_no_effect() {
 }
 
 #[test]
-fn an_unanswered_cancel_of_a_write_has_an_unknown_outcome_and_keeps_the_slot() {
+fn a_write_has_an_unknown_outcome_if_spark_does_not_answer_the_cancel() {
     let mut sent = begun(FRESH);
     sent.set_intents(CANCEL);
     let action = sent.on(Event::StopUnanswered, at(1));
@@ -291,7 +291,7 @@ fn an_unanswered_cancel_of_a_write_has_an_unknown_outcome_and_keeps_the_slot() {
 }
 
 #[test]
-fn connections_refused_for_3s_give_an_unknown_outcome_and_keep_the_slot() {
+fn the_outcome_is_unknown_after_spark_refuses_connections_for_3_seconds() {
     let mut machine = begun(FRESH);
     machine.on(Event::Attached, at(10));
     let reset = Event::Failed(Failure::Unreachable("reset".into()));
@@ -306,7 +306,7 @@ fn connections_refused_for_3s_give_an_unknown_outcome_and_keep_the_slot() {
 }
 
 #[test]
-fn a_timeout_resets_the_connection_refused_timer() {
+fn a_timeout_restarts_the_timer_for_refused_connections() {
     let mut machine = begun(RECOVERED);
     machine.on(Event::Failed(Failure::Refused), at(0));
     machine.on(
@@ -318,7 +318,7 @@ fn a_timeout_resets_the_connection_refused_timer() {
 }
 
 #[test]
-fn an_unsent_statement_is_retried_for_four_minutes_and_then_fails() {
+fn an_unsent_statement_fails_after_four_minutes_of_retries() {
     let mut machine = machine(FRESH);
     for now in (0..240_000).step_by(1_000) {
         let action = machine.on(
@@ -386,7 +386,7 @@ fn a_cancelled_query_with_a_lost_stream_position_ends_as_cancelled() {
 
 /// Spark still has the missing responses, and another node may have space for them.
 #[test]
-fn a_full_disk_leaves_the_operation_running_but_a_damaged_result_stops_it() {
+fn an_operation_keeps_running_in_spark_if_the_owners_disk_is_full() {
     for cancel in [false, true] {
         let mut machine = machine(RECOVERED);
         machine.set_intents(Intents {
@@ -407,7 +407,7 @@ fn a_full_disk_leaves_the_operation_running_but_a_damaged_result_stops_it() {
 }
 
 #[test]
-fn rejected_credentials_fail_a_fresh_statement_immediately() {
+fn a_new_statement_fails_at_once_if_spark_rejects_the_credentials() {
     let mut machine = begun(FRESH);
     let rejected = Failure::Rejected("no such token".into());
     let action = machine.on(Event::Failed(rejected), at(1));
@@ -436,7 +436,7 @@ fn tried_for(failure: &Failure, responses: usize, attempt_ms: u64) -> u64 {
 }
 
 #[test]
-fn a_stopped_spark_context_fails_the_statement_and_is_named_in_the_error() {
+fn a_statement_fails_if_the_spark_context_has_stopped() {
     let reads = RecoveryState {
         only_reads: true,
         ..FRESH
@@ -455,7 +455,7 @@ fn a_stopped_spark_context_fails_the_statement_and_is_named_in_the_error() {
 }
 
 #[test]
-fn a_repeated_failure_without_progress_ends_retries_after_20_seconds() {
+fn retries_stop_after_20_seconds_if_a_failure_repeats_without_progress() {
     let rejected = Failure::Rejected("no such token".into());
     let unexplained = Failure::Unexplained("boom".into());
     let reset = Failure::Unreachable("reset".into());
@@ -500,7 +500,7 @@ fn a_repeated_java_error_fails_a_statement_that_is_no_longer_running() {
 }
 
 #[test]
-fn a_lost_connection_is_retried_for_four_minutes_or_while_responses_arrive() {
+fn reconnecting_stops_only_after_four_minutes_without_a_response() {
     let reset = Failure::Unreachable("reset".into());
     assert_eq!(tried_for(&reset, 0, 2_000), 240_000);
     // This is like a proxy that closes streams after a minute without data.
@@ -519,7 +519,7 @@ fn a_lost_connection_is_retried_for_four_minutes_or_while_responses_arrive() {
 }
 
 #[test]
-fn a_session_lost_on_the_first_send_marks_the_statement_as_never_sent() {
+fn a_statement_counts_as_unsent_if_its_first_attempt_finds_no_session() {
     let lost = Failure::SessionLost("SESSION_CHANGED".into());
     let mut fresh = begun(FRESH);
     let action = fresh.on(Event::Failed(lost.clone()), at(1));
@@ -633,7 +633,7 @@ proptest! {
 /// Each row: a description, the events on a node that has just taken over the session, the time that the
 /// statement has been running, and the last action.
 #[test]
-fn a_new_owner_reattaches_resends_or_fails_a_statement_by_its_spark_status() {
+fn a_new_owner_recovers_a_statement_according_to_its_status_in_spark() {
     let young = Now {
         monotonic_ms: 5,
         running_for_ms: 239_999,

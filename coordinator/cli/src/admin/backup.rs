@@ -391,7 +391,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_check_accepts_an_intact_backup_and_rejects_a_damaged_backup() {
+    fn a_backup_passes_the_check_only_if_it_is_intact() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("b");
         let check = || check(&path, &path);

@@ -483,7 +483,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_start_position_is_parsed_from_oldest_now_or_an_index() {
+    fn the_start_position_can_be_a_keyword_or_an_index() {
         let after = |index, ordinal| Begin::After(Position { index, ordinal });
         for (text, expected) in [
             ("oldest", Some(Begin::Oldest(true))),

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_violation_already_in_the_message_is_not_repeated() {
+    fn an_invalid_field_is_not_listed_if_the_message_already_names_it() {
         let mut details = ErrorDetails::new();
         details.add_bad_request_violation("weight", "`0` is not allowed");
         for message in [
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_step_comes_from_error_details_or_the_status_code() {
+    fn an_error_suggests_a_next_step_that_fits_its_cause() {
         for (code, details, part) in [
             (
                 Code::FailedPrecondition,

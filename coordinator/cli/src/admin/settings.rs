@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_setting_name_matches_in_kebab_camel_and_snake_case() {
+    fn a_setting_name_is_accepted_in_any_case_style() {
         for name in [
             "session.max-sessions",
             "libra.session.maxSessions",

@@ -260,7 +260,7 @@ mod tests {
     use crate::arguments::{Cli, ClientCommand};
 
     #[test]
-    fn submit_parses_spark_options_and_program_arguments_after_a_double_dash() {
+    fn submit_builds_its_request_from_spark_submit_options() {
         let line = "libra submit libra:job.py --pool etl --conf a=b=c -c spark.driver.memory=1g --driver-memory 2g --driver-java-options -Dx --jars s3a://x/a.jar,s3a://x/b.jar -- 1 --x";
         let ClientCommand::Submit(arguments) =
             Cli::try_parse_from(line.split(' ')).unwrap().command

@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn remaining_fields_are_labelled_from_their_json_keys() {
+    fn extra_response_fields_get_labels_from_their_json_keys() {
         let response = serde_json::json!({
             "jobId": "job-1", "sparkSessionId": "s", "rows": 2, "cut": false, "error": {"class": "X"}
         });

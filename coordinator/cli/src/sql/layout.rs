@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn results_other_than_a_single_long_value_are_printed_as_tables() {
+    fn an_ordinary_result_is_printed_as_a_table() {
         for (columns, rows, are_all) in [
             (&["a"][..], json!([["short"]]), true),
             (&["a"], json!([["one line\n"]]), true),

@@ -465,7 +465,7 @@ mod tests {
     }
 
     #[test]
-    fn the_progress_line_shows_state_tasks_and_wait_reason() {
+    fn the_progress_line_describes_the_current_state_of_the_statement() {
         let mut statement = Statement::of(&StatementRecord::default(), NodeId(1));
         statement.state = StatementState::Queued;
         assert_eq!(progress_text(&statement, None), "job-0 queued");

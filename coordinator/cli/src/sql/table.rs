@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_align_with_wide_characters_and_multiline_cells() {
+    fn columns_stay_aligned_if_cells_are_wide_or_multiline() {
         let first =
             page(r#"[[1, "a"], [20000000000000000001, null], [3, "日本"], [4, "x\ty\nz"]]"#);
         let table = Table::new(&first.schema, &first.rows, false);

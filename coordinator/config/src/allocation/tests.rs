@@ -141,7 +141,7 @@ fn elements_that_spark_ignores_are_listed_in_one_warning() {
 }
 
 #[test]
-fn pools_are_parsed_at_any_depth_and_with_escaped_names() {
+fn a_pool_is_found_even_inside_another_xml_element() {
     let text = "<pools><group><pool name='my R&amp;D'/></group><pool name='default'/></pools>";
     let read = read_allocations(text).unwrap();
     let names: Vec<_> = read.pools.iter().map(|pool| pool.name.as_str()).collect();

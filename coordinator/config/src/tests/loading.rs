@@ -56,7 +56,7 @@ fn election(c: &Config) -> String {
 }
 
 #[test]
-fn placeholders_are_resolved_in_scalars_lists_and_maps() {
+fn placeholders_are_resolved_in_every_kind_of_value() {
     let yaml = "
 libra:
   node: {id: '${ID}', http: '${HOST:127.0.0.1}:${PORT:8081}'}
@@ -156,7 +156,7 @@ fn the_defaults_are_those_of_the_api_contract() {
 }
 
 #[test]
-fn yaml_keys_load_in_nested_dotted_and_relaxed_forms() {
+fn equivalent_spellings_of_a_yaml_key_are_accepted() {
     let cases: &[(&str, Field, &str)] = &[
         ("", mode, "SHARED"),
         ("libra:\n  session:\n    mode: ISOLATED\n", mode, "ISOLATED"),
@@ -255,7 +255,7 @@ fn yaml_keys_load_in_nested_dotted_and_relaxed_forms() {
 }
 
 #[test]
-fn environment_variables_set_scalars_lists_and_maps() {
+fn an_environment_variable_can_set_every_kind_of_value() {
     let cases: &[(Env, Field, &str)] = &[
         (&[("LIBRA_SESSION_MODE", "ISOLATED")], mode, "ISOLATED"),
         (&[("LIBRA_SESSION_MODE", "")], mode, "SHARED"),
@@ -431,7 +431,7 @@ fn relative_paths_are_made_absolute() {
 }
 
 #[test]
-fn a_latin_1_allocation_file_loads_from_a_uri_and_reports_warnings() {
+fn loading_the_config_reports_the_warnings_of_its_allocation_file() {
     let directory = TempDir::new().unwrap();
     let xml = directory.path().join("f.xml");
     let text = b"<?xml version='1.0' encoding='ISO-8859-1'?><!-- f\xfcr alle -->\
@@ -543,7 +543,7 @@ proptest! {
 }
 
 #[test]
-fn a_port_can_take_the_default_address_of_an_optional_port() {
+fn the_http_port_may_use_the_default_address_of_an_optional_listener() {
     let config = load("libra.node.http: 127.0.0.1:32010", &[], &[]);
     assert_eq!(
         public(&config.unwrap().config, Port::Http),
@@ -552,7 +552,7 @@ fn a_port_can_take_the_default_address_of_an_optional_port() {
 }
 
 #[test]
-fn a_node_bound_to_all_interfaces_advertises_its_host_from_the_peer_list() {
+fn a_node_advertises_its_peer_list_host_if_it_binds_all_interfaces() {
     let peers = ("LIBRA_CLUSTER_PEERS", r#"{"1":"a:9090","2":"b:9091"}"#);
     let all = [
         ("LIBRA_NODE_ID", "2"),

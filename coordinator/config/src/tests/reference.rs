@@ -5,7 +5,7 @@ use std::path::Path;
 use super::*;
 
 #[test]
-fn the_reference_file_reads_as_the_defaults() {
+fn loading_the_reference_file_gives_the_default_config() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/application.yml");
     let mut config = load_file(file).unwrap().config;
     config.node.data_dir = Config::default().node.data_dir;

@@ -6,7 +6,7 @@ use super::load;
 use crate::Key;
 
 #[test]
-fn an_old_key_in_the_file_or_on_the_command_line_stops_the_start() {
+fn startup_fails_if_a_key_has_its_old_name() {
     let nested = (
         "libra.security.proxies.hue.users",
         "libra.security.proxy-users",
@@ -25,7 +25,7 @@ fn an_old_key_in_the_file_or_on_the_command_line_stops_the_start() {
 }
 
 #[test]
-fn an_old_variable_stops_the_start_and_names_the_new_variable() {
+fn an_obsolete_environment_variable_is_rejected_with_its_new_name() {
     for (old, new, value) in [
         ("LIBRA_RIGHTS", "LIBRA_AUTHORIZATION", "off"),
         (
@@ -46,7 +46,7 @@ fn an_old_variable_stops_the_start_and_names_the_new_variable() {
 }
 
 #[test]
-fn an_old_plug_in_key_among_spark_settings_stops_the_start() {
+fn startup_fails_if_a_plugin_setting_has_its_old_name() {
     for map in ["config", "launch.config", "server-groups.bi.config"] {
         for (old, new) in SPARK_KEYS {
             let error = load(&format!("spark.{map}.{old}: x"), &[], &[]).unwrap_err();

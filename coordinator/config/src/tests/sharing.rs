@@ -37,7 +37,7 @@ fn the_documented_server_group_examples_load_as_described() {
 }
 
 #[test]
-fn shorthand_settings_determine_source_and_sharing_of_the_default_group() {
+fn the_default_server_group_is_derived_from_top_level_settings() {
     let cases: [(&str, &[&str], &str); 8] = [
         ("slots: 2", &[LAUNCHER], "SHARED: addresses shared"),
         ("slots: 2", &[LOGIN], "SHARED: addresses per-user"),
@@ -128,7 +128,7 @@ fn invalid_combinations_are_refused_with_field_and_value() {
 }
 
 #[test]
-fn a_file_cannot_have_both_forms_of_the_default_addresses() {
+fn the_default_addresses_cannot_be_set_under_two_keys() {
     let yaml = "spark.remote: [sc://a:1]\nspark.server-groups.default.addresses: [sc://b:1]";
     let error = load(yaml, &[], &[]).err().unwrap();
     assert!(error.contains("is given twice"), "{error}");
@@ -142,7 +142,7 @@ fn the_default_group_cannot_have_both_addresses_and_a_launcher() {
 }
 
 #[test]
-fn run_as_user_implies_a_server_per_user_and_rejects_conflicting_settings() {
+fn enabling_run_as_user_requires_a_server_per_user() {
     let keytab = concat!(
         "spark.launch.hadoop.keytab=",
         env!("CARGO_MANIFEST_DIR"),

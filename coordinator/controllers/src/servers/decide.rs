@@ -440,7 +440,7 @@ mod tests {
 
     #[test]
     #[rustfmt::skip]
-    fn a_launch_is_recorded_retried_or_failed_by_its_spark_submit_status() {
+    fn the_status_of_spark_submit_decides_the_next_launch_step() {
         let rows = [
             ("it starts", "submit age=999 other-controller", None),
             ("it has an id", "submit prints-id=d-1", record("d-1", "")),

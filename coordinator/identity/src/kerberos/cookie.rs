@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cookie_is_rejected_after_tampering_key_removal_or_in_another_cluster() {
+    fn a_cookie_is_rejected_if_its_signature_cannot_be_verified() {
         let key = |version: u8| Key {
             principal: "HTTP/a@R".to_owned(),
             version: version.into(),

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_mapped_principals_and_plain_names_of_listed_realms_become_users() {
+    fn an_unmapped_principal_must_be_a_plain_name_in_a_listed_realm() {
         let mut security = Security {
             authentication: Some(vec![Authentication::Kerberos]),
             ..Security::default()

@@ -70,7 +70,7 @@ async fn api_server(listener: TcpListener, statuses: &[u16]) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_pod_is_created_once_and_only_if_an_executor_fits_beside_it() {
+async fn a_driver_pod_is_created_only_if_an_executor_also_fits() {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let launch = Launch {
@@ -109,7 +109,7 @@ async fn a_pod_is_created_once_and_only_if_an_executor_fits_beside_it() {
 }
 
 #[test]
-fn the_driver_pod_has_the_configured_image_and_the_batch_driver_command() {
+fn the_driver_pod_uses_the_configured_image() {
     let pod = driver(".driver.container.image=driver:4").unwrap();
     let container = &pod["spec"]["containers"][0];
     assert_eq!(container["image"], "driver:4");
@@ -122,7 +122,7 @@ fn the_driver_pod_has_the_configured_image_and_the_batch_driver_command() {
 }
 
 #[test]
-fn pod_memory_includes_the_spark_overhead_and_the_watcher() {
+fn the_memory_request_of_a_pod_includes_overhead() {
     for (settings, mebibytes) in [
         ("", 1_024 + 384),
         ("spark.driver.memory=10g", 10_240 + 1_024),
@@ -229,7 +229,7 @@ spec:
 }
 
 #[test]
-fn errors_name_the_invalid_setting_or_template_field() {
+fn an_invalid_pod_configuration_is_reported_with_the_field_name() {
     let read = |setting| Templates::read(&conf(setting)).unwrap_err();
     for (error, expected) in [
         (

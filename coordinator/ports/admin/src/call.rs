@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_forwarded_call_is_marked_and_keeps_its_deadline() {
+    async fn a_forwarded_call_keeps_its_deadline() {
         let call = call_with(None);
         assert!(!call.is_forwarded);
         let forwarded = CallLimits::of(call.forward(()).metadata(), DEFAULT_TIMEOUT);

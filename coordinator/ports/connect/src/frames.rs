@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn the_length_prefix_covers_all_message_parts() {
+    fn the_length_prefix_counts_the_bytes_of_all_buffers() {
         let parts = vec![Bytes::from(vec![7; 300]), Bytes::from_static(b"ab")];
         let all = with_prefix(parts).unwrap().concat();
         assert_eq!(all[..6], [0, 0, 0, 1, 46, 7]);

@@ -529,7 +529,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_statement_error_or_cancellation_ends_a_statement() {
+    fn a_grpc_error_ends_a_statement_only_if_it_failed_or_was_cancelled() {
         let of = |status: Status| end_of(&status).map(|(state, _)| state);
         let canceled = status::ended(&StatementRecord::default());
         assert_eq!(of(canceled), Some(StatementState::Cancelled));

@@ -110,7 +110,7 @@ fn a_plan_without_sql_is_labelled_with_its_operators() {
 }
 
 #[test]
-fn stream_pipeline_and_ml_command_labels_include_the_object_name() {
+fn the_label_of_a_command_includes_its_object_name() {
     let cases: [(&[u32], _, _); 6] = [
         (&[6, 10], "clicks", "WriteStreamOperationStart `clicks`"),
         (&[6, 10], "", "WriteStreamOperationStart"),
@@ -126,7 +126,7 @@ fn stream_pipeline_and_ml_command_labels_include_the_object_name() {
 }
 
 #[test]
-fn waiting_and_housekeeping_commands_are_not_classified_as_work() {
+fn commands_that_only_wait_or_clean_up_do_not_count_as_work() {
     let cases: [(&[u32], Kind); 16] = [
         (&[7, 9], Kind::Waiting),
         (&[7, 6], Kind::Waiting),
@@ -263,7 +263,7 @@ fn a_compressed_plan_is_parsed_only_within_the_size_limit() {
 }
 
 #[test]
-fn the_reattach_option_and_valid_tags_are_extracted() {
+fn the_plan_parser_keeps_only_valid_tags() {
     let mut message = nested(&[REQUEST_OPTIONS, 2], b"");
     assert!(!Execution::read(&message, 100).forwarded.reattachable);
     let mut reattach = Vec::new();

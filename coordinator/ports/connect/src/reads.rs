@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn a_forward_to_fs_artifact_name_gives_the_destination_path() {
+    fn the_destination_of_an_upload_is_parsed_from_its_artifact_name() {
         let batch = |name: &[u8]| field(3, &field(1, &field(1, name)));
         let copied = Some("/data/a.csv".to_owned());
         assert_eq!(copied_to(&batch(b"forward_to_fs/data/a.csv")), copied);

@@ -136,7 +136,7 @@ fn replacing_the_user_does_not_copy_the_other_fields() {
 }
 
 #[test]
-fn a_message_with_too_many_parts_is_rejected() {
+fn a_request_with_too_many_user_contexts_is_rejected() {
     let message = |contexts: usize| Bytes::from(bytes(&vec![(2, b"" as &[u8]); contexts]));
     let replace_user = |message| replace_user(Method::Config, &message, &ANN, &BOTH);
     assert!(replace_user(message(MAX_PARTS)).is_ok());
@@ -144,7 +144,7 @@ fn a_message_with_too_many_parts_is_rejected() {
 }
 
 #[test]
-fn arbitrary_bytes_are_rejected_or_get_the_authenticated_user() {
+fn arbitrary_bytes_cannot_override_the_authenticated_user() {
     with_random_bytes(|bytes| {
         for (_, method) in METHODS {
             let parts = replace_user(method, &Bytes::copy_from_slice(bytes), &ANN, &BOTH);

@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_long_server_outage_ends_the_stream_with_ok_so_the_client_reattaches() {
+    async fn the_client_is_made_to_reattach_after_a_long_server_outage() {
         let lost = stream::iter([Err::<Frame<Bytes>, _>(Status::unavailable("gone"))]);
         let response = http::Response::new(Body::new(StreamBody::new(lost)));
         let again = async { reattach_response() }.boxed();

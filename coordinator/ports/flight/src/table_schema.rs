@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_spark_schema_tree_with_nested_columns_parses_to_arrow() {
+    fn a_nested_spark_schema_is_converted_to_arrow() {
         let information = "\
 Catalog: spark_catalog
 Comment: root

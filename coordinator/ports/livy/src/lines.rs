@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_line_index_returns_the_nearest_preceding_indexed_offset() {
+    fn a_line_lookup_returns_the_nearest_earlier_index_entry() {
         let text: String = (0..2_500).map(|n| format!("line {n}\n")).collect();
         let text = format!("{text}the rest");
         let mut index = LineIndex::default();

@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_livy_number_round_trips_through_the_session_id() {
+    fn the_numeric_livy_id_is_recoverable_from_the_session_id() {
         let (number, other) = (new_number(), new_number());
         assert_ne!(number, other);
         assert!((1..1 << NUMBER_BITS).contains(&number));

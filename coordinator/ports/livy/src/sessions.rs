@@ -289,7 +289,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pyspark_sessions_and_sessions_with_jars_are_rejected() {
+    fn a_session_is_rejected_if_it_requests_pyspark_or_jars() {
         for (body, is_allowed) in [
             (r#"{"kind": "sql", "jars": []}"#, true),
             ("{}", true),

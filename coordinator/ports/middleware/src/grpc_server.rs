@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn oversized_headers_and_browser_requests_without_a_token_are_rejected() {
+    fn a_grpc_request_is_rejected_if_its_headers_are_unsafe() {
         let long = "x".repeat(20 << 10);
         let longer = "x".repeat(40 << 10);
         for (sent, code) in [

@@ -136,7 +136,7 @@ mod tests {
     use libra_service::{Allowed, Limit};
 
     #[test]
-    fn drivers_and_operators_get_the_same_status_except_for_overload() {
+    fn overload_is_reported_to_client_drivers_as_unavailable() {
         for code in ErrorCode::ALL.iter().copied() {
             let error = ServiceError::new(code, "no");
             let (operators, drivers) = (for_operators(&error).code(), for_drivers(&error).code());
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_carries_reason_metadata_and_retry_delay() {
+    fn a_grpc_status_includes_structured_error_details() {
         let error = ServiceError::new(ErrorCode::NoLeader, "nobody leads").with("node_id", 7);
         let status = for_operators(&error);
         assert_eq!(status.code(), Code::Unavailable);

@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn over_tls_only_the_host_prefixed_cookie_is_accepted() {
+    fn a_cookie_needs_the_host_prefix_when_tls_is_on() {
         for (cookies, with_tls, without) in [
             ("a=b; libra-token=x%20y; c=d", None, Some("x y")),
             ("libra-token=x; __Host-libra-token=y", Some("y"), Some("y")),

@@ -235,7 +235,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn query_timeouts_default_to_seconds_for_spark_and_milliseconds_for_kyuubi() {
+    fn the_default_unit_of_a_query_timeout_depends_on_its_key() {
         let (spark, kyuubi) = (
             "spark.sql.thriftServer.queryTimeout",
             "kyuubi.operation.query.timeout",

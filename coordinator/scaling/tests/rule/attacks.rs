@@ -88,7 +88,7 @@ fn the_only_active_session_on_a_server_does_not_move() {
 }
 
 #[test]
-fn a_session_moves_when_statements_of_moved_sessions_fill_all_slots() {
+fn a_session_moves_if_its_server_is_still_busy_with_moved_sessions() {
     let mut world = World::busy(2, 2);
     world.work(0, MINUTE);
     world.clients.iter_mut().for_each(|it| it.server = Some(0));
@@ -117,7 +117,7 @@ fn a_queue_during_a_cold_start_launches_only_one_server() {
 }
 
 #[test]
-fn sessions_move_to_a_new_server_two_at_a_time_until_it_is_full() {
+fn sessions_move_to_a_new_server_two_at_a_time() {
     let mut world = World::busy(1, 1);
     world.work(40, 2 * MINUTE);
     (0..40).for_each(|client| world.submit(client, HOUR));
@@ -142,7 +142,7 @@ fn scale_down_removes_unpinned_servers_first() {
 }
 
 #[test]
-fn a_pinned_server_outlives_its_max_age_while_unpinned_sessions_move_away() {
+fn a_server_outlives_its_max_age_while_a_session_pins_it() {
     let mut world = World::busy(1, 1);
     (world.clients[0].is_pinned, world.max_age) = (true, HOUR);
     world.work(2, HOUR);
@@ -156,7 +156,7 @@ fn a_pinned_server_outlives_its_max_age_while_unpinned_sessions_move_away() {
 }
 
 #[test]
-fn pinned_outdated_servers_still_accept_sessions_unless_retired() {
+fn an_outdated_server_that_is_pinned_accepts_work_unless_retired() {
     for is_retired in [false, true] {
         let mut world = World::busy(1, 1);
         for _ in 0..2 {
@@ -269,7 +269,7 @@ fn outdated_servers_are_replaced_without_downtime_at_full_capacity() {
 }
 
 #[test]
-fn failed_launches_back_off_exponentially_and_keep_the_old_servers() {
+fn failed_server_launches_are_retried_with_exponential_backoff() {
     let mut world = World::busy(2, 2);
     world.starts_fail = true;
     world.change_spark_settings();

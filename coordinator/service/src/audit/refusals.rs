@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn denials_of_a_user_are_logged_individually_up_to_200_per_period() {
+    fn at_most_200_denials_per_user_are_logged_in_a_period() {
         let mut refusals = Refusals::default();
         let bob = Sender::new(Some("bob"), None);
         assert_eq!(written(&mut refusals, &bob, 60), 60);

@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn each_user_has_a_quota_and_administrators_can_exceed_the_total() {
+    fn a_request_is_rejected_if_its_user_exceeds_the_quota() {
         let caller = node();
         let of_ann = take(&caller(Some("ann")), 5);
         assert_eq!(refusal(&caller(Some("ann"))), ErrorCode::QuotaExceeded);
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quota_error_names_the_limit_the_share_and_the_retry_delay() {
+    fn a_quota_error_states_which_limit_was_reached() {
         let ann = node()(Some("ann"));
         let _all = take(&ann, 5);
         let refusal = ann.hold(Limit::Requests, 1).unwrap_err();
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn request_bytes_count_against_the_quota_until_the_last_slice_is_dropped() {
+    fn a_request_body_counts_against_the_quota_until_it_is_freed() {
         let ann = node()(Some("ann"));
         let hold = |bytes| ann.hold(Limit::RequestBytes, bytes);
         let held = hold(300).unwrap();

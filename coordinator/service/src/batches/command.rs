@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn on_standalone_max_cores_defaults_to_the_cores_of_all_executors() {
+    fn a_standalone_batch_derives_max_cores_from_its_executors() {
         let operator = [("spark.executor.instances", "3")];
         let submit = submit("spark://m:7077", &operator, BatchProgram::default());
         assert_eq!(

@@ -573,7 +573,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_of_locks_with_an_overlong_name_is_refused() {
+    fn a_lock_report_is_rejected_if_a_name_is_too_long() {
         let check = |process: &str, name: &str, operation: &str| {
             check_size(&LockReport {
                 process: process.to_owned(),

@@ -323,7 +323,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unneeded_files_and_the_oldest_files_over_the_limit_are_deleted() {
+    fn the_oldest_batch_files_are_deleted_when_over_the_size_limit() {
         let file = |batch: u64, minutes: u64, length: u64| StoredBatchFile {
             key: BatchFileKey::Log(BatchId(batch), 1),
             length,

@@ -78,7 +78,7 @@ fn node(id: u64) -> Config {
 }
 
 #[test]
-fn the_file_seeds_a_new_cluster_and_a_command_changes_it_later() {
+fn a_new_cluster_takes_its_settings_from_the_first_node() {
     let mut cluster = Cluster::default();
     let mut first = node(1);
     first.session.max_sessions = 50;
@@ -109,7 +109,7 @@ fn the_file_seeds_a_new_cluster_and_a_command_changes_it_later() {
 }
 
 #[test]
-fn a_single_node_follows_its_file_except_for_settings_set_by_command() {
+fn a_single_node_uses_its_config_file_unless_a_command_overrides_it() {
     let mut cluster = Cluster::default();
     let mut alone = Config::default();
     cluster.start(&alone);
@@ -143,7 +143,7 @@ fn a_single_node_follows_its_file_except_for_settings_set_by_command() {
 }
 
 #[test]
-fn an_invalid_change_reports_all_errors_and_applies_nothing() {
+fn an_invalid_settings_change_is_rejected_as_a_whole() {
     let mut cluster = Cluster::default();
     let own = node(1);
     cluster.start(&own);

@@ -560,7 +560,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_move_leaves_behind_only_statements_that_do_not_change_the_session() {
+    fn a_moving_session_waits_for_statements_that_may_change_it() {
         let sql = |code: &str| StatementRecord {
             code: code.to_owned(),
             ..StatementRecord::default()

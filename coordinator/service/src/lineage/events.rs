@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn lineage_sql_follows_the_audit_setting_and_is_truncated() {
+    fn lineage_sql_is_redacted_according_to_the_audit_setting() {
         let text = |sql, code: &str| {
             let events = Events {
                 sql,

@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn lineage_gaps_count_as_dropped_only_after_every_source_is_read() {
+    async fn missing_lineage_events_count_as_dropped_only_after_all_sources_are_read() {
         let sources = || {
             let mut page = Page::new(1, 9);
             for source in [&[8, 9][..], &[1, 5], &[], &[2, 4, 6]] {
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn lineage_that_keeps_failing_is_rejected_only_if_other_runs_succeed() {
+    async fn a_failing_lineage_event_is_discarded_only_if_others_are_delivered() {
         let unclear = || Err(Failure::Unclear("500".to_owned()));
         let mut outbox = Outbox::default();
         let poison: Vec<u64> = (1..=40).collect();
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn lineage_that_is_throttled_is_retried_until_delivered() {
+    async fn throttled_lineage_events_are_retried_until_delivered() {
         let mut outbox = Outbox::default();
         for number in 1..=100 {
             add(&mut outbox, &[number]).await;

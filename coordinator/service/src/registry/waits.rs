@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn waiters_wake_on_notify_all_and_fail_on_close() {
+    async fn waiters_get_an_error_after_shutdown() {
         let waiters = Waiters::default();
         let mut waiter = waiters.waiter(JOB, None);
         waiters.state.lock().notify_all();

@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn the_pause_is_short_only_after_a_full_round_without_failures() {
+    fn repair_runs_again_sooner_after_a_full_successful_round() {
         let pause = |replicated, failed| {
             let round = Round {
                 found: MAX_REPAIRS,
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scan_resumes_at_its_last_position_and_wraps_around_once() {
+    fn a_repair_scan_resumes_at_its_last_position() {
         let mut scan = Scan::new();
         let next = |job: u64| Some(JobId(job));
         scan.begin_round();
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_target_is_avoided_until_its_failures_decay() {
+    fn repair_avoids_a_node_that_failed_recently() {
         let mut scan = Scan::new();
         let target = |scan: &Scan, of: &[u64]| scan.choose_target(&found(of)).map(|node| node.0);
         assert_eq!(target(&scan, &[]), None);

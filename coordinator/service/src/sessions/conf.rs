@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn static_and_core_spark_keys_are_rejected_in_session_conf() {
+    fn a_session_cannot_set_static_or_core_spark_keys() {
         for (key, fixed) in [
             ("spark.executor.memory", true),
             ("spark.driver.memory", true),

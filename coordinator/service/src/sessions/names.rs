@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_session_name_round_trips_through_its_user_scoped_id() {
+    fn a_session_name_is_recoverable_from_its_id() {
         let long = "a".repeat(120);
         for user in ["ann", "ann@corp.example", &long] {
             let user: UserName = user.parse().unwrap();

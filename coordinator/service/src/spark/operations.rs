@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_ended_operations_are_evicted_over_the_limit() {
+    fn the_oldest_ended_operations_are_evicted_when_the_limit_is_exceeded() {
         let operations = SparkOperations::default();
         let begun = Instant::now();
         put(&operations, false, &[("first", with_tasks(0))], begun);

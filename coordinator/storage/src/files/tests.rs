@@ -15,7 +15,7 @@ async fn read_all(files: &BatchFiles, key: &BatchFileKey) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn log_appends_are_idempotent_and_reject_gaps() {
+async fn appending_to_a_log_is_idempotent() {
     let directory = tempfile::tempdir().unwrap();
     let files = testing::store(directory.path(), LIMITS).await.batch_files();
     let append = async |offset, text: &'static str| {

@@ -198,7 +198,7 @@ async fn pagination_returns_every_match_exactly_once() {
 }
 
 #[tokio::test]
-async fn duplicate_writes_are_ignored_and_old_statements_are_trimmed() {
+async fn trimming_removes_statements_beyond_the_retention_limits() {
     let kept = TestHistory::with((1..=9).map(|job| statement(job, "ann", "SELECT 1"))).await;
     let again = vec![Arc::new(statement(9, "eve", "SELECT 2"))];
     assert_eq!(kept.history.write(again).await.unwrap(), 0);
@@ -225,7 +225,7 @@ async fn trimming_keeps_an_old_statement_that_is_in_use() {
 }
 
 #[tokio::test]
-async fn run_times_add_up_for_each_user() {
+async fn statement_durations_are_summed_per_user() {
     let mut failed = statement(2, "bob", "SELECT 1");
     failed.state = StatementState::Failed.into();
     let others = [3, 4].map(|job| statement(job, "ann", "SELECT 1"));
@@ -275,7 +275,7 @@ async fn a_sync_sends_only_the_block_that_differs() {
 }
 
 #[tokio::test]
-async fn batches_are_stored_without_secrets_and_replicated_to_other_nodes() {
+async fn a_batch_is_stored_without_its_secrets() {
     let batch = |number: u64, user: &str| BatchRecord {
         batch: number,
         state: BatchState::Failed.into(),
@@ -363,7 +363,7 @@ impl TestHistory {
 }
 
 #[tokio::test]
-async fn each_statement_counts_once_for_its_user_its_pool_and_each_tag() {
+async fn usage_is_counted_once_even_if_a_statement_is_written_twice() {
     let first = consumed(1, 100, 5, &["a", "b", "a"]);
     let without_usage = StatementRecord {
         usage: None,
@@ -628,7 +628,7 @@ async fn daily_usage_of_a_stream_does_not_depend_on_when_it_is_sampled() {
 }
 
 #[tokio::test]
-async fn coordinator_cache_hits_evict_only_hits_and_are_not_synced_back() {
+async fn cache_hits_do_not_evict_executed_statements_from_the_history() {
     let all = (1..=9).map(|job| {
         let mut record = statement(job, "ann", "TABLE t");
         record.cache.get_or_insert_default().entry_job = u64::from(job > 2);
@@ -652,7 +652,7 @@ async fn coordinator_cache_hits_evict_only_hits_and_are_not_synced_back() {
 }
 
 #[tokio::test]
-async fn cache_hits_with_unsent_lineage_survive_trimming_up_to_a_limit() {
+async fn trimming_keeps_a_cache_hit_while_its_lineage_is_pending() {
     let hit = |job| {
         let mut record = statement(job, "ann", "TABLE t");
         record.cache.get_or_insert_default().entry_job = 99;
@@ -785,7 +785,7 @@ async fn optimized_searches_return_the_same_statements_as_a_full_scan() {
 }
 
 #[tokio::test]
-async fn the_longest_statements_are_found_within_the_bounds_of_a_search() {
+async fn a_search_for_the_longest_statements_respects_its_bounds() {
     // The run time grows with the id, so the statements outside the bounds are the longest.
     let all = (1..=12).map(|n| statement(n * 2_048, "ann", "SELECT 1"));
     let kept = TestHistory::with(all).await;
@@ -807,7 +807,7 @@ async fn the_longest_statements_are_found_within_the_bounds_of_a_search() {
 }
 
 #[tokio::test]
-async fn a_text_search_finds_matches_across_an_index_span_boundary() {
+async fn a_text_search_finds_matches_in_adjacent_index_ranges() {
     let border = 64 * 4_096;
     let all = [
         border + 8_192,
@@ -837,7 +837,7 @@ async fn a_timed_out_search_returns_a_partial_result_and_a_cursor() {
 }
 
 #[tokio::test]
-async fn quotas_and_summaries_are_exact_within_a_block() {
+async fn trimming_keeps_exactly_the_configured_number_of_statements() {
     let all = scattered();
     let kept = TestHistory::with(all.clone()).await;
     kept.history.trim(retention(0, 1_000)).await.unwrap();

@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_subscriber_gets_a_snapshot_then_deltas_and_a_new_snapshot_if_it_lags() {
+    async fn a_subscriber_gets_a_new_snapshot_if_it_lags() {
         let live = LiveStatuses::default();
         live.progress(JobId(1), 1, 2);
         let mut updates = Box::pin(updates(live.clone()));

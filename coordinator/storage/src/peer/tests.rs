@@ -254,7 +254,7 @@ async fn an_unsealed_file_is_not_served_as_a_finished_result() {
 }
 
 #[tokio::test]
-async fn relays_progress_to_every_node() {
+async fn statement_progress_is_relayed_to_every_node() {
     let (directory, nodes) = nodes(3).await;
     let job = JobId(4);
     let [one, two, three] = nodes.as_slice() else {

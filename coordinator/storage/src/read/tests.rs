@@ -88,7 +88,7 @@ async fn a_page_has_the_expected_rows_for_any_offset_and_limit() {
 }
 
 #[tokio::test]
-async fn csv_round_trips_and_distinguishes_null_from_empty() {
+async fn csv_output_distinguishes_null_from_an_empty_string() {
     let (_dir, reader) = temporary_reader(parts()).await;
     let whole = csv(&reader, 0, None).await;
     let begin = "id,name\r\n0,\r\n1,\"row, \"\"1\"\"\"\r\n2,\"row, \"\"2\"\"\"\r\n3,\r\n";

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn text_is_never_a_formula_and_null_is_empty() {
+    fn text_is_never_written_as_a_formula() {
         let values = StringArray::from(vec![Some("=1+1"), None, Some("007")]);
         assert_eq!(written(&values), ["s:0", "s:1"]);
         assert_eq!(written(&BooleanArray::from(vec![true])), ["b:1"]);

@@ -65,7 +65,7 @@ fn same<'a>(values: &[&'a str]) -> Vec<(&'a str, &'a str)> {
 }
 
 #[test]
-fn integers_render_as_numbers_and_bigints_optionally_as_strings() {
+fn bigints_render_as_strings_only_on_request() {
     check(
         Kind::Byte(spark_type::Byte {}),
         Int8Array::from(vec![Some(i8::MIN), None]),
@@ -92,7 +92,7 @@ fn integers_render_as_numbers_and_bigints_optionally_as_strings() {
 }
 
 #[test]
-fn booleans_floats_and_decimals_render_in_json_and_csv() {
+fn simple_scalars_render_in_both_json_and_csv() {
     check(
         Kind::Boolean(spark_type::Boolean {}),
         BooleanArray::from(vec![Some(true), Some(false), None]),
@@ -218,7 +218,7 @@ fn a_void_column_renders_as_null() {
 }
 
 #[test]
-fn arrays_render_as_json_arrays_and_maps_as_key_value_pairs() {
+fn collections_render_as_json_arrays() {
     let mut lists = ListBuilder::new(ListBuilder::new(Int32Builder::new()));
     lists.append_value([Some(vec![Some(1), None]), None, Some(vec![])]);
     lists.append_value(Vec::<Option<Vec<Option<i32>>>>::new());

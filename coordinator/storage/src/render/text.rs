@@ -49,7 +49,7 @@ mod tests {
     use crate::testing::text;
 
     #[test]
-    fn floats_render_in_shortest_form_with_nan_and_infinity_as_strings() {
+    fn floats_render_in_their_shortest_form() {
         for (value, expected) in [
             (0.1, "0.1"),
             (1.0, "1.0"),

@@ -342,7 +342,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn arbitrary_bytes_render_as_valid_json_or_are_rejected(value: Vec<u8>, metadata: Vec<u8>) {
+        fn arbitrary_variant_bytes_never_produce_invalid_json(value: Vec<u8>, metadata: Vec<u8>) {
             let metadata = [&[1], metadata.as_slice()].concat();
             if let Ok(written) = json(&value, &metadata) {
                 prop_assert!(serde_json::from_str::<serde_json::Value>(&written).is_ok());

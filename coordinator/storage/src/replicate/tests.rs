@@ -90,7 +90,7 @@ async fn undisturbed(responses: &[Response]) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn replicas_are_identical_and_listed_in_the_manifest() {
+async fn the_manifest_lists_identical_replicas_after_a_write() {
     for (batches, rows) in [(1, 3), (20, LONG)] {
         let (_, nodes) = nodes(3).await;
         let mut writer = begin(&nodes[0], &[1, 2, 3], &responses(batches, rows)).await;
@@ -244,7 +244,7 @@ async fn a_writer_of_an_older_epoch_is_refused_everywhere() {
 }
 
 #[tokio::test]
-async fn a_replica_rejects_appends_with_a_wrong_offset_hash_or_epoch() {
+async fn a_replica_rejects_an_append_that_does_not_match_its_state() {
     let (_, nodes) = nodes(2).await;
     let mut writer = begin(&nodes[0], &[1], &responses(3, 100)).await;
     writer.seal().await.unwrap();
@@ -428,7 +428,7 @@ async fn a_result_starts_again_if_its_replica_cannot_be_fetched() {
 /// The replica is needed, because Spark may no longer have the data for starting the result again. Another node may have
 /// room for the replica.
 #[tokio::test]
-async fn a_takeover_fails_without_disk_space_for_the_replica() {
+async fn a_takeover_fails_if_the_disk_has_no_space_for_the_replica() {
     let (_, nodes) = nodes(2).await;
     leave_unfinished(&nodes[1], ONE, &responses(1, LONG)[..2]).await;
     let part = names::temporary_path(&names::path(nodes[0].store.dir(), JOB, TWO));

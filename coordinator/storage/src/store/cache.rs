@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_evicted_when_the_cache_is_full_or_their_job_is_removed() {
+    fn a_full_file_cache_evicts_its_oldest_entry() {
         let cache = Cache::default();
         for job in 0..=MAX_FILES as u64 {
             cache.put(file(job, 1), CachedFile::default());

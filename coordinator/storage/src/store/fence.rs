@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn waiting_for_successors_ends_when_every_job_has_a_newer_epoch() {
+    fn an_old_owner_waits_until_each_of_its_jobs_has_a_newer_epoch() {
         let fence = Fence::default();
         let writers = [(JobId(1), Epoch(1)), (JobId(2), Epoch(5))];
         let mut followed = pin!(fence.wait_for_successors(&writers));

@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_header_or_a_header_of_another_job_is_rejected() {
+    fn a_header_is_rejected_if_it_is_damaged_or_belongs_to_another_job() {
         let header = encode_header(JobId(5), Epoch(2));
         assert_eq!(header.len() as u64, HEADER_LEN);
         assert_eq!(check_header(&header, JobId(5), Epoch(2)), Ok(()));

@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn an_index_round_trips_through_its_marks_and_rejects_invalid_marks() {
+    fn an_index_is_restored_only_from_valid_offsets() {
         let mut index = Index::default();
         for (row, at) in [(0, 100), (10, 200), (15, 300)] {
             index.push(row, at);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn the_index_stays_bounded_and_never_seeks_past_the_requested_row() {
+    fn a_sparse_index_never_seeks_past_the_requested_row() {
         let mut index = Index::default();
         let batches = 10 * MAX_MARKS as u64;
         for batch in 0..batches {

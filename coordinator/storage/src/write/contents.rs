@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn different_parts_with_the_same_response_id_are_not_duplicates() {
+    fn a_schema_is_not_a_duplicate_of_a_batch_with_the_same_response_id() {
         let contents = stored(20, 50);
         let end = contents.decide("a", &ResultPart::Complete, &LIMITS);
         assert_eq!(end, Decision::Store);

@@ -530,7 +530,7 @@ mod tests {
     use crate::testing::{JOB, UNLIMITED};
 
     #[test]
-    fn a_file_rejects_append_sync_and_seal_after_a_failed_write() {
+    fn a_file_rejects_further_changes_after_a_failed_write() {
         let dir = tempfile::tempdir().unwrap();
         let target = crate::write::tests::target(dir.path(), UNLIMITED);
         let Some(mut file) = ResultFile::open(target.clone()).unwrap() else {

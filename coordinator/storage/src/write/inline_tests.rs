@@ -85,7 +85,7 @@ async fn files(store: &ResultStore) -> usize {
 }
 
 #[tokio::test]
-async fn a_small_result_is_inlined_in_the_manifest_and_readable_on_any_node() {
+async fn an_inline_result_is_readable_on_any_node() {
     let (_dir, owner, _) = with_room(UNLIMITED).await;
     let manifest = sealed(&owner, true, &responses(&[3])).await;
     assert_eq!((manifest.rows, manifest.batches, manifest.epoch), (3, 1, 3));
@@ -156,7 +156,7 @@ async fn a_result_above_the_inline_limit_spills_completely_to_a_file() {
 }
 
 #[tokio::test]
-async fn a_result_uses_a_file_without_inline_capacity_or_after_a_takeover() {
+async fn a_small_result_is_stored_in_a_file_if_inlining_is_unavailable() {
     let (_dir, owner, room) = with_room(UNLIMITED).await;
     for (room_before, room_after, fresh) in [
         (false, false, true),
@@ -178,7 +178,7 @@ async fn a_result_uses_a_file_without_inline_capacity_or_after_a_takeover() {
 }
 
 #[tokio::test]
-async fn an_incomplete_result_counts_as_stored_only_after_a_sync_to_a_file() {
+async fn syncing_an_incomplete_result_writes_it_to_a_file() {
     let (_dir, owner, _) = with_room(UNLIMITED).await;
     let responses = responses(&[1, 1]);
     let mut writer = open(&owner, true).await;

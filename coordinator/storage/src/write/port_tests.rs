@@ -14,7 +14,7 @@ use crate::testing::{
 };
 
 #[tokio::test]
-async fn stored_progress_reports_only_synced_responses() {
+async fn a_response_counts_as_stored_only_after_a_sync() {
     let (_dir, store) = temporary_store().await;
     let mut writer = store.writer(JOB, EPOCH).await.unwrap();
     append(&mut *writer, &responses(&[3, 1])).await;
@@ -129,7 +129,7 @@ async fn a_file_that_does_not_match_its_manifest_is_not_served() {
 }
 
 #[tokio::test]
-async fn background_syncs_bound_the_unsynced_bytes_during_appends() {
+async fn background_syncing_limits_the_number_of_unsynced_bytes() {
     let (dir, store) = temporary_store().await;
     let mut writer = store.writer(JOB, EPOCH).await.unwrap();
     let (mut appended, mut seen) = (0, 0);

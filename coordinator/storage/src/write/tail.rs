@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_writer_waits_for_a_slow_reader_and_truncates_when_it_disconnects() {
+    async fn the_writer_waits_for_a_slow_reader_until_the_reader_disconnects() {
         let (mut tail, growing) = tail();
         for n in 0..8 {
             let appended = tail.append(&n.to_string(), &batch(n)).await.unwrap();

@@ -131,7 +131,7 @@ fn only_the_first_driver_is_ever_admitted() {
 }
 
 #[test]
-fn a_drivers_submission_name_can_be_recorded_after_its_admission() {
+fn a_submission_name_can_be_recorded_after_the_driver_is_admitted() {
     let mut bench = bench();
     let batch = accepted_of(&mut bench, "ann");
     bench.done(launch(batch, 1, &SECRET));
@@ -301,7 +301,7 @@ fn unschedulable_drivers_do_not_block_other_batches_forever() {
 }
 
 #[test]
-fn a_cancelled_batch_never_starts_or_is_stopped_by_its_driver() {
+fn a_cancel_ends_a_batch_immediately_only_if_it_is_queued() {
     let mut bench = bench();
 
     let queued = accepted_of(&mut bench, "ann");
@@ -420,7 +420,7 @@ fn a_batch_keeps_the_files_that_were_there_when_it_was_accepted() {
 }
 
 #[test]
-fn uploads_have_a_byte_limit_and_missing_replicas_are_listed() {
+fn an_upload_is_rejected_above_the_storage_limit() {
     let mut bench = bench();
     bench.change_settings(|it| {
         it.uploaded_bytes = 100;
@@ -503,7 +503,7 @@ fn fails_in(batch: u64, process: &str) -> Kind {
 }
 
 #[test]
-fn restart_backoff_doubles_and_resets_after_a_long_run() {
+fn the_restart_backoff_doubles_until_a_long_run_resets_it() {
     let mut bench = bench();
     let batch = restarting(&mut bench, Some(5), 0);
     let (early, refused) = (
@@ -540,7 +540,7 @@ fn restart_backoff_doubles_and_resets_after_a_long_run() {
 }
 
 #[test]
-fn a_cancel_or_a_time_limit_ends_the_restarts() {
+fn a_batch_does_not_restart_after_a_cancel_or_timeout() {
     for (pauses, is_cancel) in [(true, true), (true, false), (false, true), (false, false)] {
         let mut bench = bench();
         let batch = restarting(&mut bench, None, 10);
@@ -567,7 +567,7 @@ fn a_cancel_or_a_time_limit_ends_the_restarts() {
 }
 
 #[test]
-fn without_confirmed_termination_a_batch_keeps_its_locks_and_does_not_restart() {
+fn a_batch_does_not_restart_if_its_termination_is_unconfirmed() {
     let mut bench = bench();
     let batch = restarting(&mut bench, None, 0);
     let owner = LockOwner {

@@ -120,7 +120,7 @@ fn a_non_reattachable_operation_is_cancelled_on_disconnect() {
 }
 
 #[test]
-fn clients_of_a_down_or_restarted_node_are_marked_disconnected() {
+fn clients_are_marked_disconnected_when_their_node_fails_or_restarts() {
     let mut bench = bench();
     bench.register(&[1, 2]);
     let jobs = [bench.forward("a", "1", true), bench.forward("b", "2", true)];
@@ -146,7 +146,7 @@ fn a_query_rejected_by_spark_is_recorded_as_failed_without_queueing() {
 }
 
 #[test]
-fn at_the_session_limit_only_a_long_idle_client_is_evicted() {
+fn the_session_limit_evicts_a_client_only_after_long_inactivity() {
     let mut bench = bench();
     bench.change_settings(|it| it.client_sessions = 2);
     let next = || Kind::CreateSession(client_session("c", "spark-c"));
@@ -190,7 +190,7 @@ fn has_started(job: u64) -> Kind {
 }
 
 #[test]
-fn streaming_queries_use_no_slots_and_have_a_separate_limit() {
+fn streaming_queries_count_toward_their_own_limit_instead_of_slots() {
     let mut bench = bench();
     bench.change_settings(|it| it.streaming_queries = 2);
     let start = |bench: &mut Bench, operation: &str| {
@@ -211,7 +211,7 @@ fn streaming_queries_use_no_slots_and_have_a_separate_limit() {
 }
 
 #[test]
-fn a_streaming_query_outlives_its_client_and_prevents_an_idle_close() {
+fn a_streaming_query_keeps_its_session_open_after_its_client_disconnects() {
     let mut bench = bench();
     let job = bench.submitted(starts_stream("a", "1"));
     let job = job.statement.unwrap().job;

@@ -32,7 +32,7 @@ fn closing_a_session_cancels_its_queued_and_running_statements() {
 
 /// Tasks can outlive their Spark session. Then another user waits for the slot.
 #[test]
-fn an_orphaned_operation_keeps_its_slot_after_a_session_reset_and_close() {
+fn an_orphaned_operation_keeps_its_slot_after_its_session_closes() {
     let mut bench = Bench::with_open_session(1);
     let job = bench.run("op-1").job;
     bench.done(ends_unknown(job));
@@ -54,7 +54,7 @@ fn an_orphaned_operation_keeps_its_slot_after_a_session_reset_and_close() {
 }
 
 #[test]
-fn a_session_without_spark_session_closes_at_once() {
+fn a_session_closes_immediately_if_it_has_no_spark_session() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.done(create("a", "spark-a"));
     let queued = bench.run("op-1").job;
@@ -69,7 +69,7 @@ fn a_session_without_spark_session_closes_at_once() {
 }
 
 #[test]
-fn an_idle_close_is_rejected_after_new_session_activity() {
+fn a_session_is_not_closed_as_idle_after_new_activity() {
     let mut bench = Bench::with_open_session(1);
     let idle_close = |since| close_if_idle("a", since);
     bench.rejects(idle_close(999), RejectionCode::NotIdle);

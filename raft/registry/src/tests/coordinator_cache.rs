@@ -162,7 +162,7 @@ impl Bench {
 }
 
 #[test]
-fn attacks_5_7_and_8_a_write_suspends_and_then_invalidates_cache_entries() {
+fn attacks_5_7_and_8_a_possible_write_invalidates_cache_entries() {
     for code in [
         INSERT,
         "DROP VIEW v",
@@ -207,7 +207,7 @@ fn attacks_1_and_3_a_write_invalidates_only_overlapping_directories() {
 }
 
 #[test]
-fn attack_4_a_running_batch_allows_only_hits_within_the_staleness_limit() {
+fn attack_4_the_staleness_limit_applies_while_a_batch_runs() {
     let mut bench = bench();
     let stale = |it: &mut Submit| it.pool = "stale".to_owned();
     let batch = batches::running(&mut bench);
@@ -225,7 +225,7 @@ fn attack_4_a_running_batch_allows_only_hits_within_the_staleness_limit() {
 }
 
 #[test]
-fn a_server_running_as_its_user_allows_only_hits_within_the_staleness_limit() {
+fn the_staleness_limit_applies_if_a_server_runs_as_its_user() {
     let mut bench = bench();
     let in_pool = |pool: &'static str| {
         move |it: &mut Submit| {
@@ -242,7 +242,7 @@ fn a_server_running_as_its_user_allows_only_hits_within_the_staleness_limit() {
 }
 
 #[test]
-fn attacks_9_and_10_a_lost_write_blocks_hits_until_ten_minutes_after_it_stops() {
+fn attacks_9_and_10_the_cache_is_bypassed_until_a_lost_write_has_surely_ended() {
     let release = Kind::NoteWriter(NoteWriter {
         owner: SERVER.to_owned(),
         for_ms: 0,
@@ -272,7 +272,7 @@ fn attacks_9_and_10_a_lost_write_blocks_hits_until_ten_minutes_after_it_stops() 
 }
 
 #[test]
-fn attack_10_a_failed_commit_on_a_working_server_needs_no_confirmed_termination() {
+fn attack_10_caching_resumes_ten_minutes_after_a_commit_fails_on_a_live_server() {
     let mut bench = bench();
     let writer = bench.send_to("b", INSERT);
     bench.done(Kind::Finish(Finish {
@@ -324,7 +324,7 @@ fn attacks_17_to_19_a_hit_requires_the_same_known_session_state() {
 }
 
 #[test]
-fn attacks_21_24_28_and_29_a_different_or_ineligible_request_misses() {
+fn attacks_21_24_28_and_29_an_ineligible_request_misses_the_cache() {
     let changes: [fn(&mut Submit); 7] = [
         |it| it.user = "bob".to_owned(),
         |it| it.access.get_or_insert_default().is_admin = true,
@@ -388,7 +388,7 @@ fn attacks_25_and_27_cache_entries_survive_a_snapshot_but_not_a_backup_restore()
 }
 
 #[test]
-fn changing_a_policy_an_owner_or_ranger_data_invalidates_cache_entries() {
+fn an_authorization_change_invalidates_cache_entries() {
     let mut bench = bench();
     bench.change_settings(|it| it.set_authorization(AuthorizationMode::On));
     let filter = policies::filter("eu");
@@ -411,7 +411,7 @@ fn changing_a_policy_an_owner_or_ranger_data_invalidates_cache_entries() {
 }
 
 #[test]
-fn a_hit_has_the_policies_of_its_source() {
+fn a_cache_hit_records_the_policies_of_the_original_query() {
     let mut bench = bench();
     let usage = |job, policies: &[&str]| StatementUsage {
         job,
@@ -427,7 +427,7 @@ fn a_hit_has_the_policies_of_its_source() {
 }
 
 #[test]
-fn attack_30_hits_evict_only_other_hits_from_the_history() {
+fn attack_30_cache_hits_do_not_evict_executed_statements_from_the_history() {
     let mut bench = bench();
     bench.hits_in("a", "SHOW TABLES");
     assert!((0..21).all(|_| bench.hits()));
@@ -439,7 +439,7 @@ fn attack_30_hits_evict_only_other_hits_from_the_history() {
 }
 
 #[test]
-fn the_source_of_a_cache_entry_does_not_hold_up_the_cleanup_of_the_history() {
+fn a_cached_statement_does_not_block_history_cleanup() {
     let bench = bench();
     assert_eq!(bench.registry.ended_in_use(), [JobId(1)].into());
     assert_eq!(bench.registry.first_unused_end(false), None);

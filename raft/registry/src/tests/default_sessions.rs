@@ -105,7 +105,7 @@ impl Bench {
 }
 
 #[test]
-fn a_sharing_change_fails_one_statement_of_each_user_with_session_state() {
+fn users_with_session_state_get_one_error_after_the_sharing_level_changes() {
     for (before, after) in [(Shared, PerUser), (PerUser, Shared)] {
         for days in [0, 30] {
             let mut bench = bench(before);
@@ -122,7 +122,7 @@ fn a_sharing_change_fails_one_statement_of_each_user_with_session_state() {
 }
 
 #[test]
-fn a_sharing_change_lets_accepted_statements_finish_and_rejects_late_ones() {
+fn an_accepted_statement_is_not_cancelled_when_the_sharing_level_changes() {
     for (before, after) in [(Shared, PerUser), (PerUser, Shared)] {
         let mut bench = bench(before);
         let job = bench.begin_in_default("ann", "USE sales");
@@ -142,7 +142,7 @@ fn a_sharing_change_lets_accepted_statements_finish_and_rejects_late_ones() {
 }
 
 #[test]
-fn a_per_user_default_session_counts_as_a_client_session_and_expires_when_idle() {
+fn a_per_user_default_session_expires_when_idle() {
     let mut bench = bench(PerUser);
     bench.rejects(create("default", "shared"), RejectionCode::ModeShared);
     assert_eq!(bench.in_default("ann", "USE sales"), "");
@@ -204,7 +204,7 @@ fn a_per_user_server_is_not_idle_while_a_client_uses_it() {
 }
 
 #[test]
-fn a_default_session_on_a_shared_server_expires_on_a_switch_to_server_per_user() {
+fn a_default_session_on_a_shared_server_expires_once_users_get_own_servers() {
     let mut bench = bench(PerUser);
     bench.done(Kind::CreateSession(create_session(
         "default@ann",

@@ -65,7 +65,7 @@ fn demand_counts_eligible_statements_and_occupied_slots() {
 }
 
 #[test]
-fn servers_have_slots_of_their_own() {
+fn slots_are_counted_separately_for_each_server() {
     let mut bench = Bench::with_open_session(1);
     bench.done(create_on("sc://b:1", "b", "spark-b"));
     bench.done(open("b", 1, "spark-b"));
@@ -82,7 +82,7 @@ fn servers_have_slots_of_their_own() {
 }
 
 #[test]
-fn a_backlog_lists_waiting_slot_holding_and_recently_ended_statements() {
+fn the_backlog_reports_the_queue_state_of_each_statement() {
     let mut bench = Bench::with_open_session(2);
     for operation in ["1", "2", "3"] {
         bench.done(submit("a", operation));

@@ -67,7 +67,7 @@ fn in_short(kind: &event::Kind) -> String {
 }
 
 #[test]
-fn session_and_statement_lifecycle_changes_emit_events() {
+fn an_event_is_emitted_when_a_session_or_statement_changes_state() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.done(create("a", "spark-a"));
     assert_eq!(event_texts(&bench), ["a created in epoch 1"]);
@@ -105,7 +105,7 @@ fn session_and_statement_lifecycle_changes_emit_events() {
 }
 
 #[test]
-fn a_failover_event_precedes_its_session_move_events() {
+fn a_failover_is_reported_before_the_moves_that_it_causes() {
     let mut bench = Bench::new(Mode::Isolated, 3);
     bench.done(register(1, "boot-1"));
     assert_eq!(event_texts(&bench), ["node 1 registered as boot-1"]);
@@ -152,7 +152,7 @@ fn a_failover_event_precedes_its_session_move_events() {
 }
 
 #[test]
-fn pool_settings_and_leader_changes_emit_events() {
+fn cluster_level_changes_are_reported_as_events() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.done(pause("default", true));
     assert_eq!(event_texts(&bench), ["pool default paused true made false"]);

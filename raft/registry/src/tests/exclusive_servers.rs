@@ -109,7 +109,7 @@ fn a_session_prefers_a_ready_spare_server_with_matching_settings() {
 }
 
 #[test]
-fn rejects_a_change_with_a_stale_revision() {
+fn a_server_update_is_rejected_if_its_revision_is_stale() {
     let mut bench = bench();
     bench.done(put(spare("s", "1g")));
     let seen = bench.server("s");
@@ -130,7 +130,7 @@ fn rejects_a_change_with_a_stale_revision() {
 }
 
 #[test]
-fn a_server_ends_with_its_session_and_keeps_its_record_until_removed() {
+fn an_exclusive_server_stops_when_its_session_closes() {
     let mut bench = with_open_session();
     bench.rejects(remove_server("x", false), RejectionCode::StaleServer);
     bench.done(close("a"));
@@ -149,7 +149,7 @@ fn a_server_ends_with_its_session_and_keeps_its_record_until_removed() {
 }
 
 #[test]
-fn a_lost_driver_fails_running_statements_and_its_session_gets_a_new_server() {
+fn a_session_gets_a_new_server_after_its_driver_is_lost() {
     let mut bench = with_open_session();
     let running = bench.run("op-1").job;
     bench.done(lost("x", "y"));
@@ -171,7 +171,7 @@ fn a_lost_driver_fails_running_statements_and_its_session_gets_a_new_server() {
 }
 
 #[test]
-fn a_closing_session_whose_driver_is_lost_is_closed() {
+fn a_session_finishes_closing_if_its_driver_is_lost() {
     let mut bench = with_open_session();
     bench.run("op-1");
     bench.done(close("a"));
@@ -181,7 +181,7 @@ fn a_closing_session_whose_driver_is_lost_is_closed() {
 }
 
 #[test]
-fn a_launch_that_failed_fails_its_session_with_the_reason() {
+fn a_session_fails_with_the_launch_error_if_its_server_cannot_start() {
     let mut bench = bench();
     bench.done(create_with("a", "x", "1g"));
     let queued = bench.run("op-1").job;

@@ -44,7 +44,7 @@ fn servers_are_seeded_only_once() {
 }
 
 #[test]
-fn a_server_has_its_own_slots_or_the_default() {
+fn a_server_uses_the_default_slot_count_unless_it_sets_its_own() {
     let mut bench = Bench::new(Mode::Isolated, 3);
     bench.done(seed(&[fixed(SERVER, 0), fixed(OTHER, 1)]));
     assert_eq!(bench.registry.demand(SERVER).slots, 3);
@@ -81,7 +81,7 @@ fn a_drained_server_takes_no_new_sessions() {
 }
 
 #[test]
-fn removing_a_used_server_needs_force_and_removing_the_last_is_rejected() {
+fn removing_a_server_requires_force_if_it_has_sessions() {
     let mut bench = with_two_servers();
     bench.rejects_at_limit(remove_server(SERVER, false), RejectionCode::ServerInUse, 1);
     bench.done(remove_server(SERVER, true));
@@ -110,7 +110,7 @@ fn only_an_idle_session_can_be_relocated_to_another_server() {
 }
 
 #[test]
-fn a_group_with_addresses_has_its_own_servers_and_slots_until_it_is_removed() {
+fn a_group_of_fixed_servers_is_separate_from_the_default_group() {
     let mut bench = Bench::new(Mode::Isolated, 3);
     bench.done(seed(&[fixed(SERVER, 0)]));
     let name = "etl".to_owned();

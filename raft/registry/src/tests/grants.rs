@@ -29,7 +29,7 @@ fn grants(registry: &Registry) -> Vec<(String, bool)> {
 }
 
 #[test]
-fn granting_revoking_and_reporting_a_privilege_are_idempotent() {
+fn repeating_a_privilege_change_has_no_effect() {
     let mut bench = Bench::with_open_session(1);
     assert!(bench.changed(change(GrantChange::Report, "bob")));
     assert_eq!(event_texts(&bench), [""; 0], "nobody has changed anything");

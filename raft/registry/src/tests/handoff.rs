@@ -93,7 +93,7 @@ fn closing_sessions_are_closed_by_their_new_owner() {
 }
 
 #[test]
-fn a_requested_move_needs_the_current_epoch_and_an_available_node() {
+fn moving_a_session_requires_the_current_epoch_and_an_available_node() {
     let mut bench = bench();
     assert_eq!(answered(&mut bench, move_to("a", 1, 3)), (3, 2));
     assert!(bench.changes.contains(&Change::Session(sid("a"))));
@@ -111,7 +111,7 @@ fn a_requested_move_needs_the_current_epoch_and_an_available_node() {
 }
 
 #[test]
-fn a_move_without_a_target_happens_only_if_it_improves_the_balance() {
+fn rebalancing_moves_a_session_only_if_the_balance_improves() {
     let mut bench = bench();
     assert_eq!(
         answered(&mut bench, move_to("a", 1, 0)),
@@ -124,7 +124,7 @@ fn a_move_without_a_target_happens_only_if_it_improves_the_balance() {
 }
 
 #[test]
-fn replicas_are_chosen_at_statement_start_and_again_on_failover() {
+fn replica_nodes_are_chosen_again_after_a_failover() {
     let mut bench = bench();
     bench.change_settings(|it| it.result_replicas = 2);
     bench.run_many(3);

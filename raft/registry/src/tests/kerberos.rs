@@ -36,7 +36,7 @@ fn a_replayed_token_is_rejected_until_its_record_expires() {
 }
 
 #[test]
-fn a_login_flood_blocks_only_its_principal_and_evicts_no_used_token() {
+fn a_login_flood_blocks_only_its_own_principal() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     let token = Token {
         tag: vec![1],

@@ -20,7 +20,7 @@ fn register_at(id: u64, feature_level: u32) -> Kind {
 }
 
 #[test]
-fn raising_the_feature_level_needs_all_nodes_and_then_excludes_older_builds() {
+fn the_feature_level_rises_only_if_all_nodes_support_it() {
     let mut next_build = Bench::new(Mode::Isolated, 3);
     next_build.registry.known_level = NEXT_LEVEL;
     let raise_command = [Arc::new(next_build.command(raise(NEXT_LEVEL)))];

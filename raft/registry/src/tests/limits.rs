@@ -53,7 +53,7 @@ impl Bench {
 }
 
 #[test]
-fn sessions_are_limited_per_user_and_administrators_can_exceed_the_total() {
+fn only_administrators_can_exceed_the_session_limit() {
     let mut bench = bench(Mode::Isolated);
     let create = |user: &str, id: &str| Kind::CreateSession(session_of(user, id));
     bench.done(create("ann", "a"));
@@ -76,7 +76,7 @@ fn sessions_are_limited_per_user_and_administrators_can_exceed_the_total() {
 }
 
 #[test]
-fn the_per_user_share_does_not_apply_to_anonymous_users() {
+fn anonymous_users_are_exempt_from_the_per_user_quota() {
     let mut bench = bench(Mode::Isolated);
     for id in ["a", "b", "c", "d"] {
         bench.done(Kind::CreateSession(session_of("anonymous", id)));

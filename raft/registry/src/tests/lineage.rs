@@ -34,7 +34,7 @@ fn with_ended(count: u64) -> Bench {
 }
 
 #[test]
-fn runs_are_numbered_consecutively_as_their_tables_are_reported() {
+fn lineage_runs_are_numbered_in_reporting_order() {
     let mut bench = with_ended(4);
     bench.done(reads(4, &["before it was on"]));
     switch(&mut bench, true);

@@ -76,7 +76,7 @@ fn waits_for(bench: &Bench, process: &str) -> String {
 }
 
 #[test]
-fn an_unresponsive_stream_keeps_its_checkpoint_lock_and_has_no_open_commit() {
+fn an_unresponsive_streaming_query_keeps_its_checkpoint_lock() {
     let checkpoint = |directory| Lock {
         has_grant: true,
         ..lock(&format!("checkpoint file://{directory}"), true)
@@ -116,7 +116,7 @@ fn locks_conflict_if_they_overlap_and_one_is_exclusive() {
 }
 
 #[test]
-fn locks_are_granted_in_fifo_order_and_stale_reports_are_ignored() {
+fn conflicting_locks_are_granted_in_fifo_order() {
     let mut bench = bench();
     for (process, is_exclusive) in [("a", false), ("b", true), ("c", false)] {
         bench.done(sync(process, 2, [lock("t", is_exclusive)]));
@@ -130,7 +130,7 @@ fn locks_are_granted_in_fifo_order_and_stale_reports_are_ignored() {
 }
 
 #[test]
-fn a_lock_with_a_commit_grant_does_not_time_out() {
+fn a_lock_does_not_expire_once_its_holder_may_commit() {
     let mut bench = bench();
     bench.done(sync("a", 1, [lock("t", true)]));
     bench.done(sync("b", 1, [lock("t", true)]));
@@ -142,7 +142,7 @@ fn a_lock_with_a_commit_grant_does_not_time_out() {
 }
 
 #[test]
-fn an_owner_that_lost_its_lock_gets_no_commit_grant() {
+fn a_writer_may_not_commit_after_losing_its_lock() {
     let mut bench = bench();
     bench.done(sync("a", 2, [lock("t", true)]));
     assert!(
@@ -157,7 +157,7 @@ fn an_owner_that_lost_its_lock_gets_no_commit_grant() {
 }
 
 #[test]
-fn a_finished_or_aborted_change_increments_the_directory_version() {
+fn a_directory_version_increases_when_a_write_finishes_or_aborts() {
     for end in [sync("a", 2, []), free("a", None)] {
         let mut bench = bench();
         bench.done(sync("a", 1, [change(vec!["t/".to_owned()])]));
@@ -169,7 +169,7 @@ fn a_finished_or_aborted_change_increments_the_directory_version() {
 }
 
 #[test]
-fn an_evicted_directory_never_gets_an_earlier_version() {
+fn a_directory_version_never_decreases_after_its_record_is_evicted() {
     let mut bench = bench();
     let directories: Vec<String> = (1..=5_000).map(|n| format!("{n}/")).collect();
     bench.done(sync("a", 1, [change(directories.clone())]));
@@ -188,7 +188,7 @@ fn an_evicted_directory_never_gets_an_earlier_version() {
 }
 
 #[test]
-fn an_object_store_commit_lock_outlives_its_terminated_owner() {
+fn a_lock_outlives_a_holder_that_dies_while_committing_to_an_object_store() {
     let mut bench = bench();
     let locks = [("s3a://b/t/_delta_log/1.json", 60_000), ("s3a://b/u/", 0)].map(
         |(name, late_request_ms)| Lock {
@@ -217,7 +217,7 @@ fn an_object_store_commit_lock_outlives_its_terminated_owner() {
 }
 
 #[test]
-fn an_open_commit_names_its_statement_after_the_statement_has_ended() {
+fn an_incomplete_commit_keeps_its_job_id_after_the_statement_ends() {
     let mut bench = Bench::with_open_session(1);
     let statement = bench.run("write");
     let of_statement = |id, lock| Lock {

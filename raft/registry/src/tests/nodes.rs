@@ -65,7 +65,7 @@ fn new_sessions_are_placed_on_the_least_loaded_available_node() {
 }
 
 #[test]
-fn a_session_created_by_a_submit_is_placed_on_an_available_node() {
+fn an_implicitly_created_session_is_placed_on_an_available_node() {
     let mut bench = spread(&[1, 2]);
     let submit = |id: &str| {
         Kind::Submit(Submit {
@@ -133,7 +133,7 @@ fn sessions_of_a_down_node_spread_evenly_over_the_remaining_nodes() {
 }
 
 #[test]
-fn failover_prefers_nodes_that_can_reach_the_sessions_server() {
+fn failover_prefers_nodes_that_can_reach_the_spark_server() {
     let mut bench = spread(&[1, 2, 3]);
     bench.done(create_anywhere("z-far", "sc://far"));
     assert_eq!(bench.session("z-far").owner_node, 1);
@@ -152,7 +152,7 @@ fn failover_prefers_nodes_that_can_reach_the_sessions_server() {
 }
 
 #[test]
-fn down_and_drain_commands_with_a_stale_boot_id_are_rejected() {
+fn changing_a_node_state_is_rejected_if_the_boot_id_is_stale() {
     let mut bench = spread(&[1, 2]);
     bench.done(register(1, "boot-1b"));
     bench.rejects(down(1, "boot-1"), RejectionCode::StaleBoot);
@@ -173,7 +173,7 @@ fn down_and_drain_commands_with_a_stale_boot_id_are_rejected() {
 }
 
 #[test]
-fn a_rejoining_node_is_up_but_does_not_regain_its_sessions() {
+fn a_node_does_not_regain_its_sessions_after_rejoining() {
     let mut bench = spread(&[1, 2]);
     bench.done(down(1, "boot-1"));
     bench.now = 7_000;
@@ -195,7 +195,7 @@ fn a_rejoining_node_is_up_but_does_not_regain_its_sessions() {
 }
 
 #[test]
-fn sessions_of_down_nodes_move_only_once_a_node_is_up() {
+fn failover_is_deferred_until_a_node_is_up() {
     let mut bench = spread(&[1, 2]);
     bench.done(down(1, "boot-1"));
     bench.done(down(2, "boot-2"));
@@ -269,7 +269,7 @@ fn the_last_node_to_drain_keeps_its_sessions_until_another_is_up() {
 }
 
 #[test]
-fn a_removed_node_loses_its_sessions_and_can_register_again() {
+fn a_node_loses_its_sessions_when_it_is_removed() {
     let mut bench = spread(&[1, 2]);
     assert!(bench.changed(remove(1)));
     assert_eq!(bench.registry.node(NodeId(1)), None);
@@ -290,7 +290,7 @@ fn a_removed_node_loses_its_sessions_and_can_register_again() {
 }
 
 #[test]
-fn the_registry_sets_the_state_and_time_of_each_new_boot() {
+fn a_node_registration_is_timestamped_by_the_registry_clock() {
     let mut bench = spread(&[1, 2]);
     let reported = NodeRecord {
         state: NodeState::Down.into(),
@@ -325,7 +325,7 @@ fn starts(id: u64, boot: &str) -> Kind {
 }
 
 #[test]
-fn a_node_restart_increments_session_epochs_and_stores_a_crash_secret() {
+fn restarting_a_node_increments_the_epochs_of_its_sessions() {
     let mut bench = spread(&[1, 2, 3]);
     let hash = |bench: &Bench| {
         let node = bench.registry.node(NodeId(1)).unwrap();

@@ -20,7 +20,7 @@ pub(super) fn set(kind: ObjectKind, name: &str, owner: &str) -> Kind {
 }
 
 #[test]
-fn removing_a_schema_owner_cascades_to_children_but_not_to_similar_names() {
+fn removing_a_schema_owner_cascades_only_to_objects_in_that_schema() {
     let mut bench = Bench::with_open_session(1);
     for kind in [Schema, Table] {
         for name in ["c.hr.eu", "c.hr.EU", "c.hr.eu.pay"] {
@@ -41,7 +41,7 @@ fn removing_a_schema_owner_cascades_to_children_but_not_to_similar_names() {
 }
 
 #[test]
-fn ownership_limits_reject_new_records_but_allow_owner_changes() {
+fn an_owner_can_be_changed_even_at_the_record_limit() {
     let mut bench = Bench::with_open_session(1);
     let table = |number: u32, owner| set(Table, &format!("c.s.{number:04080}"), owner);
     for number in 0..512 {

@@ -92,7 +92,7 @@ fn copy_version(registry: &Registry) -> Option<i64> {
 }
 
 #[test]
-fn policies_are_created_replaced_and_dropped_by_table_and_name() {
+fn a_policy_is_identified_by_its_table_and_name() {
     let mut bench = with_authorization();
     let ssn = mask("ssn", "ssn");
     assert!(bench.changed(change(Create, &ssn)));
@@ -151,7 +151,7 @@ fn policies_exist_only_while_authorization_is_on() {
 }
 
 #[test]
-fn policies_are_limited_per_table_per_author_and_in_size() {
+fn a_policy_is_rejected_if_it_exceeds_a_limit() {
     let mut bench = with_authorization();
     for number in 0..100 {
         bench.done(change(Create, &filter(&format!("p{number}"))));
@@ -184,7 +184,7 @@ fn policies_are_limited_per_table_per_author_and_in_size() {
 }
 
 #[test]
-fn a_statement_under_a_policy_records_only_time_metrics() {
+fn a_statement_records_only_durations_as_usage_if_a_policy_applies() {
     let report = |policies: &[&str], is_interim| {
         let usage = Usage {
             core_ms: 5,
@@ -219,7 +219,7 @@ fn a_statement_under_a_policy_records_only_time_metrics() {
 }
 
 #[test]
-fn ranger_on_one_node_governs_authorization_for_the_whole_cluster() {
+fn ranger_applies_to_the_whole_cluster_if_one_node_enables_it() {
     let grant = |change: GrantChange, privilege, object| {
         Kind::ChangeGrants(ChangeGrants {
             grants: vec![Grant::parse(privilege, object, "bob", Naming::Sql).unwrap()],
@@ -265,7 +265,7 @@ fn ranger_on_one_node_governs_authorization_for_the_whole_cluster() {
 }
 
 #[test]
-fn a_stale_ranger_poll_or_one_for_another_service_is_ignored() {
+fn a_ranger_update_is_ignored_if_stale_or_for_another_service() {
     let mut bench = with_authorization();
     bench.done(node_with_ranger(8, Some("hive")));
     assert!(!bench.changed(poll("other", 0, Some(9), "")));

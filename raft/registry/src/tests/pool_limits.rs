@@ -40,7 +40,7 @@ impl Bench {
 }
 
 #[test]
-fn max_running_1_runs_one_statement_in_the_cluster() {
+fn a_pool_concurrency_limit_applies_across_all_servers() {
     let mut bench = bench();
     assert_eq!(
         [bench.in_narrow("a"), bench.in_narrow("b")],
@@ -59,7 +59,7 @@ fn max_running_1_runs_one_statement_in_the_cluster() {
 }
 
 #[test]
-fn a_fair_pool_alternates_between_servers_and_a_fifo_pool_starts_the_oldest() {
+fn the_scheduling_mode_decides_which_server_starts_the_next_statement() {
     for (order, expected) in [
         (SchedulingMode::Fair, [4, 2, 5, 3]),
         (SchedulingMode::Fifo, [2, 3, 4, 5]),

@@ -31,7 +31,7 @@ fn seeding_does_not_overwrite_existing_pools() {
 }
 
 #[test]
-fn pools_are_replaced_and_deleted_when_unused() {
+fn a_pool_can_be_deleted_only_when_unused() {
     let mut bench = Bench::with_open_session(1);
     bench.done(put_pool(PoolRecord {
         weight: 7,
@@ -95,7 +95,7 @@ fn a_settings_update_requires_the_current_version() {
 }
 
 #[test]
-fn a_mode_change_closes_the_sessions_of_the_previous_mode() {
+fn existing_sessions_are_closed_when_the_session_mode_changes() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.open("a", "spark-a");
     bench.done(create("b", "spark-b"));
@@ -117,7 +117,7 @@ fn a_mode_change_closes_the_sessions_of_the_previous_mode() {
 }
 
 #[test]
-fn the_clock_is_monotonic_and_replayed_log_entries_are_ignored() {
+fn a_replayed_log_entry_leaves_the_registry_unchanged() {
     let mut bench = Bench::with_open_session(1);
     bench.now = 500;
     bench.run("op-1");

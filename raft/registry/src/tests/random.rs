@@ -351,7 +351,7 @@ proptest! {
     }
 
     #[test]
-    fn equal_logs_give_equal_state_also_through_a_snapshot(steps in moves(120), cut in 0..120_usize) {
+    fn the_same_log_yields_the_same_state_with_or_without_a_snapshot(steps in moves(120), cut in 0..120_usize) {
         let mut run = Run::new();
         let start = run.bench.registry.clone();
         let log = run.play(&steps);

@@ -60,7 +60,7 @@ fn the_owner_can_change_the_replicas_of_a_running_statement() {
 }
 
 #[test]
-fn the_manifest_lists_the_replicas_of_a_sealed_result() {
+fn the_manifest_lists_the_replicas_of_a_completed_result() {
     let mut bench = bench();
     bench.rejects(
         put_result_replicas(1, HASH, &[1]),
@@ -181,7 +181,7 @@ fn under_replicated_results_are_listed_in_pages() {
 
 /// The next owners know which node could not store a result.
 #[test]
-fn a_session_move_records_the_node_that_failed_to_store_a_result() {
+fn moving_a_session_records_which_node_failed_to_store_a_result() {
     let mut bench = bench();
     bench.run("op-2");
     let give = |epoch, to_node, job| {

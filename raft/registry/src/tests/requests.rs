@@ -19,7 +19,7 @@ fn asked(bench: &Bench, request: u128, kind: Kind) -> Command {
 }
 
 #[test]
-fn a_duplicate_request_is_applied_once_and_gets_the_same_response() {
+fn a_duplicate_request_returns_the_original_response() {
     let mut bench = Bench::with_open_session(2);
     let first = asked(&bench, 1, put_pool(pool("p", 1)));
     let answer = bench.apply_command(&first);
@@ -87,7 +87,7 @@ fn a_leader_command_from_another_term_is_rejected() {
 }
 
 #[test]
-fn the_newest_requests_are_kept_and_a_snapshot_holds_them() {
+fn recent_requests_are_still_deduplicated_after_loading_a_snapshot() {
     let mut registry = Registry::default();
     let mut changes = Vec::new();
     let mut apply = |registry: &mut Registry, n: usize| {

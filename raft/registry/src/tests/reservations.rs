@@ -35,7 +35,7 @@ fn submit_all<const N: usize>(bench: &mut Bench, pools: [&str; N]) -> [Statement
 }
 
 #[test]
-fn a_pool_with_a_reservation_starts_at_once_while_others_wait() {
+fn a_statement_skips_the_queue_if_its_pool_has_a_reserved_slot() {
     let mut bench = bench(3);
     assert_eq!(
         submit_all(&mut bench, ["default"; 3]),
@@ -48,7 +48,7 @@ fn a_pool_with_a_reservation_starts_at_once_while_others_wait() {
 }
 
 #[test]
-fn a_slow_cancelled_or_lock_blocked_statement_does_not_use_up_the_reservation() {
+fn a_stalled_statement_does_not_count_against_the_reservation() {
     let wait_for_lock = |bench: &mut Bench| {
         let own = bench.statement(1).operation_id.clone();
         let locks = [(1, String::new()), (2, own)].map(|(id, operation)| Lock {
@@ -71,7 +71,7 @@ fn a_slow_cancelled_or_lock_blocked_statement_does_not_use_up_the_reservation() 
 }
 
 #[test]
-fn long_statements_extend_a_reservation_to_at_most_twice_its_size() {
+fn long_statements_can_at_most_double_a_reservation() {
     let mut bench = bench(4);
     submit_all(
         &mut bench,
@@ -94,7 +94,7 @@ fn a_reservation_never_starves_other_pools() {
 }
 
 #[test]
-fn long_statements_take_neither_the_reservation_of_another_pool_nor_the_last_slot() {
+fn long_statements_cannot_extend_a_reservation_so_far_that_other_pools_starve() {
     let with_two_reservations = || {
         let mut bench = bench(4);
         let pool = PoolRecord {

@@ -111,7 +111,7 @@ fn inline_results_survive_a_restore() {
 }
 
 #[test]
-fn a_restore_reopens_sessions_and_fails_unfinished_statements() {
+fn unfinished_statements_fail_after_a_restore() {
     let old = old();
     let mut new = fresh(Mode::Isolated);
     let restored = restore(&mut new, &old.records(), end(0));
@@ -239,7 +239,7 @@ fn a_restore_replaces_the_shared_session_of_an_empty_cluster() {
 }
 
 #[test]
-fn a_non_empty_registry_rejects_both_the_begin_and_the_end_of_a_restore() {
+fn a_restore_is_rejected_if_the_registry_is_not_empty() {
     let mut bench = fresh(Mode::Isolated);
     bench.done(begin(ID, 1));
     bench.done(part(ID, 0, &old().records()));
@@ -266,7 +266,7 @@ fn a_non_empty_registry_rejects_both_the_begin_and_the_end_of_a_restore() {
 }
 
 #[test]
-fn restore_parts_must_arrive_in_order_and_duplicates_are_ignored() {
+fn backup_chunks_are_accepted_only_in_order() {
     let all = old().records();
     let mut bench = fresh(Mode::Isolated);
     bench.rejects(part(ID, 0, &all), RejectionCode::RestoreSuperseded);

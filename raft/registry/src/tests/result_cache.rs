@@ -57,7 +57,7 @@ fn skip(bench: &mut Bench, job: u64, key: &str, equal_job: u64) {
 }
 
 #[test]
-fn a_cached_result_is_shared_and_retained_while_a_statement_refers_to_it() {
+fn a_cached_result_is_retained_while_a_statement_refers_to_it() {
     let mut bench = bench(2);
     bench.done(Kind::Finish(stores(1, "key")));
     assert_eq!(
@@ -80,7 +80,7 @@ fn a_cached_result_is_shared_and_retained_while_a_statement_refers_to_it() {
 }
 
 #[test]
-fn a_skipped_query_runs_if_no_complete_matching_result_exists() {
+fn a_query_is_executed_if_its_cached_result_turns_out_unusable() {
     for flaw in ["query", "key", "cut", "lost", "unreadable", "expired"] {
         let mut bench = bench_with(&["a", if flaw == "query" { "b" } else { "a" }]);
         let mut finish = stores(1, if flaw == "key" { "other" } else { "key" });
@@ -108,7 +108,7 @@ fn a_skipped_query_runs_if_no_complete_matching_result_exists() {
 }
 
 #[test]
-fn duplicate_queries_wait_without_a_slot_and_one_runs_if_the_first_has_no_result() {
+fn a_duplicate_query_runs_if_the_original_leaves_no_result() {
     for end in [finish(1, 1, Failed), stores(1, "")] {
         let mut bench = bench(4);
         for job in 2..=4 {
@@ -131,7 +131,7 @@ fn duplicate_queries_wait_without_a_slot_and_one_runs_if_the_first_has_no_result
 }
 
 #[test]
-fn a_query_does_not_wait_for_an_oversized_result_or_another_waiting_query() {
+fn a_duplicate_query_does_not_wait_if_the_original_cannot_supply_a_result() {
     let mut bench = bench(4);
     skip(&mut bench, 2, "key", 1);
     skip(&mut bench, 3, "key", 2);
@@ -145,7 +145,7 @@ fn a_query_does_not_wait_for_an_oversized_result_or_another_waiting_query() {
 }
 
 #[test]
-fn a_waiting_duplicate_query_succeeds_on_session_loss_if_its_result_is_cached() {
+fn a_waiting_query_gets_its_cached_result_even_if_its_session_is_lost() {
     let mut bench = bench(3);
     skip(&mut bench, 2, "key", 1);
     bench.done(Kind::Finish(stores(3, "key")));

@@ -38,7 +38,7 @@ fn idle_sessions_expire_unless_busy_or_shared() {
 }
 
 #[test]
-fn statements_expire_by_age_and_count_in_order_of_completion() {
+fn statements_expire_in_order_of_completion() {
     let mut bench = Bench::with_open_session(3);
     bench.run_many(3);
     for (job, at) in [(2, 2_000), (1, 3_000), (3, 4_000)] {
@@ -56,7 +56,7 @@ fn statements_expire_by_age_and_count_in_order_of_completion() {
 }
 
 #[test]
-fn long_statement_texts_evict_only_history_older_than_one_hour() {
+fn long_sql_texts_are_evicted_only_if_older_than_one_hour() {
     const HOUR: u64 = 3_600_000;
     let mut bench = Bench::with_open_session(3);
     for (n, at) in [(1, 10_000), (2, 20_000), (3, 30_000)] {
@@ -81,7 +81,7 @@ fn long_statement_texts_evict_only_history_older_than_one_hour() {
 }
 
 #[test]
-fn retiring_a_statement_deletes_its_operation_id_and_idempotency_key() {
+fn deleting_a_statement_frees_its_operation_id_and_idempotency_key() {
     let mut bench = Bench::with_open_session(2);
     let keyed = Submit {
         idempotency_key: "k".to_owned(),
@@ -107,7 +107,7 @@ fn retiring_a_statement_deletes_its_operation_id_and_idempotency_key() {
 }
 
 #[test]
-fn an_ended_session_is_deleted_after_its_statements_and_its_epoch_is_not_reused() {
+fn an_ended_session_is_deleted_only_after_its_statements() {
     let mut bench = Bench::with_open_session(1);
     bench.run("op-1");
     bench.done(ends(1, StatementState::Succeeded));
@@ -149,7 +149,7 @@ fn call(bench: &mut Bench, operation: &str) -> u64 {
 }
 
 #[test]
-fn an_answered_derived_idempotency_key_is_released_by_its_users_next_write() {
+fn an_acknowledged_write_is_not_deduplicated_after_its_user_writes_again() {
     let answer = |after_job| Kind::NoteAnswer(NoteAnswer { job: 1, after_job });
     let unknown = Kind::Finish(Finish {
         error: Some(error("LIBRA_OUTCOME_UNKNOWN")),
@@ -189,7 +189,7 @@ fn an_answered_derived_idempotency_key_is_released_by_its_users_next_write() {
 }
 
 #[test]
-fn a_derived_idempotency_key_lasts_ten_minutes_unless_nothing_was_written() {
+fn an_implicit_idempotency_key_lasts_ten_minutes_unless_nothing_was_written() {
     for (end, holds) in [
         (ends(1, StatementState::Succeeded), true),
         (fails(1, Written::Unknown), true),

@@ -203,7 +203,7 @@ fn a_lost_server_counts_toward_the_group_maximum_until_it_is_removed() {
 }
 
 #[test]
-fn a_session_is_leaving_until_it_has_moved_or_its_move_has_expired() {
+fn a_session_is_listed_as_leaving_while_its_move_is_pending() {
     let mut bench = with_open_session();
     bench.add_ready_server();
     bench.add_session("b", "bi-1");
@@ -232,7 +232,7 @@ fn drivers_are_spread_over_the_nodes() {
 }
 
 #[test]
-fn a_server_ends_only_without_sessions_statements_and_locks() {
+fn a_server_is_stopped_only_when_no_longer_in_use() {
     let mut bench = with_open_session();
     bench.add_ready_server();
     let write = bench.report("a", false);
@@ -262,7 +262,7 @@ fn a_server_ends_only_without_sessions_statements_and_locks() {
 }
 
 #[test]
-fn queries_of_a_lost_server_are_retried_once_and_one_at_a_time() {
+fn queries_are_retried_one_at_a_time_after_their_server_is_lost() {
     let mut bench = with_open_session();
     bench.add_ready_server();
     bench.add_session("b", "bi-1");
@@ -291,7 +291,7 @@ fn queries_of_a_lost_server_are_retried_once_and_one_at_a_time() {
 }
 
 #[test]
-fn a_query_lost_on_the_previous_server_is_retried_unless_its_session_changed() {
+fn a_query_lost_after_a_move_is_retried_unless_the_session_state_changed() {
     for has_changed in [false, true] {
         let mut bench = with_open_session();
         bench.add_ready_server();
@@ -308,7 +308,7 @@ fn a_query_lost_on_the_previous_server_is_retried_unless_its_session_changed() {
 }
 
 #[test]
-fn statements_blocked_by_max_running_create_no_demand_for_servers() {
+fn statements_create_no_server_demand_while_their_pool_is_at_its_limit() {
     let mut bench = bench();
     bench.done(put_pool_in("reports", 1, "bi"));
     let jobs = [("a", "bi-1"), ("b", "bi-2")].map(|(session, server)| {
@@ -325,7 +325,7 @@ fn statements_blocked_by_max_running_create_no_demand_for_servers() {
 }
 
 #[test]
-fn after_three_failed_starts_waiting_statements_get_sparks_reason() {
+fn queued_statements_get_the_spark_error_after_three_failed_server_launches() {
     let mut bench = bench();
     bench.done(Kind::CreateSession(in_bi("a", SUSPENDED)));
     let job = bench.report("a", false);
@@ -377,7 +377,7 @@ fn a_session_stays_in_the_group_of_its_first_pool() {
 }
 
 #[test]
-fn moving_a_pool_to_another_group_fails_one_statement_of_a_user_with_state() {
+fn a_user_with_session_state_gets_one_error_after_the_pool_changes_groups() {
     let mut bench = bench_in(Mode::Shared);
     bench.open("default", "spark");
     bench.done(Kind::Submit(Submit {
@@ -395,7 +395,7 @@ fn moving_a_pool_to_another_group_fails_one_statement_of_a_user_with_state() {
 }
 
 #[test]
-fn a_suspended_client_session_survives_16_idle_hours_and_releases_uploads_once() {
+fn a_suspended_client_session_survives_16_idle_hours() {
     let mut bench = bench_in(Mode::Shared);
     bench.add_ready_server();
     let call = || {
@@ -437,7 +437,7 @@ fn a_suspended_client_session_survives_16_idle_hours_and_releases_uploads_once()
 }
 
 #[test]
-fn an_upgrade_outdates_servers_only_when_all_nodes_have_the_new_plug_in() {
+fn servers_become_outdated_only_after_all_nodes_have_the_new_plugin() {
     let mut bench = bench();
     bench.add_ready_server();
     for proposer_node in [1, 2] {
@@ -460,7 +460,7 @@ fn an_upgrade_outdates_servers_only_when_all_nodes_have_the_new_plug_in() {
 }
 
 #[test]
-fn age_changed_settings_or_a_stuck_orphaned_operation_outdate_a_server() {
+fn an_outdated_server_reports_why_it_needs_replacement() {
     let mut bench = with_open_session();
     let job = bench.report("a", true);
     bench.done(ends_unknown(job));
@@ -482,7 +482,7 @@ fn age_changed_settings_or_a_stuck_orphaned_operation_outdate_a_server() {
 }
 
 #[test]
-fn an_exclusive_group_refuses_sessions_beyond_max() {
+fn an_exclusive_group_rejects_sessions_at_its_server_limit() {
     let mut bench = bench();
     bench.done(put_group("etl", 1, Sharing::ServerPerSession));
     let create = |id: &str| {
@@ -519,7 +519,7 @@ fn the_history_of_a_group_stays_small() {
 }
 
 #[test]
-fn reusing_a_closed_suspended_session_reports_a_session_reset() {
+fn a_session_reports_a_reset_if_it_was_closed_while_suspended() {
     let mut bench = with_open_session();
     bench.done(Kind::Submit(Submit {
         changes_session: true,
@@ -596,7 +596,7 @@ fn autoscaling_cannot_undrain_a_server_that_an_operator_drained() {
 }
 
 #[test]
-fn only_a_forced_replacement_cancels_a_stream() {
+fn replacing_a_server_cancels_a_streaming_query_only_if_forced() {
     for force in [false, true] {
         let mut bench = with_open_session();
         bench.done(Kind::Submit(Submit {

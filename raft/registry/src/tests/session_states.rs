@@ -81,7 +81,7 @@ fn is_too_large(bench: &Bench, id: &str) -> bool {
 }
 
 #[test]
-fn changes_of_the_state_are_merged_in_any_order() {
+fn session_state_updates_are_merged_even_if_out_of_order() {
     let mut bench = bench();
     assert!(bench.changed(note(change(0, &[], &[1, 2]))));
     assert!(bench.changed(note(change(2, &[2], &[3]))));
@@ -139,7 +139,7 @@ fn clone_for(user: &str, id: &str) -> Kind {
 }
 
 #[test]
-fn session_states_share_a_total_size_limit() {
+fn the_total_size_of_all_session_state_is_limited() {
     let mut bench = bench();
     let settings = bench.registry.records.settings.as_mut();
     settings.unwrap().max_sessions = 100;
@@ -162,7 +162,7 @@ fn session_states_share_a_total_size_limit() {
 }
 
 #[test]
-fn a_server_loss_keeps_session_state_retries_reads_and_fails_writes() {
+fn a_session_keeps_its_state_after_its_server_is_lost() {
     let mut bench = bench();
     bench.done(note(change(0, &[], &[1])));
     bench.done(query("read"));
@@ -194,7 +194,7 @@ fn a_server_loss_keeps_session_state_retries_reads_and_fails_writes() {
 }
 
 #[test]
-fn a_partial_state_loss_fails_one_statement_of_each_user() {
+fn each_user_gets_one_error_after_session_state_is_partly_lost() {
     let mut bench = bench();
     let of = |user: &str, operation| {
         Kind::Submit(Submit {
@@ -275,7 +275,7 @@ fn a_running_write_finishes_on_the_drained_server_after_its_session_moves() {
 }
 
 #[test]
-fn a_read_rejected_by_a_drained_server_does_not_use_up_its_retry() {
+fn a_query_keeps_its_retry_if_a_drained_server_rejects_it() {
     let mut bench = bench();
     bench.done(query("not received"));
     bench.done(drain(&[]));
@@ -305,7 +305,7 @@ fn a_statement_on_the_previous_server_survives_a_reset_of_the_new_server() {
 }
 
 #[test]
-fn reads_of_a_lost_server_are_retried_once_and_one_at_a_time() {
+fn read_only_statements_are_retried_serially_after_their_server_is_lost() {
     let mut bench = bench();
     bench.done(query("first"));
     bench.done(query("second"));

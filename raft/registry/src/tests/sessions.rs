@@ -18,7 +18,7 @@ fn shared_mode_allows_only_the_default_session() {
 }
 
 #[test]
-fn creating_a_session_is_idempotent_validated_and_limited() {
+fn a_session_is_created_only_if_new_and_within_the_limit() {
     let mut bench = Bench::new(Mode::Isolated, 2);
     bench.done(create("a", "spark-a"));
     assert_eq!(bench.changes, [Change::Session(sid("a"))]);
@@ -107,7 +107,7 @@ fn a_closed_session_reopens_in_the_next_epoch() {
 }
 
 #[test]
-fn opening_requires_the_current_epoch_and_spark_session_id() {
+fn opening_a_session_requires_the_current_epoch_and_spark_session_id() {
     let mut bench = Bench::new(Mode::Isolated, 2);
     bench.rejects(open("a", 1, "spark-a"), RejectionCode::UnknownSession);
     bench.done(create("a", "spark-a"));
@@ -275,7 +275,7 @@ fn only_the_newest_hundred_resets_are_kept() {
 }
 
 #[test]
-fn a_reset_of_a_closing_session_closes_it() {
+fn a_session_finishes_closing_if_it_is_reset() {
     let mut bench = Bench::with_open_session(2);
     let running = bench.run("op-1").job;
     bench.done(close("a"));
@@ -287,7 +287,7 @@ fn a_reset_of_a_closing_session_closes_it() {
 }
 
 #[test]
-fn a_failed_session_fails_its_statements_and_holds_slots_until_they_stop() {
+fn a_failed_session_holds_its_slots_until_its_operations_stop() {
     let mut bench = Bench::with_open_session(1);
     let running = bench.run("op-1").job;
     let queued = bench.run("op-2").job;
@@ -336,7 +336,7 @@ fn a_session_that_fails_before_opening_leaves_no_orphaned_operations() {
 }
 
 #[test]
-fn orphaned_operations_survive_a_reopen_and_reset_of_their_session() {
+fn orphaned_operations_are_kept_when_their_session_reopens() {
     let mut bench = Bench::with_open_session(2);
     bench.run("op-1");
     bench.done(fail("a", 1, "X"));

@@ -52,7 +52,7 @@ fn refused() -> (StatementState, String) {
 }
 
 #[test]
-fn losing_session_state_fails_one_statement_of_each_earlier_user() {
+fn each_existing_user_gets_one_error_after_session_state_is_lost() {
     let mut bench = shared();
     bench.done(uses("ana", "default", "1"));
     bench.done(Kind::Submit(of("ben", "default", "2")));
@@ -95,7 +95,7 @@ fn a_stateless_session_accepts_statements_after_a_spark_restart() {
 }
 
 #[test]
-fn the_first_statement_after_a_close_fails_unless_the_user_closed_the_session() {
+fn a_reopened_session_fails_its_first_statement_unless_its_user_closed_it() {
     for (by_its_user, expected) in [
         (false, StatementState::Failed),
         (true, StatementState::Queued),

@@ -72,7 +72,7 @@ fn broken_snapshots_are_refused() {
 }
 
 #[test]
-fn contradictions_in_snapshots_are_refused() {
+fn a_snapshot_is_rejected_if_its_records_are_inconsistent() {
     let whole = busy().records();
     let without = |unwanted: fn(&Entity) -> bool| {
         let kept = whole
@@ -116,7 +116,7 @@ fn contradictions_in_snapshots_are_refused() {
 }
 
 #[test]
-fn explicit_settings_survive_other_updates_and_a_snapshot() {
+fn explicit_settings_are_kept_when_other_settings_change() {
     let setting = ChosenSetting {
         value: "2MiB".to_owned(),
         from_file: true,

@@ -79,7 +79,7 @@ fn a_statement_is_stopped_when_it_has_read_too_much() {
 }
 
 #[test]
-fn streaming_queries_are_exempt_from_run_time_and_read_limits() {
+fn streaming_queries_are_exempt_from_statement_limits() {
     let mut bench = Bench::with_open_session(1);
     bench.done(limited(1, 1));
     let stream = Submit {

@@ -9,7 +9,7 @@ use super::bench::*;
 use StatementState::{Cancelled, Failed, Queued, Running, Succeeded};
 
 #[test]
-fn a_start_command_never_exceeds_the_free_slots() {
+fn queued_statements_start_only_while_slots_are_free() {
     let mut bench = Bench::new(Mode::Isolated, 2);
     bench.done(create("a", "spark-a"));
     bench.run_many(4);
@@ -40,7 +40,7 @@ fn a_start_command_never_exceeds_the_free_slots() {
 }
 
 #[test]
-fn a_start_command_respects_pool_limits_and_a_lowered_slot_count() {
+fn queued_statements_start_only_within_the_current_concurrency_limits() {
     let mut bench = Bench::new(Mode::Isolated, 3);
     bench.done(create("a", "spark-a"));
     for n in 1..=3 {
@@ -56,7 +56,7 @@ fn a_start_command_respects_pool_limits_and_a_lowered_slot_count() {
 }
 
 #[test]
-fn a_cancel_ends_a_queued_statement_and_flags_a_running_one() {
+fn a_cancel_ends_a_statement_immediately_only_if_it_is_queued() {
     let mut bench = Bench::with_open_session(1);
     bench.run_many(2);
     bench.rejects(cancel(9), RejectionCode::UnknownJob);
@@ -86,7 +86,7 @@ fn a_cancel_ends_a_queued_statement_and_flags_a_running_one() {
 }
 
 #[test]
-fn a_timeout_is_measured_from_acceptance_on_the_registry_clock() {
+fn a_timeout_starts_when_the_registry_accepts_the_statement() {
     let mut bench = Bench::with_open_session(1);
     let timed = |op: &str| {
         Kind::Submit(Submit {
@@ -122,7 +122,7 @@ fn a_timeout_is_measured_from_acceptance_on_the_registry_clock() {
 
 /// (cancelled, timed out, state that the owner reports, resulting state, error class)
 #[test]
-fn cancel_and_timeout_decide_the_final_state() {
+fn the_final_state_reflects_an_earlier_cancellation_or_timeout() {
     let cases: [(bool, bool, StatementState, StatementState, &str); 9] = [
         (false, false, Succeeded, Succeeded, ""),
         (true, true, Succeeded, Succeeded, ""),
@@ -167,7 +167,7 @@ fn cancel_and_timeout_decide_the_final_state() {
 }
 
 #[test]
-fn a_statement_finishes_only_once_and_only_in_the_current_epoch() {
+fn a_statement_cannot_finish_twice_or_in_a_stale_epoch() {
     let mut bench = Bench::with_open_session(1);
     bench.run_many(2);
     bench.rejects(ends(9, Succeeded), RejectionCode::UnknownJob);

@@ -156,7 +156,7 @@ fn submit_making(session: &str, operation: &str, spark: &str) -> Kind {
 }
 
 #[test]
-fn a_submit_creates_its_missing_session_atomically() {
+fn submitting_a_statement_atomically_creates_its_session_if_missing() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.rejects(submit("a", "op-1"), RejectionCode::UnknownSession);
     let statement = bench
@@ -210,7 +210,7 @@ fn a_trace_context_longer_than_the_w3c_limits_is_dropped() {
 }
 
 #[test]
-fn a_submit_reopens_a_closed_or_failed_session_but_not_a_closing_one() {
+fn a_new_statement_reopens_its_session_only_if_the_session_has_ended() {
     let mut bench = Bench::with_open_session(1);
     bench.done(close("a"));
     bench.rejects(

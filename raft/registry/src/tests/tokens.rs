@@ -59,7 +59,7 @@ fn a_revoked_token_stays_revoked() {
 
 /// Each saw the other one's valid token before the request.
 #[test]
-fn two_administrators_cannot_revoke_each_others_tokens() {
+fn concurrent_revocations_cannot_remove_the_last_admin_token() {
     let mut bench = bench();
     for (id, expires_at_ms) in [("a", 0), ("b", 0), ("old", bench.now + 1)] {
         bench.done(put(token(id, "admin", expires_at_ms), false));
@@ -94,7 +94,7 @@ fn the_first_admin_token_can_be_bootstrapped_only_once() {
 
 /// Each login creates a token, so those are forgotten sooner.
 #[test]
-fn expired_tokens_are_deleted_after_90_days_and_login_tokens_sooner() {
+fn an_expired_token_is_deleted_after_its_retention_period() {
     for (is_login, days, is_kept) in [(false, 90, true), (false, 92, false), (true, 3, false)] {
         let mut bench = bench();
         let expiring = TokenRecord {
@@ -112,7 +112,7 @@ fn expired_tokens_are_deleted_after_90_days_and_login_tokens_sooner() {
 
 /// Another user may have created the session between the check and the commit.
 #[test]
-fn an_owner_restricted_submit_is_rejected_in_another_users_session() {
+fn a_statement_is_rejected_if_its_session_has_an_unexpected_owner() {
     let mut bench = bench();
     bench.done(create("a", "spark-a"));
     let owner = bench.session("a").user.clone();

@@ -23,7 +23,7 @@ fn record(jobs: &[u64], core_ms: u64) -> Kind {
 }
 
 #[test]
-fn usage_is_recorded_once_and_only_after_the_end() {
+fn usage_is_recorded_only_once_after_a_statement_ends() {
     let mut bench = Bench::with_open_session(2);
     bench.run_many(2);
     bench.done(ends(1, StatementState::Cancelled));
@@ -45,7 +45,7 @@ fn usage_is_recorded_once_and_only_after_the_end() {
 }
 
 #[test]
-fn a_running_stream_records_a_usage_total_per_day() {
+fn a_streaming_query_records_its_usage_daily() {
     let interim = |core_ms| {
         let statements = vec![StatementUsage {
             job: 1,

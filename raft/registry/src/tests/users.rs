@@ -89,7 +89,7 @@ fn a_restore_merges_users_and_groups() {
 }
 
 #[test]
-fn disabling_a_user_cancels_their_work_and_rejects_new_requests() {
+fn disabling_a_user_cancels_their_work() {
     let mut bench = Bench::with_open_session(1);
     let (running, queued) = (bench.run("op-1").job, bench.run("op-2").job);
     assert!(bench.changed(disable("alice", true)));

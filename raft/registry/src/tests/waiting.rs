@@ -112,7 +112,7 @@ fn users_and_their_sessions_take_turns_in_a_fair_pool() {
 }
 
 #[test]
-fn wait_reasons_for_1000_of_10000_statements_take_under_500_ms() {
+fn computing_wait_reasons_takes_under_500_ms_for_a_long_queue() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.change_settings(|it| (it.max_queued, it.queued_bytes) = (20_000, 1 << 20));
     bench.done(create("a", "spark-a"));

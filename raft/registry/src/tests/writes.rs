@@ -118,7 +118,7 @@ fn termination() -> Kind {
 }
 
 #[test]
-fn attack_1_a_commit_grant_stays_recorded_after_its_lock_is_released() {
+fn attack_1_permission_to_commit_stays_recorded_after_the_lock_is_released() {
     let mut bench = guarded(Some(""));
     assert!(bench.asks(&attempt("spark-a"), Some("a later receipt")));
     bench.done(termination());
@@ -129,7 +129,7 @@ fn attack_1_a_commit_grant_stays_recorded_after_its_lock_is_released() {
 }
 
 #[test]
-fn attacks_2_to_4_only_the_current_attempt_gets_a_commit_grant() {
+fn attacks_2_to_4_only_the_current_attempt_may_commit() {
     let mut bench = guarded(None);
     assert!(
         !bench.asks("spark-a/op/mallory", None),
@@ -154,7 +154,7 @@ fn attacks_2_to_4_only_the_current_attempt_gets_a_commit_grant() {
 }
 
 #[test]
-fn attack_5_a_missing_grant_rules_out_a_commit_only_for_a_guarded_write() {
+fn attack_5_a_lost_write_has_an_unknown_outcome_unless_its_commit_is_fenced() {
     let mut bench = running();
     bench.loses_server();
     assert_eq!(bench.failure(), UNKNOWN);
@@ -240,7 +240,7 @@ fn attack_10_a_lost_write_gets_no_third_attempt() {
 }
 
 #[test]
-fn attack_12_each_commit_attempt_needs_its_own_grant() {
+fn attack_12_each_attempt_needs_its_own_permission_to_commit() {
     let mut bench = guarded(Some("version 1"));
     assert!(bench.asks(&attempt("spark-a"), Some("version 2")));
     bench.loses_server();
@@ -256,7 +256,7 @@ fn attack_12_each_commit_attempt_needs_its_own_grant() {
 }
 
 #[test]
-fn attack_18_a_removed_server_keeps_its_lock_without_confirmed_termination() {
+fn attack_18_a_removed_server_keeps_its_lock_if_its_termination_is_unconfirmed() {
     let bench = guarded(Some(""));
     let owner = LockOwner {
         server_id: "removed".to_owned(),
@@ -266,7 +266,7 @@ fn attack_18_a_removed_server_keeps_its_lock_without_confirmed_termination() {
 }
 
 #[test]
-fn attack_19_a_terminated_servers_lock_is_held_until_the_write_is_resolved() {
+fn attack_19_a_terminated_server_keeps_its_lock_until_the_write_is_resolved() {
     let mut bench = guarded(Some("r"));
     bench.done(termination());
     bench.loses_server();

@@ -15,7 +15,7 @@ fn insert(operation: &str) -> Kind {
 }
 
 #[test]
-fn a_started_write_reports_written_no_only_if_its_owner_confirms_it() {
+fn a_started_write_is_reported_as_unwritten_only_if_its_node_confirms_that() {
     for (end, expected) in [
         (ends(1, Succeeded), Written::Yes),
         (ends(1, Cancelled), Written::No),
@@ -33,7 +33,7 @@ fn a_started_write_reports_written_no_only_if_its_owner_confirms_it() {
 }
 
 #[test]
-fn written_is_no_for_an_unstarted_write_and_unset_for_a_query() {
+fn a_write_is_reported_as_unwritten_if_it_never_started() {
     for end in [cancel(2), reset("a", 1, "spark-a", "spark-b")] {
         let mut bench = Bench::with_open_session(1);
         bench.run("op-1");

@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_power_cut_leaves_the_first_batches() {
+    fn a_power_cut_can_keep_a_prefix_of_the_unsynced_writes() {
         let backend = MemoryBackend::default();
         for key in ["a", "b", "c"] {
             put(&backend, key);

@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_mount_points_of_loop_devices_are_recognized_as_such() {
+    fn a_path_is_on_a_loop_device_only_if_it_is_the_mount_point() {
         let table = "36 25 7:0 / /tmp/x/1 rw,relatime shared:1 - ext4 /dev/loop0 rw\n\
                      21 1 254:1 / / rw,relatime - ext4 /dev/vda1 rw\n";
         assert!(on_loop_device(table, "/tmp/x/1"));

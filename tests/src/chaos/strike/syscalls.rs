@@ -81,7 +81,7 @@ mod tests {
     use super::is_held;
 
     #[test]
-    fn a_traced_or_zombie_process_counts_as_held() {
+    fn a_process_is_considered_held_if_it_is_traced_or_a_zombie() {
         for (state, tracer, held) in [
             ("S (sleeping)", "0", false),
             ("t (tracing stop)", "7", true),

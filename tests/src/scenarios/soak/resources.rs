@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leak_or_a_replaced_process_fails_and_a_warm_up_does_not() {
+    fn resource_growth_is_a_violation_only_after_the_warm_up() {
         assert_eq!(verdict(|minute| minute.min(30.0), &[7]), Verdict::Pass);
         assert_eq!(
             verdict(|minute| 100.0 + minute / 5.0, &[7]),

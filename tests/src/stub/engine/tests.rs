@@ -79,7 +79,7 @@ fn each_retry_extends_the_retention_of_a_released_operation_id() {
 }
 
 #[test]
-fn the_ledger_records_the_exact_end_time_despite_a_late_read() {
+fn the_recorded_end_time_is_exact_even_if_the_result_is_read_late() {
     let mut engine = engine(|_| {});
     let sql = "/* stub: rows=30 batch_rows=10 delay_ms=100 batch_delay_ms=50 */ SELECT 1";
     let attached = engine.execute(1_000, request(OPERATION, sql)).unwrap();
@@ -120,7 +120,7 @@ const WRITING: &str =
     "/* stub: writes=5 plan_ms=10 delay_ms=100 answer_ms=10 batch_delay_ms=30 */ INSERT INTO t";
 
 #[test]
-fn a_command_whose_jobs_are_cancelled_fails_or_succeeds_as_a_whole() {
+fn a_command_stays_atomic_if_its_jobs_are_cancelled() {
     let cancelled = Some("SPARK_JOB_CANCELLED");
     // Time of the cancel, time of the end, error class, and whether rows were written.
     for (at, ends, class, writes) in [

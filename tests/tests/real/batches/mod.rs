@@ -214,8 +214,7 @@ async fn run_python_programs(cluster: &Cluster, reader: &SparkServer) -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_programs_run_once_despite_a_lost_response_and_driver_and_leader_kills() -> Result<()>
-{
+async fn real_a_batch_runs_once_despite_process_and_network_failures() -> Result<()> {
     let program = Program::compile()?;
     let spark = Standalone::start(8, 8).await?;
     let (proxy, address) = Balancer::start(vec![spark.submission_port()]).await?;

@@ -45,7 +45,7 @@ async fn start_waiter(api: &Api, file: &str) -> Result<(Batch, [u32; 3])> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_programs_run_once_on_yarn_and_leave_no_container() -> Result<()> {
+async fn long_real_a_batch_runs_exactly_once_on_yarn() -> Result<()> {
     let yarn = Yarn::start().await?;
     let cluster = yarn.configure_cluster(Cluster::on(NOWHERE));
     let mut cluster = cluster.start().await?;

@@ -9,7 +9,7 @@ use super::{browse, browse_with_one_slot, node_urls};
 use crate::privileges::with_local_drivers;
 
 #[tokio::test]
-async fn long_real_statements_are_found_by_text_and_the_url_has_the_filters() -> Result<()> {
+async fn long_real_a_statement_search_is_preserved_in_the_url() -> Result<()> {
     browse_with_one_slot("console", "search_in_the_text_stays_in_the_url").await
 }
 
@@ -36,12 +36,12 @@ async fn long_real_a_statement_shows_its_times_and_profile() -> Result<()> {
 }
 
 #[tokio::test]
-async fn real_live_progress_updates_preserve_typed_text() -> Result<()> {
+async fn real_typed_text_is_preserved_when_progress_is_updated() -> Result<()> {
     browse_with_one_slot("console", "progress_is_live").await
 }
 
 #[tokio::test]
-async fn long_real_pools_and_tokens_are_made_on_their_pages() -> Result<()> {
+async fn long_real_the_console_can_create_pools_and_tokens() -> Result<()> {
     browse_with_one_slot("console", "pools_and_tokens_are_made_on_their_pages").await
 }
 
@@ -51,12 +51,12 @@ async fn long_real_lists_stay_short_with_many_long_statements() -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_real_the_theme_follows_the_system_and_the_button() -> Result<()> {
+async fn long_real_the_system_theme_applies_until_the_user_overrides_it() -> Result<()> {
     browse_with_one_slot("console", "the_theme_follows_the_system_and_the_button").await
 }
 
 #[tokio::test]
-async fn long_real_the_console_shows_and_cancels_submitted_batches() -> Result<()> {
+async fn long_real_a_batch_can_be_cancelled_in_the_console() -> Result<()> {
     const FAILING: &str =
         "import sys, traceback\ntry: 1 / 0\nexcept Exception: traceback.print_exc()\nsys.exit(7)";
     const SLEEPING: &str = "import time\nprint('at work', flush=True)\ntime.sleep(300)";

@@ -459,7 +459,7 @@ def keyboard_alone(editor, tour):
     go_to(page.get_by_label("Search the catalog"))
     keys.type("large_ord")
     expect(page.locator("#catalog-status")).to_contain_text("Searched")
-    press("Tab", "End", "ArrowPrivilege")
+    press("Tab", "End", "ArrowRight")
     expect(editor.node("amount")).to_be_visible()
     press("ArrowDown", "ArrowLeft", "Enter")
     keys.type(" WHERE id < :n ORDER BY id")

@@ -12,7 +12,7 @@ use super::{browse, browse_with_one_slot, browse_within, node_urls};
 const ALL_FEATURES_TIMEOUT: Duration = Duration::from_secs(600);
 
 #[tokio::test]
-async fn real_sql_runs_in_the_browser_and_is_downloaded_without_running_again() -> Result<()> {
+async fn real_downloading_a_result_does_not_rerun_its_query() -> Result<()> {
     browse_with_one_slot("editor", "sql_runs_and_is_downloaded_without_running_again").await
 }
 
@@ -22,7 +22,7 @@ async fn real_autocompletion_works_while_all_slots_are_busy() -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_real_editor_features_work_and_are_accessible_in_both_themes() -> Result<()> {
+async fn long_real_the_editor_is_accessible_in_both_themes() -> Result<()> {
     let spark = SharedSpark::find()?;
     let node = Libra::on(&spark.address).start().await?;
     let given = json!({ "nodes": [node.api.base()] });
@@ -30,7 +30,7 @@ async fn long_real_editor_features_work_and_are_accessible_in_both_themes() -> R
 }
 
 #[tokio::test]
-async fn real_editor_tabs_belong_to_one_user_and_logout_deletes_them() -> Result<()> {
+async fn real_editor_tabs_are_private_to_their_user() -> Result<()> {
     let spark = SharedSpark::find()?;
     let node = Libra::on(&spark.address).with_logins().start().await?;
     let (ann, bob) = tokio::try_join!(
@@ -42,7 +42,7 @@ async fn real_editor_tabs_belong_to_one_user_and_logout_deletes_them() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_a_page_moves_to_another_node_when_its_own_dies() -> Result<()> {
+async fn real_the_editor_fails_over_when_its_node_dies() -> Result<()> {
     let spark = SharedSpark::find()?;
     let cluster = Cluster::on(&spark.address).start().await?;
     let node = cluster.node(1)?;

@@ -25,7 +25,7 @@ const USERS: [(&str, &str, u64); 5] = [
 ];
 
 #[tokio::test]
-async fn long_real_all_pages_are_accessible_and_show_the_state_of_the_cluster() -> Result<()> {
+async fn long_real_every_console_page_passes_the_accessibility_checks() -> Result<()> {
     let spark = SparkServer::builder()
         .cores(4)
         .with_plugin()

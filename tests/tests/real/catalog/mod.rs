@@ -25,8 +25,7 @@ const LAUNCH_LIMIT: Duration = Duration::from_secs(300);
 const CASES: &str = "real/catalog/tables.py";
 
 #[tokio::test]
-async fn long_real_servers_share_tables_without_row_loss_and_survive_a_metastore_outage()
--> Result<()> {
+async fn long_real_no_row_is_lost_when_two_servers_write_to_one_table() -> Result<()> {
     let (classes, mut metastore) = (compile_file_system()?, Metastore::start().await?);
     let start = || server(&metastore, &classes).start();
     let (one, other) = tokio::try_join!(start(), start())?;
@@ -54,7 +53,7 @@ async fn long_real_servers_share_tables_without_row_loss_and_survive_a_metastore
 
 /// Shows that the cases of one writer expect what plain Spark does.
 #[tokio::test]
-async fn long_real_plain_spark_writes_the_same_rows_and_directories() -> Result<()> {
+async fn long_real_the_expected_write_results_also_hold_on_plain_spark() -> Result<()> {
     let (classes, metastore) = (compile_file_system()?, Metastore::start().await?);
     let spark = server(&metastore, &classes)
         .without_plugin()

@@ -64,7 +64,7 @@ async fn real_jdbc_and_adbc_get_rows_and_errors() -> Result<()> {
 }
 
 #[tokio::test]
-async fn real_the_history_has_each_action_and_write_of_pyspark() -> Result<()> {
+async fn real_pyspark_actions_are_recorded_in_the_history() -> Result<()> {
     let (_, libra) = coordinator().await?;
     run_users("real/connect/history.py", &libra, &[]).await
 }

@@ -122,8 +122,7 @@ async fn check_advertised_locations(node: &Libra) -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_real_a_flight_result_is_read_elsewhere_when_its_coordinator_is_killed() -> Result<()>
-{
+async fn long_real_a_flight_download_fails_over_when_its_coordinator_is_killed() -> Result<()> {
     let spark = SharedSpark::find()?;
     let builder = Cluster::on(&spark.address);
     let mut cluster = builder

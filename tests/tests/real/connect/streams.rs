@@ -4,8 +4,7 @@ use anyhow::Result;
 use libra_tests::harness::{Libra, SharedSpark, run_users};
 
 #[tokio::test]
-async fn long_real_streaming_queries_call_python_and_are_listed_until_they_are_cancelled()
--> Result<()> {
+async fn long_real_a_streaming_query_is_listed_until_it_is_cancelled() -> Result<()> {
     let libra = Libra::on(&SharedSpark::find()?.address)
         .set("libra.scheduler.slots", 1)
         .set("libra.limits.streaming-queries", 6);

@@ -17,7 +17,7 @@ async fn check_cancelled(notebook: &mut Notebook) -> Result<()> {
 }
 
 #[tokio::test]
-async fn real_a_query_waits_for_its_slot_and_can_be_cancelled() -> Result<()> {
+async fn real_a_query_can_be_cancelled_while_it_waits_for_a_slot() -> Result<()> {
     let spark = SharedSpark::find()?;
     let libra = Libra::on(&spark.address)
         .set("libra.scheduler.slots", 1)

@@ -112,7 +112,7 @@ async fn answer(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_gets_its_pod_and_its_settings_without_spark_submit() -> Result<()> {
+async fn a_server_pod_is_created_without_spark_submit() -> Result<()> {
     let home = tempfile::tempdir()?;
     let directory = home.path().join("conf");
     fs::create_dir(&directory)?;

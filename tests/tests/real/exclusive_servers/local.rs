@@ -50,8 +50,7 @@ async fn start(orphan_timeout_minutes: f64) -> Result<Libra> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_a_local_driver_survives_a_coordinator_restart_and_ends_with_its_session() -> Result<()>
-{
+async fn real_a_local_driver_survives_a_coordinator_restart() -> Result<()> {
     let mut libra = start(1.0).await?;
     let conf = json!({"spark.pyspark.python": "/opt/python"});
     let ann = json!({"sessionId": "ann", "conf": conf});

@@ -10,8 +10,7 @@ use crate::common::{TIME_LIMIT, close_session, create_session};
 const FALLBACK: &str = "so the server is launched with spark-submit";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_a_launch_waits_for_capacity_and_reports_why_spark_rejects_settings() -> Result<()>
-{
+async fn long_real_a_failed_launch_reports_why_spark_rejected_its_settings() -> Result<()> {
     let spark = Standalone::start(4, 4).await?;
     let log = wait_and_fail(&spark).await?;
     ensure!(!log.contains(FALLBACK), "{log}");

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::common::{TIME_LIMIT, close_session, create_session, run_in};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_a_server_runs_on_yarn_and_leaves_no_container() -> Result<()> {
+async fn long_real_a_stopped_server_leaves_no_yarn_container() -> Result<()> {
     let yarn = Yarn::start().await?;
     let cluster = yarn.configure_cluster(Cluster::on(NOWHERE).isolated(5));
     let cluster = cluster.set("spark.launch.master", "yarn").start().await?;

@@ -68,7 +68,7 @@ async fn real_each_session_has_its_own_views_and_settings() -> Result<()> {
 }
 
 #[tokio::test]
-async fn real_a_session_with_an_invalid_setting_fails_and_names_it() -> Result<()> {
+async fn real_a_failed_session_reports_its_invalid_setting() -> Result<()> {
     let libra = isolated()?.start().await?;
     let api = &libra.api;
     // Only Spark can check the value, so the session is created, and then fails with the reason.

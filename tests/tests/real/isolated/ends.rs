@@ -10,7 +10,7 @@ use super::{isolated, logged, logged_once, until_state};
 use crate::common::{TIME_LIMIT, close_session, create_session, finish, result, run_in};
 
 #[tokio::test]
-async fn real_a_closed_session_keeps_its_results_and_can_be_reopened() -> Result<()> {
+async fn real_results_stay_readable_after_their_session_is_closed() -> Result<()> {
     let spark = SharedSpark::find()?;
     let libra = isolated()?.start().await?;
     let api = &libra.api;
@@ -59,7 +59,7 @@ async fn real_a_closed_session_keeps_its_results_and_can_be_reopened() -> Result
 }
 
 #[tokio::test]
-async fn real_idle_sessions_expire_and_busy_sessions_do_not() -> Result<()> {
+async fn real_a_session_expires_only_if_it_is_idle() -> Result<()> {
     // Three seconds.
     let libra = isolated()?
         .set("libra.session.timeout-minutes", "0.05")

@@ -7,7 +7,7 @@ use super::{MODE, isolated, logged_once, until_state};
 use crate::common::{result, run, run_in, try_run};
 
 #[tokio::test]
-async fn real_switching_the_session_mode_closes_old_sessions_and_keeps_results() -> Result<()> {
+async fn real_switching_the_session_mode_closes_existing_sessions() -> Result<()> {
     let mut libra = isolated()?.prepare()?;
     libra.set_env(MODE, Some("SHARED"));
     libra.start().await?;

@@ -61,7 +61,7 @@ async fn run(variable: &'static str, function: &str, user: &str, protection: &st
 }
 
 #[tokio::test]
-async fn long_beeline_and_jdbc_log_in_with_each_transport_and_protection() -> Result<()> {
+async fn long_java_clients_authenticate_at_every_sasl_protection_level() -> Result<()> {
     for protection in ["auth", "auth-int", "auth-conf"] {
         run("LIBRA_TEST_CLIENTS", "java_clients", "alice", protection).await?;
     }
@@ -69,7 +69,7 @@ async fn long_beeline_and_jdbc_log_in_with_each_transport_and_protection() -> Re
 }
 
 #[tokio::test]
-async fn long_pyhive_and_impyla_log_in_and_pyspark_gets_a_token() -> Result<()> {
+async fn long_python_clients_authenticate_with_kerberos() -> Result<()> {
     run("LIBRA_TEST_CLIENTS", "python_clients", "alice", "auth").await
 }
 
@@ -79,6 +79,6 @@ async fn long_airflow_impersonates_its_allowed_users() -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_chromium_logs_in_at_the_console_and_out_again() -> Result<()> {
+async fn long_chromium_authenticates_to_the_console_with_kerberos() -> Result<()> {
     run("LIBRA_TEST_BROWSER", "chromium", "alice", "auth").await
 }

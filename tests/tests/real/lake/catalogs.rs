@@ -9,7 +9,7 @@ use libra_tests::harness::{Libra, SparkServer};
 use crate::privileges::run_with_authorization;
 
 #[tokio::test]
-async fn real_owners_and_names_of_jdbc_and_iceberg_reach_the_registry() -> Result<()> {
+async fn real_table_owners_are_recorded_for_jdbc_and_iceberg_catalogs() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let directory = dir.path().display();
     let settings = format!(

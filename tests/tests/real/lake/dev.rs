@@ -64,7 +64,7 @@ async fn expect(command: Command, code: i32, text: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_sessions_and_batches_have_delta_tables_in_a_bucket() -> Result<()> {
+async fn long_real_dev_mode_stores_delta_tables_in_a_bucket() -> Result<()> {
     let (store, directory) = (ObjectStore::start().await?, tempfile::tempdir()?);
     let (directory, port) = (directory.path(), free_port()?);
     let delta = |more: &str| {
@@ -97,7 +97,7 @@ async fn long_real_sessions_and_batches_have_delta_tables_in_a_bucket() -> Resul
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_sessions_and_batches_have_iceberg_tables_in_a_bucket() -> Result<()> {
+async fn long_real_dev_mode_stores_iceberg_tables_in_a_bucket() -> Result<()> {
     let (store, directory) = (ObjectStore::start().await?, tempfile::tempdir()?);
     let directory = directory.path();
     Box::pin(use_tables(directory, &store, "iceberg", false)).await

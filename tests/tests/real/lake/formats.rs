@@ -33,7 +33,7 @@ async fn start_with_authorization(node: LibraBuilder) -> Result<(Libra, String)>
 }
 
 #[tokio::test]
-async fn real_authorization_cancels_and_commit_recovery_work_on_delta_and_iceberg() -> Result<()> {
+async fn real_access_and_write_guarantees_hold_on_delta_and_iceberg() -> Result<()> {
     let lake = Lake::start().await?;
     let mut spark = policies::with_ranger(quick_spark(&lake))?.start().await?;
     let (node, tokens) =
@@ -50,8 +50,7 @@ async fn real_authorization_cancels_and_commit_recovery_work_on_delta_and_iceber
 }
 
 #[tokio::test]
-async fn long_real_commands_pipelines_and_streams_on_lake_tables_require_privileges() -> Result<()>
-{
+async fn long_real_operations_on_lake_tables_require_privileges() -> Result<()> {
     let lake = Lake::start().await?;
     let spark = quick_spark(&lake).start().await?;
     let (node, tokens) = start_with_authorization(Libra::on(&spark.address())).await?;
@@ -79,7 +78,7 @@ async fn long_real_privileges_are_enforced_with_iceberg_as_the_session_catalog()
 }
 
 #[tokio::test]
-async fn long_real_two_servers_a_batch_and_dbt_share_tables() -> Result<()> {
+async fn long_real_lake_tables_are_shared_across_servers_and_clients() -> Result<()> {
     let lake = Lake::start().await?;
     let spark = || quick_spark(&lake).conf("spark.libra.sharedDirectory", "s3a://team/shared");
     let (one, other) = tokio::try_join!(spark().start(), spark().start())?;

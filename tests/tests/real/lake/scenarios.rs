@@ -7,7 +7,7 @@ use libra_tests::scenarios::run;
 use crate::compare::passes;
 
 #[tokio::test]
-async fn long_real_commits_on_s3a_are_cheap_and_survive_cancels_races_and_kills() -> Result<()> {
+async fn long_real_s3a_commits_stay_correct_under_faults() -> Result<()> {
     passes("lake", seed()).await
 }
 
@@ -48,18 +48,17 @@ async fn long_real_a_server_is_replaced_during_long_writes_to_delta() -> Result<
 }
 
 #[tokio::test]
-async fn long_real_a_stream_into_delta_has_each_row_once_after_restarts() -> Result<()> {
+async fn long_real_a_restarted_streaming_query_writes_each_row_to_delta_once() -> Result<()> {
     passes("restarts", seed()).await
 }
 
 #[tokio::test]
-async fn long_real_policies_hold_in_fixed_cases_on_delta_and_iceberg() -> Result<()> {
+async fn long_real_policies_are_enforced_for_handwritten_queries_on_lake_tables() -> Result<()> {
     passes("policies --lake --only cases", seed()).await
 }
 
 #[tokio::test]
-async fn long_real_policies_hold_in_random_queries_on_delta_and_iceberg_and_with_ranger()
--> Result<()> {
+async fn long_real_policies_are_enforced_for_random_queries_on_lake_tables() -> Result<()> {
     passes("policies --lake --only generator,ranger", seed()).await
 }
 

@@ -9,7 +9,7 @@ use crate::privileges::{launching_node, run_with_authorization, run_with_logins}
 const SCRIPT: &str = "real/mcp/tools.py";
 
 #[tokio::test]
-async fn real_tools_truncate_and_page_results_enforce_privileges_and_write_once() -> Result<()> {
+async fn real_mcp_tools_work_with_authorization_on() -> Result<()> {
     let spark = BorrowedSpark::take()?;
     let node = Libra::on(&spark.address).set("libra.mcp", "write");
     run_with_authorization(node, SCRIPT, &[]).await.map(drop)

@@ -71,7 +71,7 @@ pub(crate) async fn admin(node: &Libra, line: &str) -> Result<String> {
 }
 
 #[tokio::test]
-async fn real_proxy_users_can_impersonate_through_drivers_and_agents() -> Result<()> {
+async fn real_proxy_users_can_impersonate_from_sql_and_mcp_clients() -> Result<()> {
     let node =
         Libra::on(&SharedSpark::find()?.address).set("libra.security.proxy-users.hue.users", "*");
     run_with_logins(node, "real/privileges/proxy_users.py", &[]).await?;
@@ -79,7 +79,7 @@ async fn real_proxy_users_can_impersonate_through_drivers_and_agents() -> Result
 }
 
 #[tokio::test]
-async fn real_privileges_hold_on_all_ports_and_after_a_restore() -> Result<()> {
+async fn real_privileges_are_enforced_on_every_port() -> Result<()> {
     let spark = start_spark().await?;
     let address = spark.address();
     let node = || {
@@ -124,7 +124,7 @@ async fn real_privileges_hold_on_all_ports_and_after_a_restore() -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_real_privileges_hold_for_many_revocations_and_each_kind_of_statement() -> Result<()> {
+async fn long_real_privileges_are_enforced_for_every_kind_of_statement() -> Result<()> {
     let spark = start_spark().await?;
     let node = Libra::on(&spark.address());
     let (node, tokens) =
@@ -141,7 +141,7 @@ async fn long_real_authorization_denies_nothing_in_the_pyspark_test_suite() -> R
 }
 
 #[tokio::test]
-async fn long_real_work_on_other_threads_belongs_to_its_user() -> Result<()> {
+async fn long_real_background_threads_run_as_the_user_who_started_them() -> Result<()> {
     let mut spark = start_spark().await?;
     let node = Libra::on(&spark.address());
     let (node, tokens) =
@@ -176,8 +176,7 @@ async fn long_real_path_privileges_and_the_result_cache_work_on_hdfs() -> Result
 }
 
 #[tokio::test]
-async fn long_real_ownership_changes_apply_and_reported_privileges_match_enforcement() -> Result<()>
-{
+async fn long_real_reported_privileges_match_the_enforced_privileges() -> Result<()> {
     let spark = SparkServer::builder()
         .with_plugin()
         .runs_python()
@@ -202,7 +201,7 @@ async fn long_real_ownership_changes_apply_and_reported_privileges_match_enforce
 }
 
 #[tokio::test]
-async fn long_real_group_changes_and_disabling_a_user_reach_open_connections() -> Result<()> {
+async fn long_real_changes_to_a_user_apply_to_open_connections() -> Result<()> {
     let spark = start_spark().await?;
     let cluster = Cluster::on(&spark.address())
         .with_logins()
@@ -233,7 +232,7 @@ async fn long_real_group_changes_and_disabling_a_user_reach_open_connections() -
 }
 
 #[tokio::test]
-async fn long_real_streams_show_their_progress_and_never_share_a_checkpoint() -> Result<()> {
+async fn long_real_two_streaming_queries_never_share_a_checkpoint() -> Result<()> {
     let spark = start_spark().await?;
     let cluster = Cluster::on(&spark.address())
         .with_logins()
@@ -275,7 +274,7 @@ async fn long_real_each_user_can_reach_only_their_own_server() -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_real_policies_hold_on_parquet_orc_and_hives_reader() -> Result<()> {
+async fn long_real_policies_are_enforced_on_file_based_tables() -> Result<()> {
     passes("policies --only cases,generator", seed()).await
 }
 

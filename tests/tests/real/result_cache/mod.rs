@@ -30,8 +30,7 @@ async fn real_a_cached_result_is_never_stale_or_unauthorized() -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_real_results_are_correct_with_cached_file_lists_and_no_inline_results() -> Result<()>
-{
+async fn long_real_cached_results_stay_correct_if_spark_caches_file_listings() -> Result<()> {
     let spark = SparkServer::builder().conf("spark.sql.filesourceTableRelationCacheSize", "1000");
     let spark = start_at_noon(spark).await?;
     let node = Libra::on(&spark.address()).set("libra.tables.writers", "plugin");
@@ -62,7 +61,7 @@ async fn real_a_coordinator_cache_hit_is_never_stale_or_unauthorized() -> Result
 }
 
 #[tokio::test]
-async fn long_real_coordinator_cache_hits_are_always_correct_and_need_no_server() -> Result<()> {
+async fn long_real_the_coordinator_cache_returns_correct_results_in_all_scenarios() -> Result<()> {
     passes("coordinator-cache --only .", seed()).await
 }
 

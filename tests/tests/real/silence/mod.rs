@@ -10,7 +10,7 @@ const CORES: u32 = 48;
 const SILENCE_SECONDS: &str = "300";
 
 #[tokio::test]
-async fn long_real_each_client_waits_five_minutes_in_the_queue_and_five_in_spark() -> Result<()> {
+async fn long_real_clients_do_not_time_out_during_a_ten_minute_wait() -> Result<()> {
     let spark = SparkServer::builder().cores(CORES).with_plugin();
     let spark = spark.start().await?;
     let node = Libra::on(&spark.address()).set("libra.scheduler.slots", CORES);

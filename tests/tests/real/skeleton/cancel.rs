@@ -7,7 +7,7 @@ use crate::common::{TIME_LIMIT, begin, run};
 
 /// Each task of a JDBC write commits its own rows. Those of a Parquet write do not.
 #[tokio::test]
-async fn long_real_without_the_plug_in_a_cancelled_jdbc_write_has_an_unknown_outcome() -> Result<()>
+async fn long_real_a_cancelled_jdbc_write_has_an_unknown_outcome_without_the_plugin() -> Result<()>
 {
     let spark = SparkServer::builder().without_plugin().start().await?;
     let (node, ui) = (Libra::on(&spark.address()).start().await?, spark.rest()?);

@@ -19,7 +19,7 @@ async fn submit_and_wait(api: &Api, body: Value) -> Result<Statement> {
 }
 
 #[tokio::test]
-async fn real_the_guides_three_queries_return_correct_rows_in_their_pools() -> Result<()> {
+async fn real_the_example_queries_of_the_guide_return_correct_rows() -> Result<()> {
     let (_spark, libra) = coordinator().await?;
     let api = &libra.api;
     // The tests' Spark has no optimizing compiler. There, ANSI's overflow checks of a billion rows take minutes.

@@ -11,7 +11,7 @@ use crate::common::{TIME_LIMIT, begin, coordinator, finish, result, run, try_run
 const PANIC_FAILPOINT: &str = "session-actor-panic=20*off->1*panic";
 
 #[tokio::test]
-async fn real_a_session_actor_restarts_after_a_panic_and_its_statements_continue() -> Result<()> {
+async fn real_statements_continue_after_their_session_actor_panics() -> Result<()> {
     let spark = SharedSpark::find()?;
     let libra = Libra::on(&spark.address)
         .env("FAILPOINTS", PANIC_FAILPOINT)
@@ -65,7 +65,7 @@ async fn lasting_session_fields(api: &Api) -> Result<Value> {
 }
 
 #[tokio::test]
-async fn real_results_and_views_survive_a_kill_and_a_stop_of_the_coordinator() -> Result<()> {
+async fn real_results_and_views_survive_a_coordinator_restart() -> Result<()> {
     let (_spark, mut libra) = coordinator().await?;
     run(
         &libra.api,

@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::common::{coordinator, run, try_run};
 
 #[tokio::test]
-async fn real_arrow_csv_and_paged_results_contain_all_rows() -> Result<()> {
+async fn real_every_result_format_contains_all_rows() -> Result<()> {
     let (_spark, libra) = coordinator().await?;
     let api = &libra.api;
     let statement = run(
@@ -46,7 +46,7 @@ async fn real_arrow_csv_and_paged_results_contain_all_rows() -> Result<()> {
 
 /// The tests of the Spark client have more kinds of errors.
 #[tokio::test]
-async fn real_spark_errors_include_class_sql_state_message_and_context() -> Result<()> {
+async fn real_a_failed_statement_includes_the_error_details_from_spark() -> Result<()> {
     let (_spark, libra) = coordinator().await?;
     let statement = try_run(&libra.api, "SELECT 1 / id FROM range(3)").await?;
     assert_eq!(statement.state, State::Failed);

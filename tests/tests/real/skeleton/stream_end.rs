@@ -9,7 +9,7 @@ use crate::common::{begin, finish};
 const STREAM_LIMIT: &str = "spark.connect.execute.reattachable.senderMaxStreamDuration";
 
 #[tokio::test]
-async fn long_real_statements_longer_than_the_stream_succeed_and_run_once() -> Result<()> {
+async fn long_real_a_statement_runs_once_even_if_it_outlasts_its_response_stream() -> Result<()> {
     let spark = SparkServer::builder()
         .cores(3)
         .conf(STREAM_LIMIT, "2s")

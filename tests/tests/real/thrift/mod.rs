@@ -94,6 +94,6 @@ async fn long_real_the_sessions_of_a_user_share_a_server() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_jdbc_loses_no_row_and_repeats_no_write() -> Result<()> {
+async fn long_real_jdbc_statements_run_exactly_once_despite_faults() -> Result<()> {
     scenarios::run("thrift --short").await?.passed()
 }

@@ -33,7 +33,7 @@ fn state_of(status: &Value, node: u64) -> Option<&str> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commands_add_promote_drain_and_remove_nodes() -> Result<()> {
+async fn an_admin_can_change_the_cluster_membership() -> Result<()> {
     let stub = stub().await?;
     let (mut cluster, [one, two, three]) = start_cluster(&stub).await?;
     let status = two.json("status --hash").await?;
@@ -106,7 +106,7 @@ async fn commands_add_promote_drain_and_remove_nodes() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commands_move_sessions_and_cancel_statements() -> Result<()> {
+async fn an_admin_can_manage_sessions_and_statements() -> Result<()> {
     let stub = stub().await?;
     let (cluster, [one, two, three]) = start_cluster(&stub).await?;
     let session = session_owned_by(&cluster, 1).await?;
@@ -173,7 +173,7 @@ async fn commands_move_sessions_and_cancel_statements() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn doctor_reports_changed_settings_dead_nodes_and_a_lost_quorum() -> Result<()> {
+async fn doctor_reports_the_problems_of_an_unhealthy_cluster() -> Result<()> {
     let stub = stub().await?;
     let (mut cluster, admins) = start_cluster(&stub).await?;
     let one = &admins[0];

@@ -14,7 +14,7 @@ async fn doctor(node: &Libra) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn doctor_and_the_log_compare_only_keys_that_a_file_sets() -> Result<()> {
+async fn config_drift_is_reported_only_for_keys_in_the_config_file() -> Result<()> {
     let stub = StubSpark::start(Settings::default()).await?;
     // The file sets one key to its default.
     let node = Libra::on(&stub.connection_string()).file("libra.history.days: 30");
@@ -42,7 +42,7 @@ async fn doctor_and_the_log_compare_only_keys_that_a_file_sets() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn statements_sessions_and_doctor_report_an_unsupported_spark_version() -> Result<()> {
+async fn an_unsupported_spark_version_is_reported_to_users() -> Result<()> {
     const WHY: &str = "it runs Spark 3.5.10, and Libra needs Spark 4.0 or later";
     let settings = Settings {
         is_spark_3: true,
@@ -84,7 +84,7 @@ async fn statements_sessions_and_doctor_report_an_unsupported_spark_version() ->
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unwritable_audit_log_fails_the_startup_or_the_health_check() -> Result<()> {
+async fn a_node_is_unhealthy_if_its_audit_log_is_unwritable() -> Result<()> {
     let stub = StubSpark::start(Settings::default()).await?;
     let temporary = tempfile::tempdir()?;
     let directory = temporary.path().join("logs");
@@ -120,7 +120,7 @@ async fn an_unwritable_audit_log_fails_the_startup_or_the_health_check() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_spark_token_is_allowed_without_tls_and_doctor_reports_a_tls_mismatch() -> Result<()> {
+async fn doctor_reports_a_tls_mismatch_with_spark() -> Result<()> {
     for (parameters, code, words) in [
         ("token=t", 0, "sent without TLS"),
         ("token=t;use_ssl=false", 0, "is valid"),

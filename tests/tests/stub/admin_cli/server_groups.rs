@@ -55,7 +55,7 @@ async fn says(node: &Libra, line: &str, code: i32, part: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commands_change_only_the_given_settings_and_report_the_outcome() -> Result<()> {
+async fn updating_a_server_group_changes_only_the_given_settings() -> Result<()> {
     let (stub, directory) = (stub().await?, tempfile::tempdir()?);
     let node = start_node(stub.connection_string(), directory.path()).await?;
     for (line, code, part) in [
@@ -134,7 +134,7 @@ async fn a_failed_server_start_is_reported_without_secrets() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_agents_repeated_write_is_deduplicated_only_within_one_server_group() -> Result<()> {
+async fn a_repeated_mcp_write_is_deduplicated_only_within_its_server_group() -> Result<()> {
     let (stub, directory) = (stub().await?, tempfile::tempdir()?);
     let node = start_node(stub.connection_string(), directory.path()).await?;
     let params = json!({"name": "execute", "arguments": {"sql": "/* stub: writes=1 */ INSERT INTO t VALUES (1)"}});
@@ -159,7 +159,7 @@ async fn an_agents_repeated_write_is_deduplicated_only_within_one_server_group()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_of_another_session_mode_is_refused_by_exclusive_servers() -> Result<()> {
+async fn a_restore_is_rejected_if_its_session_mode_conflicts_with_a_server_group() -> Result<()> {
     let (spark, directory) = (stub().await?, tempfile::tempdir()?);
     let file = directory
         .path()

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use crate::support::{Admin, assert_contains, one_node};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn output_supports_table_json_yaml_and_watch_mode() -> Result<()> {
+async fn the_admin_cli_supports_every_output_format() -> Result<()> {
     let (_stub, node) = one_node(&[]).await?;
     let admin = Admin::of(&node);
     let grpc = admin.endpoint.clone();

@@ -9,7 +9,7 @@ use super::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn any_node_submits_shows_reads_and_cancels_a_statement() -> Result<()> {
+async fn a_statement_is_accessible_through_every_node() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).isolated(20).start().await?;
     let (one, three) = (cluster.api(1)?, cluster.api(3)?);

@@ -67,7 +67,7 @@ async fn sessions_and_pools(cluster: &Cluster, via: u64) -> Result<(Vec<String>,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_under_load_is_restored_into_a_new_cluster() -> Result<()> {
+async fn a_backup_taken_under_load_can_be_restored() -> Result<()> {
     let stub = stub().await?;
     let mut old = three_nodes(&stub).isolated(CLIENTS + 4).start().await?;
     let kept = run_ok(old.api(1)?, "kept", &sql("rows=30")).await?;

@@ -7,7 +7,7 @@ use libra_tests::load::RetryingClients;
 use super::{TIME_LIMIT, nothing_ran_twice, stub, three_nodes};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn retrying_clients_count_requests_that_fail_twice() -> Result<()> {
+async fn the_load_generator_records_a_failure_if_the_retry_also_fails() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).nodes(1).start().await?;
     assert_eq!((cluster.leader().await?, cluster.running()), (1, vec![1]));

@@ -27,7 +27,7 @@ async fn overview_between(api: &Api, start: &str, end: &str) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_banner_names_a_hanging_node_and_no_page_waits_for_it() -> Result<()> {
+async fn an_unresponsive_node_does_not_block_the_console() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).start().await?;
     let followers = cluster.others(cluster.leader().await?);

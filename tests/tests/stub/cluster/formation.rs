@@ -7,7 +7,7 @@ use super::{stub, three_nodes};
 use crate::support::{assert_contains, until_dead, until_logged};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_logs_why_it_waits_for_peers_or_is_refused() -> Result<()> {
+async fn a_node_logs_why_it_cannot_join_the_cluster() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).prepare().await?;
     cluster.spawn(1)?;

@@ -19,7 +19,7 @@ async fn voters(cluster: &Cluster, via: u64) -> Result<BTreeSet<u64>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replacing_a_node_under_load_fails_no_request_twice() -> Result<()> {
+async fn requests_need_at_most_one_retry_while_a_node_is_replaced() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).isolated(CLIENTS + 4).start().await?;
     let kept = run_ok(cluster.api(1)?, "kept", &sql("rows=3000 row_bytes=50")).await?;

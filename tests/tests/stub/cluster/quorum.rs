@@ -99,7 +99,7 @@ async fn a_request_waits_for_a_slow_election() -> Result<()> {
 
 /// A query of Spark Connect goes to Spark before its commit. The client's retry has the same id, and needs that run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_query_whose_commit_finds_no_quorum_keeps_running_for_the_retry() -> Result<()> {
+async fn a_query_keeps_running_if_its_raft_commit_has_no_quorum() -> Result<()> {
     let stub = stub().await?;
     // A query goes ahead only if there is a spare slot for each node.
     let cluster = three_nodes(&stub).set("libra.scheduler.slots", 10);

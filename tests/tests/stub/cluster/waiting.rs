@@ -77,7 +77,7 @@ async fn every_node_reports_why_a_statement_waits() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_wait_reason_names_a_cancelled_statement_that_still_occupies_the_slot() -> Result<()> {
+async fn a_cancelled_statement_is_reported_as_a_blocker_until_it_frees_its_slot() -> Result<()> {
     let of = |user: &str, directive: &str| Submit {
         user: Some(user.to_owned()),
         ..sql(directive)

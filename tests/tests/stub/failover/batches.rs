@@ -78,7 +78,7 @@ async fn submit(cluster: &Cluster) -> Result<String> {
 }
 
 #[tokio::test]
-async fn one_driver_is_admitted_though_the_leader_dies_between_all_steps() -> Result<()> {
+async fn a_batch_admits_only_one_driver_despite_repeated_leader_crashes() -> Result<()> {
     const LOG: &str = "line 1\nline 2\n";
     let stub = stub().await?;
     let master = StubMaster::without_drivers().await?;

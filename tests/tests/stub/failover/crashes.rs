@@ -72,7 +72,7 @@ async fn a_crashed_leader_is_replaced_at_once() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn forged_crash_reports_are_refused_and_a_double_sigterm_counts_once() -> Result<()> {
+async fn a_forged_crash_report_causes_no_failover() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).isolated(30).start().await?;
     let (session, living) = session_and_victim(&cluster, Role::Both).await?;
@@ -94,7 +94,7 @@ fn check_orderly_stop(node: &Libra) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_coordinator_hands_off_its_sessions_and_exits_when_its_watchdog_dies() -> Result<()> {
+async fn a_coordinator_shuts_down_gracefully_when_its_watchdog_dies() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).isolated(30);
     let mut cluster = cluster.start().await?;

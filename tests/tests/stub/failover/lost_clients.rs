@@ -65,7 +65,7 @@ async fn until_all_slots_free(api: &Api) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_that_submit_while_the_leader_dies_leave_no_slots_taken() -> Result<()> {
+async fn no_slot_leaks_if_the_leader_dies_during_submissions() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub)
         .set("libra.scheduler.slots", SLOTS)
@@ -89,7 +89,7 @@ async fn clients_that_submit_while_the_leader_dies_leave_no_slots_taken() -> Res
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disconnected_client_frees_its_slot_and_can_reattach_for_its_rows() -> Result<()> {
+async fn a_disconnected_client_can_reattach_to_read_its_result() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).start().await?;
     let client = Probe::at(&connect_url(&cluster, 1)?).await?;
@@ -114,7 +114,7 @@ async fn a_disconnected_client_frees_its_slot_and_can_reattach_for_its_rows() ->
 
 /// Clients reattach when a wait is too long for one call.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_that_reattaches_while_its_query_is_queued_gets_its_rows() -> Result<()> {
+async fn a_client_can_reattach_while_its_query_is_queued() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).nodes(1).set("libra.scheduler.slots", 1);
     let cluster = cluster.start().await?;

@@ -10,7 +10,7 @@ use super::{
 const CLIENTS: usize = 6;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rolling_restart_fails_no_request_twice_and_no_statement() -> Result<()> {
+async fn requests_need_at_most_one_retry_during_a_rolling_restart() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).isolated(CLIENTS + 3).start().await?;
     // One long statement at each node runs during all restarts.
@@ -41,7 +41,7 @@ async fn a_rolling_restart_fails_no_request_twice_and_no_statement() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sessions_are_spread_evenly_and_a_stopping_node_hands_off_its_own() -> Result<()> {
+async fn a_node_hands_off_its_sessions_when_it_stops() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).isolated(12).start().await?;
     for n in 0..9 {

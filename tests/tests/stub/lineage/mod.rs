@@ -318,17 +318,17 @@ fn check_contents(runs: &Runs, ids: &[String]) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_run_is_lost_while_the_receiver_is_down_and_the_leader_changes() -> Result<()> {
+async fn lineage_events_survive_a_leader_change_during_a_receiver_outage() -> Result<()> {
     no_run_is_lost(Duration::ZERO).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_no_run_is_lost_while_the_receiver_is_down_for_five_minutes() -> Result<()> {
+async fn long_lineage_events_survive_a_five_minute_receiver_outage() -> Result<()> {
     no_run_is_lost(Duration::from_secs(300)).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_runs_beyond_the_limit_are_dropped_and_counted() -> Result<()> {
+async fn long_unsent_lineage_events_are_dropped_beyond_the_history_limit() -> Result<()> {
     let (stub, receiver) = (stub_with_tables().await?, Receiver::new().await?);
     let mut with_other_key = receiver.start("another key")?;
     let nodes = three_nodes(&stub)

@@ -34,8 +34,7 @@ async fn check_new_session(libra: &Libra, before: String) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_driver_restart_fails_running_and_queued_statements_and_resets_the_session() -> Result<()>
-{
+async fn unfinished_statements_fail_when_the_driver_restarts() -> Result<()> {
     let (stub, libra) = start(Settings::default(), 1).await?;
     let running = submit_directive(&libra, "hang").await?;
     until_running(&stub, &running).await?;
@@ -65,7 +64,7 @@ async fn a_driver_restart_fails_running_and_queued_statements_and_resets_the_ses
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_driver_replaced_while_the_coordinator_was_down_is_noticed() -> Result<()> {
+async fn a_driver_restart_is_detected_even_if_the_coordinator_was_down() -> Result<()> {
     let (stub, mut libra) = prepare(Settings::default(), 1).await?;
     let running = kill_before_response(&stub, &mut libra, "hang").await?;
     stub.restart_driver();

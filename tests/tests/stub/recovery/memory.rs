@@ -111,8 +111,7 @@ async fn an_operation_is_resent_only_if_spark_retains_ids_for_five_minutes() -> 
 /// takes the id, and the statement cannot run later. The coordinator is killed before it has committed this.
 /// After its restart it must not take the result of the poison for that of the statement.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_fencing_query_is_not_mistaken_for_the_cancelled_statement_after_a_restart() -> Result<()>
-{
+async fn a_statement_stays_cancelled_if_the_coordinator_restarts_while_fencing_it() -> Result<()> {
     let (stub, mut libra) = prepare(Settings::default(), 4).await?;
     let statement = kill_at("committed-not-sent", &mut libra, "rows=3").await?;
     assert_eq!(run_count(&stub, &statement.code), 0);
@@ -138,7 +137,7 @@ async fn a_fencing_query_is_not_mistaken_for_the_cancelled_statement_after_a_res
 
 /// Spark's response to the poison is lost. The coordinator poisons the id again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_fencing_query_with_a_lost_response_is_not_mistaken_for_the_statement() -> Result<()> {
+async fn a_statement_stays_cancelled_if_the_fencing_response_is_lost() -> Result<()> {
     let (stub, mut libra) = prepare(Settings::default(), 4).await?;
     let statement = kill_at("committed-not-sent", &mut libra, "rows=3").await?;
     stub.net().set_mode(Mode::Refuse);

@@ -19,7 +19,7 @@ fn losing(lose: Lose) -> Fault {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_statement_reconnects_after_a_short_refusal_or_silence() -> Result<()> {
+async fn a_statement_survives_a_short_network_outage() -> Result<()> {
     let (stub, libra) = start(Settings::default(), 2).await?;
     let statement = submit_directive(&libra, "rows=3 delay_ms=12000").await?;
     until_running(&stub, &statement).await?;
@@ -50,7 +50,7 @@ async fn a_statement_survives_a_connection_that_falls_silent() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_statement_runs_once_if_its_call_is_lost_slow_or_cut() -> Result<()> {
+async fn a_statement_runs_once_despite_rpc_faults() -> Result<()> {
     let (stub, libra) = start(Settings::default(), 2).await?;
     let slow = Fault {
         delay_ms: 4_000,
@@ -73,7 +73,7 @@ async fn a_statement_runs_once_if_its_call_is_lost_slow_or_cut() -> Result<()> {
 
 /// The request of the killed coordinator reaches Spark after the restarted one has sent the same request.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_late_request_of_a_killed_coordinator_runs_nothing() -> Result<()> {
+async fn a_delayed_request_from_a_killed_coordinator_causes_no_second_run() -> Result<()> {
     let (stub, mut libra) = start(Settings::default(), 2).await?;
     stub.faults().add(Fault {
         delay_ms: 6_000,
@@ -95,8 +95,7 @@ async fn a_late_request_of_a_killed_coordinator_runs_nothing() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unreachable_spark_fails_the_statement_and_its_slot_is_freed_on_reconnect() -> Result<()>
-{
+async fn a_running_statement_fails_if_spark_stays_unreachable() -> Result<()> {
     let (stub, libra) = start(Settings::default(), 1).await?;
     let running = submit_directive(&libra, "hang").await?;
     until_running(&stub, &running).await?;

@@ -57,7 +57,7 @@ async fn a_cell_larger_than_the_grpc_message_limit_is_returned_intact() -> Resul
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_message_over_the_limit_fails_with_size_and_limit() -> Result<()> {
+async fn a_statement_fails_if_a_response_exceeds_the_message_limit() -> Result<()> {
     // Spark 4.0 cannot split a batch into several messages.
     let (_stub, libra) = small_messages(Profile::Spark40).await?;
     let failed = libra
@@ -79,7 +79,7 @@ async fn a_message_over_the_limit_fails_with_size_and_limit() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn refused_credentials_fail_with_their_reason() -> Result<()> {
+async fn a_statement_fails_if_spark_rejects_the_credentials() -> Result<()> {
     let (stub, libra) = start(Settings::default(), 1).await?;
     run_directive(&libra, "rows=1").await?;
     for code in [
@@ -107,7 +107,7 @@ async fn refused_credentials_fail_with_their_reason() -> Result<()> {
 
 /// The connection of a running statement breaks, and each attempt to reattach fails with the same error.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_reattach_that_always_fails_ends_the_statement() -> Result<()> {
+async fn a_statement_fails_if_every_reattach_fails() -> Result<()> {
     let (stub, libra) = start(Settings::default(), 1).await?;
     let statement = submit_directive(&libra, "rows=1 hang").await?;
     until_running(&stub, &statement).await?;

@@ -29,7 +29,7 @@ fn coordinator_pids(libra: &Libra) -> Result<Vec<u32>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn libra_serve_starts_immediately_after_each_kill_of_its_watchdog() -> Result<()> {
+async fn a_node_can_restart_immediately_after_its_watchdog_is_killed() -> Result<()> {
     let stub = StubSpark::start(Settings::default()).await?;
     let mut libra = Libra::on(&stub.connection_string())
         .watchdog(true)
@@ -78,8 +78,7 @@ async fn a_background_task_that_panics_ends_the_process() -> Result<()> {
 }
 
 #[tokio::test]
-async fn libra_serve_starts_the_coordinator_again_after_a_panic_of_a_background_task() -> Result<()>
-{
+async fn the_watchdog_restarts_the_coordinator_after_a_background_task_panics() -> Result<()> {
     let stub = StubSpark::start(Settings::default()).await?;
     let libra = Libra::on(&stub.connection_string()).watchdog(true);
     let mut libra = libra.env(FAILPOINTS, "session-moves=panic").prepare()?;

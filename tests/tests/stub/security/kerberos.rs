@@ -144,7 +144,7 @@ fn body_of(answer: &str) -> Result<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_ticket_is_accepted_on_all_ports_and_its_cookie_on_all_nodes() -> Result<()> {
+async fn a_kerberos_ticket_is_accepted_on_every_port() -> Result<()> {
     let (stub, kdc, directory) = tokio::try_join!(stub(), Kdc::start(), Directory::start())?;
     let options = ProcessOptions {
         env: vec![("KRB5_CONFIG".to_owned(), kdc.config().display().to_string())],
@@ -381,7 +381,7 @@ async fn until_doctor_says(node: &Libra, parts: &[&str]) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn errors_suggest_a_fix_and_key_rotation_needs_no_restart() -> Result<()> {
+async fn rotating_a_kerberos_key_needs_no_restart() -> Result<()> {
     let (stub, mut kdc, foreign) =
         tokio::try_join!(stub(), Kdc::start(), Kdc::start_realm("OTHER.TEST"))?;
     let keytab = kdc.keytab(&SERVICES)?;
@@ -493,7 +493,7 @@ async fn errors_suggest_a_fix_and_key_rotation_needs_no_restart() -> Result<()> 
 }
 
 #[tokio::test]
-async fn only_a_node_with_kerberos_needs_the_library_and_a_keytab() -> Result<()> {
+async fn the_gssapi_library_is_required_only_if_kerberos_is_enabled() -> Result<()> {
     let (stub, kdc, directory) = (stub().await?, Kdc::start().await?, tempfile::tempdir()?);
     // The loader takes this empty file in place of the system's library.
     fs::write(directory.path().join("libgssapi_krb5.so.2"), "")?;
@@ -530,7 +530,7 @@ async fn only_a_node_with_kerberos_needs_the_library_and_a_keytab() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_ticket_expiry_invalidates_logins_and_cookies_but_keeps_connections() -> Result<()> {
+async fn long_a_login_cookie_expires_with_its_kerberos_ticket() -> Result<()> {
     const LIFE: Duration = Duration::from_secs(90);
     let (stub, kdc) = tokio::try_join!(stub(), Kdc::start())?;
     let keytab = kdc.keytab(&SERVICES)?;
@@ -583,7 +583,7 @@ async fn long_ticket_expiry_invalidates_logins_and_cookies_but_keeps_connections
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_doctor_finds_a_wrong_clock_and_a_kdc_that_hangs() -> Result<()> {
+async fn long_doctor_reports_clock_skew_and_an_unresponsive_kdc() -> Result<()> {
     let (stub, kdc) = tokio::try_join!(stub(), Kdc::start())?;
     let keytab = kdc.keytab(&SERVICES)?;
     for offset in ["+10m", "-10m"] {

@@ -336,7 +336,7 @@ async fn user_names_and_groups_follow_the_matching_rules_of_ldap() -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn impersonation_includes_sso_groups_and_rejects_sso_administrators() -> Result<()> {
+async fn a_proxy_user_cannot_impersonate_an_sso_administrator() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
     let provider = IdentityProvider::start(free_port()?).await?;
     let node = node_without(&stub, &directory, &[".authentication"])
@@ -380,7 +380,7 @@ async fn impersonation_includes_sso_groups_and_rejects_sso_administrators() -> R
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_proxy_users_livy_poll_survives_a_short_ldap_outage() -> Result<()> {
+async fn an_impersonated_livy_request_survives_a_short_ldap_outage() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
     let cluster = start_cluster(&stub, &directory).await?;
     let token = token(cluster.node(1)?, "bob").await?;
@@ -408,7 +408,7 @@ async fn a_proxy_users_livy_poll_survives_a_short_ldap_outage() -> Result<()> {
 
 /// Libra asks the directory again after a minute, so this test takes that long.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_password_changes_and_deletions_take_effect_without_a_lockout() -> Result<()> {
+async fn long_a_changed_password_takes_effect_without_a_lockout() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
     let node = node_without(&stub, &directory, &[])
         .set("libra.security.proxy-users.bob.groups", "readers");

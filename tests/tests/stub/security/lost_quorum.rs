@@ -44,7 +44,7 @@ fn check_no_leader_alert(metrics: &str, fires: bool) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn doctor_names_two_dead_nodes_and_the_alert_fires_in_promtool() -> Result<()> {
+async fn doctor_reports_the_dead_nodes_after_the_quorum_is_lost() -> Result<()> {
     let (stub, directory) = (stub().await?, tempfile::tempdir()?);
     let mut cluster = guarded_cluster(&stub).start().await?;
     let first = cluster.node(1)?;

@@ -106,7 +106,7 @@ async fn the_first_admin_token_permanently_invalidates_the_bootstrap_token() -> 
 }
 
 #[tokio::test]
-async fn admin_commands_resolve_a_session_name_to_the_callers_session() -> Result<()> {
+async fn a_session_name_refers_to_the_session_of_the_calling_admin() -> Result<()> {
     let [authentication, bootstrap] = TOKENS;
     let isolated = ("libra.session.mode", "ISOLATED");
     let (_spark, node) = one_node(&[authentication, bootstrap, isolated]).await?;
@@ -149,7 +149,7 @@ fn first_token(cluster: &Cluster) -> Result<Option<PathBuf>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_cluster_issues_an_admin_token_and_all_nodes_reject_revoked_tokens() -> Result<()> {
+async fn a_revoked_token_is_rejected_by_every_node() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub)
         .set("libra.security.authentication", "token")

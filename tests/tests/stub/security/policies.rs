@@ -149,7 +149,7 @@ async fn names(client: &Client, query: &str) -> Result<Vec<Value>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_policy_is_created_once_reaches_all_nodes_and_survives_a_restore() -> Result<()> {
+async fn a_new_policy_is_replicated_to_every_node() -> Result<()> {
     let (stub, audit) = (stub_with_authorization().await?, NamedTempFile::new()?);
     let cluster = guarded_cluster(&stub).set("libra.authorization", "on");
     let cluster = cluster
@@ -272,7 +272,7 @@ async fn a_policy_is_created_once_reaches_all_nodes_and_survives_a_restore() -> 
 
 /// It is long, because usage is recorded some 10 s after a statement's end.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_usage_counts_are_hidden_for_a_statement_under_a_row_filter() -> Result<()> {
+async fn long_statement_usage_is_hidden_if_a_row_filter_applies() -> Result<()> {
     const COUNT: u64 = 987_654_321;
     let stub = stub_with_authorization().await?;
     let cluster = guarded_cluster(&stub)
@@ -345,7 +345,7 @@ async fn long_usage_counts_are_hidden_for_a_statement_under_a_row_filter() -> Re
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_owner_change_reaches_spark_before_its_response_and_survives_a_restore() -> Result<()> {
+async fn an_ownership_change_reaches_spark_before_it_is_acknowledged() -> Result<()> {
     let (stub, audit) = (stub_with_authorization().await?, NamedTempFile::new()?);
     let cluster = guarded_cluster(&stub)
         .nodes(1)
@@ -386,7 +386,7 @@ async fn an_owner_change_reaches_spark_before_its_response_and_survives_a_restor
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unresolved_grant_keeps_its_case_and_uses_the_default_catalog() -> Result<()> {
+async fn a_grant_uses_the_default_catalog_if_none_is_given() -> Result<()> {
     let stub = stub_with_authorization().await?;
     let cluster = guarded_cluster(&stub)
         .nodes(1)

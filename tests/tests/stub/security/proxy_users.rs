@@ -13,7 +13,7 @@ use crate::support::{Client, livy_port, one_node};
 const SUBMIT: &str = "POST sessions/default/statements";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_proxy_has_the_privileges_of_its_user_and_none_of_its_own() -> Result<()> {
+async fn a_proxy_user_has_only_the_privileges_of_the_impersonated_user() -> Result<()> {
     let (stub, master) = (stub().await?, StubMaster::start().await?);
     let node = master
         .configure(Libra::on(stub.connection_string()))

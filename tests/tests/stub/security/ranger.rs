@@ -101,8 +101,7 @@ async fn until_pushed(stub: &StubProcess, part: &str, text: &str) -> Result<Valu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn access_is_denied_before_the_first_download_and_failed_polls_keep_the_policies()
--> Result<()> {
+async fn access_is_denied_until_ranger_policies_are_downloaded() -> Result<()> {
     let (stub, ranger) = (stub_with_authorization().await?, Ranger::new().await?);
     let cluster = ranger
         .start_nodes(guarded_cluster(&stub).nodes(1), &[1])
@@ -199,7 +198,7 @@ async fn access_is_denied_before_the_first_download_and_failed_polls_keep_the_po
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_policies_downloaded_by_one_node_survive_leader_changes_and_a_restore() -> Result<()> {
+async fn long_ranger_policies_survive_a_leader_change() -> Result<()> {
     let (stub, ranger) = (stub_with_authorization().await?, Ranger::new().await?);
     let mut text = ranger.put("policies", policies(0))?;
     let mut running = ranger.start()?;

@@ -100,7 +100,7 @@ impl Driver {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_batch_restart_keeps_logs_and_files_and_rechecks_privileges() -> Result<()> {
+async fn privileges_are_rechecked_when_a_batch_restarts() -> Result<()> {
     const SUBMIT: &str =
         r#"POST batches {"file": "libra:a.py", "pool": "high-priority", "restart": "on-failure"}"#;
     let (stub, master) = (stub().await?, StubMaster::without_drivers().await?);

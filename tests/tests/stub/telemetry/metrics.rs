@@ -129,7 +129,7 @@ async fn run_workload(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn metrics_have_right_values_and_match_their_documentation() -> Result<()> {
+async fn exported_metrics_match_their_documentation() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).isolated(8).start().await?;
     run_workload(&mut cluster, &stub).await?;

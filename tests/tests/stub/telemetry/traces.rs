@@ -172,7 +172,7 @@ async fn a_trace_continues_on_the_next_owner_after_a_failover() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_decide_on_sampling_and_a_dead_collector_blocks_nothing() -> Result<()> {
+async fn a_trace_is_not_exported_if_the_client_disables_sampling() -> Result<()> {
     let (stub, collector) = (stub().await?, Collector::start().await?);
     let endpoint = collector.endpoint().to_owned();
     let mut cluster = three_nodes(&stub)

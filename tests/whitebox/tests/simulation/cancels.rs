@@ -11,7 +11,7 @@ use super::scenarios::others;
 use super::world::World;
 
 /// One cancel is acknowledged before the leader, which owns the session, dies. The other comes after its death.
-pub(crate) async fn the_next_owner_completes_cancels_after_a_failover(world: World) -> Result<()> {
+pub(crate) async fn a_pending_cancellation_completes_after_a_failover(world: World) -> Result<()> {
     let owner = world.ready().await?;
     let session = world.session_owned_by(owner).await?;
     let at = others(owner)[0];

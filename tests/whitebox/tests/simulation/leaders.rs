@@ -60,7 +60,9 @@ pub(crate) async fn the_queue_and_idempotency_keys_survive_a_leader_crash(
 }
 
 /// A leader that tried without a pause would stop simulated time, and the test would never end.
-pub(crate) async fn a_leader_transfer_to_an_unreachable_node_fails(world: World) -> Result<()> {
+pub(crate) async fn a_leadership_transfer_fails_if_its_target_is_unreachable(
+    world: World,
+) -> Result<()> {
     let leader = world.ready().await?;
     let target = others(leader)[0];
     cut(&world, target, Cut::Both);

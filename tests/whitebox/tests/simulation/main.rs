@@ -48,7 +48,7 @@ macro_rules! scripts {
 scripts! {
     server_groups::SETUP, seeds: 1;
     server_groups::a_spare_server_frees_capacity_for_another_group,
-    server_groups::only_statements_scale_a_group_from_zero_and_they_report_their_wait_reason,
+    server_groups::a_group_scales_up_from_zero_only_for_a_statement,
     server_groups::server_groups_scale_within_their_limits_under_random_load_and_faults,
 }
 
@@ -73,10 +73,10 @@ scripts! {
 
 scripts! {
     world::FIXED_SERVERS, seeds: 1;
-    cancels::the_next_owner_completes_cancels_after_a_failover,
+    cancels::a_pending_cancellation_completes_after_a_failover,
     cancels::the_next_owner_does_not_mistake_a_fencing_query_for_the_statement,
     deadlines::cancels_and_failovers_meet_their_guaranteed_deadlines,
-    leaders::a_leader_transfer_to_an_unreachable_node_fails,
+    leaders::a_leadership_transfer_fails_if_its_target_is_unreachable,
     leaders::one_cluster_forms_despite_power_cuts,
     leaders::the_queue_and_idempotency_keys_survive_a_leader_crash,
     safeties::a_partitioned_leader_cannot_renew_its_own_lease,
@@ -84,8 +84,8 @@ scripts! {
     safeties::results_survive_an_owner_crash_right_after_success,
     safeties::running_statements_never_exceed_the_slots,
     safeties::a_lease_expires_even_if_the_wall_clock_is_set_back,
-    scenarios::a_write_that_spark_has_dropped_does_not_run_again_though_a_replica_is_down,
-    scenarios::a_write_that_was_never_sent_runs_though_a_replica_is_down,
+    scenarios::a_write_dropped_by_spark_is_not_rerun_even_if_a_replica_is_down,
+    scenarios::an_unsent_write_is_executed_even_if_a_replica_is_down,
     scenarios::a_statement_runs_once_despite_a_partition_from_spark,
     scenarios::a_partitioned_leader_is_replaced_and_rejects_requests,
     scenarios::a_running_statement_continues_after_its_owner_crashes,
@@ -93,8 +93,8 @@ scripts! {
     scenarios::a_session_moves_when_its_owner_is_partitioned_both_ways,
     scenarios::a_session_moves_when_its_owner_cannot_send_to_peers,
     scenarios::acknowledged_statements_survive_a_power_failure_of_all_nodes,
-    writes::a_cancelled_write_writes_nothing_though_its_owner_crashes,
-    writes::a_cancelled_write_writes_nothing_though_spark_is_cut_off,
+    writes::a_cancelled_write_commits_nothing_even_if_its_owner_crashes,
+    writes::a_cancelled_write_commits_nothing_even_if_spark_is_unreachable,
 }
 
 #[test]
@@ -119,13 +119,13 @@ fn long_invariants_hold_while_spark_servers_crash_and_scale() -> Result<()> {
 }
 
 #[test]
-fn long_cancelled_writes_write_nothing() -> Result<()> {
+fn long_a_cancelled_write_commits_nothing_despite_faults() -> Result<()> {
     play_seeds(
-        "a_cancelled_write_writes_nothing_though_its_owner_crashes",
+        "a_cancelled_write_commits_nothing_even_if_its_owner_crashes",
         LONG_SEEDS,
     )?;
     play_seeds(
-        "a_cancelled_write_writes_nothing_though_spark_is_cut_off",
+        "a_cancelled_write_commits_nothing_even_if_spark_is_unreachable",
         LONG_SEEDS,
     )
 }

@@ -115,7 +115,7 @@ async fn crash_replicas(world: &World, at: u64, job: JobId) -> Result<()> {
 }
 
 /// The owner dies before Spark has got a write. It comes back, but the other replica stays down.
-pub(crate) async fn a_write_that_was_never_sent_runs_though_a_replica_is_down(
+pub(crate) async fn an_unsent_write_is_executed_even_if_a_replica_is_down(
     world: World,
 ) -> Result<()> {
     let (leader, owner, session) = world.session_of_follower().await?;
@@ -130,7 +130,7 @@ pub(crate) async fn a_write_that_was_never_sent_runs_though_a_replica_is_down(
 }
 
 /// The owner finds no response here either. Only Spark's memory of ids says that the write has run.
-pub(crate) async fn a_write_that_spark_has_dropped_does_not_run_again_though_a_replica_is_down(
+pub(crate) async fn a_write_dropped_by_spark_is_not_rerun_even_if_a_replica_is_down(
     world: World,
 ) -> Result<()> {
     let leader = world.ready().await?;

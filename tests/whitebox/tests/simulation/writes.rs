@@ -30,13 +30,13 @@ pub(crate) enum Meanwhile {
     TheOwnerCrashes,
 }
 
-pub(crate) async fn a_cancelled_write_writes_nothing_though_spark_is_cut_off(
+pub(crate) async fn a_cancelled_write_commits_nothing_even_if_spark_is_unreachable(
     world: World,
 ) -> Result<()> {
     writes(world, Meanwhile::SparkIsCutOff).await
 }
 
-pub(crate) async fn a_cancelled_write_writes_nothing_though_its_owner_crashes(
+pub(crate) async fn a_cancelled_write_commits_nothing_even_if_its_owner_crashes(
     world: World,
 ) -> Result<()> {
     writes(world, Meanwhile::TheOwnerCrashes).await

@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_report_lists_checks_findings_and_next_steps() {
+    fn the_text_report_shows_findings_with_their_next_steps() {
         let text = shown(&report(&[]), OutputFormat::Table);
         let end = "\
 settings  ok
@@ -205,7 +205,7 @@ note  nobody knows
     }
 
     #[test]
-    fn the_json_report_has_health_checks_and_findings() {
+    fn the_doctor_report_can_be_printed_as_json() {
         let text = shown(&report(&[]), OutputFormat::Json);
         let it: serde_json::Value = serde_json::from_str(&text).unwrap();
         assert_eq!(it["healthy"], false);
@@ -219,7 +219,7 @@ note  nobody knows
     }
 
     #[test]
-    fn an_ignored_check_is_listed_but_does_not_affect_health() {
+    fn an_ignored_check_does_not_make_the_report_unhealthy() {
         let report = report(&[Check::Disk]);
         assert!(report.is_healthy());
         let text = shown(&report, OutputFormat::Table);

@@ -123,7 +123,7 @@ fn the_cluster_manager_is_asked_only_about_silent_drivers() {
 }
 
 #[test]
-fn only_drivers_of_ended_batches_of_this_cluster_are_leftovers() {
+fn a_driver_is_orphaned_after_its_batch_ends_or_restarts() {
     let (ended, _) = case(BatchState::Cancelled, "");
     let driver = ListedDriver {
         submission: "pod".to_owned(),
@@ -147,7 +147,7 @@ fn only_drivers_of_ended_batches_of_this_cluster_are_leftovers() {
 }
 
 #[test]
-fn queued_batches_launch_by_scheduling_order_and_pool_limits() {
+fn queued_batches_start_in_scheduling_order() {
     let batch = |batch: u64, pool: &str, state: BatchState| {
         let mut record = BatchRecord {
             batch,

@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     #[rustfmt::skip]
-    fn on_standalone_max_cores_defaults_to_the_cores_of_all_executors() {
+    fn a_standalone_server_derives_max_cores_from_its_executors() {
         for (master, key, value, cores) in [
             ("spark://m:1", "spark.executor.cores", "2", Some("6")),
             ("spark://m:1", "spark.cores.max", "9", Some("9")),

@@ -299,7 +299,7 @@ fn settings_drift_is_reported_with_the_command_that_fixes_it() {
 }
 
 #[test]
-fn a_shared_default_session_is_a_problem_with_authorization_on() {
+fn a_shared_default_session_is_reported_if_authorization_is_on() {
     let problem: Expected = &[(
         Check::Settings,
         Severity::Problem,

@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_idle_connection_stays_open_but_incomplete_headers_time_out() {
+    async fn the_header_timeout_does_not_apply_between_requests() {
         let mut stream = served().await;
         for body in ["first", "", "third"] {
             echo(&mut stream, body).await;

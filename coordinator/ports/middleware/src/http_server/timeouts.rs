@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn no_read_timeout_applies_during_a_response_or_to_http2() {
+    async fn reads_do_not_time_out_while_a_response_is_in_progress() {
         let (mut client, mut server, exchanges) = connection();
         client.write_all(b"POST").await.unwrap();
         let mut bytes = [0; 64];

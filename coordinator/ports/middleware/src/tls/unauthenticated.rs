@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_that_is_authenticated_after_its_eviction_stays_open() {
+    async fn a_connection_marked_for_eviction_stays_open_if_it_authenticates() {
         let unauthenticated = UnauthenticatedConnections::at_most(1);
         let (late, _newer) = (unauthenticated.add(), unauthenticated.add());
         late.note_request();
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_idle_unauthenticated_connection_is_evicted() {
+    fn eviction_picks_the_unauthenticated_connection_that_was_idle_longest() {
         let unauthenticated = UnauthenticatedConnections::at_most(2);
         let of_user = unauthenticated.add();
         let hold = || Holder::default().hold(Limit::Connections, 1);

@@ -224,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn areas_are_stacked_and_lines_are_not() {
+    fn only_area_charts_are_stacked() {
         for (shape, second_series) in [
             (Shape::StackedAreas, r#""M25.00 50.0V25.0H100.00V50.0Z""#),
             (Shape::Lines, r#""M0 100V100.0H25.00V50.0H100.00V100""#),

@@ -261,7 +261,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_chart_shows_the_last_day_in_steps() {
+    fn the_server_chart_covers_the_last_24_hours() {
         let hour = |it: u64| it * 3_600_000;
         let samples = [(1, 1, 1), (30, 3, 2), (42, 0, 0)];
         let samples = samples.map(|(at, desired_servers, servers)| ServerGroupSample {

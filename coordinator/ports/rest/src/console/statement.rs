@@ -564,7 +564,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plan_is_shown_as_text_with_its_lines() {
+    fn a_query_plan_is_shown_as_preformatted_text() {
         let result = |rows: &str, row_count: u64| {
             let json = format!(
                 r#"{{"schema": [{{"name": "plan", "type": "string", "nullable": false}}], "truncated": false,

@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn times_of_the_form_are_in_utc() {
+    fn the_search_form_interprets_times_as_utc() {
         let search = read("since=2026-08-23T10:15").unwrap();
         assert_eq!(search.filter.since_ms, 1_787_480_100_000);
         assert_eq!(moment(1_787_480_130_000), "2026-08-23T10:15:30Z");

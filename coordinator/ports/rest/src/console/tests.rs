@@ -82,7 +82,7 @@ fn an_error_summary_shows_the_class_and_first_line() {
 }
 
 #[test]
-fn queue_and_run_times_are_computed_and_formatted_with_units() {
+fn statement_durations_are_formatted_with_units() {
     assert_eq!(times(&failed("").record), (2_000, 4_500));
     let words = [0, 999, 4_560, 61_000, 7_380_000].map(duration);
     assert_eq!(words, ["0 ms", "999 ms", "4.5 s", "1 min 1 s", "2 h 3 min"]);

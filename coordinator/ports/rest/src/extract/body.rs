@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn an_escape_counts_as_one_byte_across_chunk_boundaries() {
+    fn a_json_escape_counts_as_one_byte_even_if_split_across_chunks() {
         for (text, bytes) in [
             ("abc", 3),
             (r#"a\"b"#, 3),

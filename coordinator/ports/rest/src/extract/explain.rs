@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_error_names_the_field_value_and_allowed_values() {
+    fn an_invalid_body_is_reported_with_the_offending_field() {
         let fields = Allowed::one_of(&["code", "count", "conf"]);
         let table: [(&str, &str, &str, Allowed); 9] = [
             (

@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_json_csv_and_html_are_compressed() {
+    fn compression_applies_only_to_selected_text_formats() {
         for (kind, worth) in [
             ("application/json", true),
             ("application/problem+json", true),

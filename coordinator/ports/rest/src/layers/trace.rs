@@ -96,7 +96,7 @@ mod tests {
 
     /// Without an exporter, the client's trace context is passed on, but there is no span and no `traceresponse`.
     #[tokio::test]
-    async fn the_client_trace_context_is_propagated_without_an_exporter() {
+    async fn the_trace_context_is_propagated_even_if_no_exporter_is_configured() {
         let expected = (PARENT.to_owned(), false);
         assert_eq!(seen("/api/v1/pools", PARENT).await, expected);
         let none = (String::new(), false);

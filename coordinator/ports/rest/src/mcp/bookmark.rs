@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_event_id_keeps_the_page_and_the_type_of_the_request_id() {
+    fn a_bookmark_is_recoverable_from_its_event_id() {
         let first = Bookmark::new(JobId(17));
         assert_eq!(first.event_id(&json!(5)), "job-17/5");
         for bookmark in [

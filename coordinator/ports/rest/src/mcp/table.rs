@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn values_stay_exact_and_null_differs_from_text() {
+    fn table_cells_are_rendered_without_losing_information() {
         let text = text_of(
             3,
             2,
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_of_any_shape_fits_the_size_limit_and_reports_truncation() {
+    fn an_oversized_table_is_truncated_with_a_notice() {
         for (columns, rows, chars) in [
             (1, 100, 10),
             (1, 100, 500),

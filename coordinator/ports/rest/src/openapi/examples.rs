@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn the_schema_check_reports_missing_mistyped_and_unknown_fields() {
+    fn the_schema_validator_reports_invalid_fields() {
         let document = document();
         let schema = json!({ "$ref": "#/components/schemas/PutPoolRequest" });
         for (body, problem) in [

@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn event_ids_round_trip_and_malformed_ids_are_rejected() {
+    fn only_well_formed_event_ids_are_parsed() {
         let position = Position {
             rank: 2,
             cancel: true,
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn each_state_or_progress_change_emits_its_events_once() {
+    fn each_change_of_a_statement_emits_its_events_once() {
         assert_eq!(names(position(0, 0), position(1, 0)), ["state"]);
         assert_eq!(names(position(1, 0), position(2, 3)), ["state", "progress"]);
         assert_eq!(names(position(2, 3), position(2, 4)), ["progress"]);

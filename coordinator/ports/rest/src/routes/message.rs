@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_body_has_all_required_fields_but_no_nulls_and_no_grpc_only_fields() {
+    fn a_json_response_omits_fields_meant_only_for_grpc() {
         let server = Server {
             location: "host a".to_owned(),
             ..Server::default()

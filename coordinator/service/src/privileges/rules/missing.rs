@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_denial_message_matches_only_the_exact_grants_it_lists() {
+    fn a_grant_matches_a_denial_only_if_the_message_lists_it_exactly() {
         let message = "to run: GRANT SELECT ON a.b.cd TO bob; GRANT PATH ON 's3a://in' TO `Ann`; GRANT CODE TO bob";
         for (privilege, object, to, expected) in [
             ("SELECT", "a.b.cd", "bob", true),

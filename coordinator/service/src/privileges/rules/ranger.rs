@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn the_local_copy_preserves_ranger_documents_and_their_group_names() {
+    fn ranger_documents_are_preserved_in_the_local_copy() {
         let roles =
             r#"{"roleVersion": 2, "rangerRoles": [{"name": "r", "groups": [{"name": "hr"}]}]}"#;
         let policies = policies().to_string();

@@ -446,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ineffective_revoke_fails_and_names_the_source_of_the_privilege() {
+    fn a_revoke_fails_if_the_privilege_comes_from_another_grant() {
         for (granted, revoked, named) in [
             (
                 "SELECT ON SCHEMA s TO group analysts",
@@ -524,7 +524,7 @@ mod tests {
     }
 
     #[test]
-    fn a_revoke_reports_a_remaining_narrower_grant_as_partial() {
+    fn a_revoke_warns_if_a_narrower_grant_remains() {
         for (wide, narrow) in [
             ("SELECT ON SCHEMA s TO bob", "SELECT ON s.v TO everyone"),
             (

@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn a_guessed_catalog_or_letter_case_produces_a_warning() {
+    fn a_grant_warns_if_its_table_name_is_unverified() {
         for (written, is_catalog_a_guess, name, warns) in [
             ("HR.Pay", false, "spark_catalog.hr.pay", false),
             ("hr.pay", true, "spark_catalog.hr.pay", true),

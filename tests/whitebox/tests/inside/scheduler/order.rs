@@ -49,7 +49,7 @@ async fn starts(registry: &Arc<MemoryRegistry>, restart_every: usize) -> Vec<u64
 }
 
 #[tokio::test(start_paused = true)]
-async fn scheduler_restarts_keep_the_order_of_10000_queued_statements() {
+async fn the_queue_order_is_preserved_when_the_scheduler_restarts() {
     let straight = starts(&backlog(), 0).await;
     let restarted = starts(&backlog(), 10).await;
     assert_eq!(straight, restarted);

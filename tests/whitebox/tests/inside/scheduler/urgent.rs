@@ -5,7 +5,7 @@ use libra_whitebox::sandbox::{pool, put_pool, submit};
 use crate::scheduler::{registry, scheduler, started_after};
 
 #[tokio::test]
-async fn a_pool_below_its_min_share_gets_the_next_slot_ahead_of_5000_statements() {
+async fn a_pool_gets_the_next_slot_if_it_is_below_its_min_share() {
     // By weight alone, the second urgent statement would wait for a hundred others.
     let pools = [pool("low-priority", 100, 1), pool("interactive", 1, 2)];
     let registry = registry(10, &pools);
@@ -24,7 +24,7 @@ async fn a_pool_below_its_min_share_gets_the_next_slot_ahead_of_5000_statements(
 }
 
 #[tokio::test]
-async fn a_pool_change_applies_to_the_next_slot_grant() {
+async fn a_pool_update_takes_effect_when_the_next_slot_is_granted() {
     let registry = registry(2, &[pool("a", 1, 0), pool("b", 1, 0)]);
     let _scheduler = scheduler(&registry).await;
     for n in 0..20 {

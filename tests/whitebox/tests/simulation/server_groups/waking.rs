@@ -13,9 +13,7 @@ use crate::world::{NODES, World};
 
 const ENDLESS: &str = "/* stub: delay_ms=3600000 */ SELECT 1";
 
-pub(crate) async fn only_statements_scale_a_group_from_zero_and_they_report_their_wait_reason(
-    world: World,
-) -> Result<()> {
+pub(crate) async fn a_group_scales_up_from_zero_only_for_a_statement(world: World) -> Result<()> {
     let groups = Groups::start(world).await?;
     watched(&groups, Box::pin(script(&groups))).await
 }

@@ -71,7 +71,7 @@ class BuiltInCatalogsTest extends CatalogConformance {
   }
 
   @Test
-  void copyingOrRedirectingAJdbcTableNeedsAGrantOnItsUrl() {
+  void copyingAJdbcTableRequiresAGrantOnItsUrl() {
     String url = "jdbc:derby:memory:conformance";
     String copy = "CREATE TABLE hr.copy LIKE hr.linked";
     String change = "ALTER TABLE hr.linked SET SERDEPROPERTIES (dbtable = 'other')";

@@ -153,7 +153,7 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
-  void creatorOwnsTable(Subject catalog) {
+  void aNewTableBelongsToItsCreator(Subject catalog) {
     if (!use(catalog)) {
       assertEquals("", owner("TABLE", "hr.pay"));
       denied("alice", "SELECT * FROM $c.hr.pay");
@@ -185,7 +185,7 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
-  void creatorOwnsSchema(Subject catalog) {
+  void aNewSchemaBelongsToItsCreator(Subject catalog) {
     boolean hasAdapter = use(catalog);
     run("alice", "CREATE SCHEMA $c.Fin", "CREATE SCHEMA IF NOT EXISTS $c.hr");
     denied("alice", "DROP SCHEMA $c.hr");
@@ -292,7 +292,7 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
-  void aSchemaAndATableWithTheSameNameShareNoGrants(Subject catalog) {
+  void aSchemaSharesNoGrantsWithATableOfTheSameName(Subject catalog) {
     use(catalog);
     server.grant(new GrantMessages.Grant("SELECT", "SCHEMA", name("hr.pay"), "eve"));
     server.grant(new GrantMessages.Grant("SELECT", "TABLE", name("hr"), "eve"));
@@ -356,7 +356,7 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
-  void viewReadsWithOwnersPrivileges(Subject catalog) {
+  void aViewRunsWithItsOwnersPrivileges(Subject catalog) {
     assumeTrue(use(catalog) && catalog.hasViews());
     run(
         "alice",
@@ -456,7 +456,7 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
-  void aFailedOverwriteKeepsRowsUnlessTheCatalogIsReportedAsUnsafe(Subject catalog) {
+  void aFailedOverwriteLosesNoRowsIfTheCatalogIsReportedSafe(Subject catalog) {
     use(catalog);
     boolean warns =
         CatalogGuarantees.of(session("admin").spark().sparkContext().conf()).stream()
@@ -475,7 +475,7 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
-  void settingsAndLoadedCatalogGiveTheSameAdapter(Subject catalog) {
+  void theSameAdapterIsChosenBeforeAndAfterACatalogLoads(Subject catalog) {
     SparkSession spark = session("admin").spark();
     assertEquals(
         catalog.adapter(), spark.withActive(() -> CatalogAdapter.of(catalog.name(), spark)));

@@ -80,7 +80,7 @@ class ExecutedLakeWritesTest {
 
   @ParameterizedTest
   @ValueSource(strings = {"optimizer", "strategy", "pre-columnar", "post-columnar"})
-  void aFailedWriteRunByAnExtensionReportsPossibleChanges(String rule) {
+  void aFailedLakeWriteReportsPossibleChangesIfAnExtensionRanIt(String rule) {
     Session session = server.session("admin");
     session.spark().conf().set(TurboExtension.RULE_KEY, rule);
     for (String table : List.of("d", "ice.db.i")) {
@@ -92,7 +92,7 @@ class ExecutedLakeWritesTest {
   }
 
   @Test
-  void aFailedV2WriteWithoutTheCommitHookReportsPossibleChanges() {
+  void aFailedV2WriteReportsPossibleChangesIfItsCommitHookIsMissing() {
     Session session = server.session("admin");
     session.spark().conf().set(TurboExtension.RULE_KEY, "v2");
     for (String start : List.of("INSERT INTO ice.db.i ", "CREATE TABLE ice.db.n AS ")) {
@@ -124,7 +124,8 @@ class ExecutedLakeWritesTest {
 
   @ParameterizedTest
   @CsvSource({"spark_catalog, d", "ice, ice.db.i"})
-  void aFailedWriteWithoutACatalogAdapterReportsPossibleChanges(String catalog, String table) {
+  void aFailedLakeWriteReportsPossibleChangesIfItsCatalogHasNoAdapter(
+      String catalog, String table) {
     Session session = server.session("admin");
     String key = CatalogAdapter.adapterKey(catalog);
     SparkEnv.get().conf().set(key, "none");

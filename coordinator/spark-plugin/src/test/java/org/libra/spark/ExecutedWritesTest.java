@@ -55,7 +55,7 @@ class ExecutedWritesTest {
         "adaptive-preparation",
         "adaptive-stage"
       })
-  void aFailedWriteRunByAnExtensionReportsPossibleChanges(String rule) {
+  void aFailedWriteReportsPossibleChangesIfAnExtensionRanIt(String rule) {
     Session session = server.session("admin");
     session.spark().conf().set(TurboExtension.RULE_KEY, rule);
     List<String> writes =
@@ -72,7 +72,7 @@ class ExecutedWritesTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
-  void aFailedWriteWithNestedPlansReportsNoChanges(boolean isAdaptive) {
+  void aFailedWriteReportsNoChangesEvenIfItHasNestedPlans(boolean isAdaptive) {
     Session session = server.session("admin");
     session.run(
         "SET spark.sql.adaptive.enabled = " + isAdaptive,
@@ -93,7 +93,7 @@ class ExecutedWritesTest {
   }
 
   @Test
-  void aFailedWriteWithoutACatalogAdapterReportsPossibleChanges() {
+  void aFailedWriteReportsPossibleChangesIfItsCatalogHasNoAdapter() {
     Session session = server.session("admin");
     session.spark().conf().set("spark.sql.catalog.spark_catalog", OwnCatalog.class.getName());
     assertEquals("possible", changesOf(session, "INSERT INTO t " + QUERY, "bad row"));
@@ -101,7 +101,7 @@ class ExecutedWritesTest {
 
   /** Hadoop has this setting by default for the schemes gs, abfs and abfss. */
   @Test
-  void aFailedOverwriteKeepsRowsWithTheManifestCommitterConfigured() {
+  void aFailedOverwriteLosesNoRowsEvenIfTheManifestCommitterIsConfigured() {
     Session session = server.session("admin");
     session.run(
         "SET mapreduce.outputcommitter.factory.scheme.file ="

@@ -62,7 +62,7 @@ class ExtensionSettingsTest {
   }
 
   @Test
-  void onlyAnAdministratorMaySetLockedOrUnknownExtensionKeys() {
+  void onlyAnAdministratorMayChangeRestrictedSettings() {
     Session bob = server.session("bob");
     Session admin = server.session("admin");
     List<String> keys = new ArrayList<>(TurboExtension.OTHER_KEYS);
@@ -86,7 +86,7 @@ class ExtensionSettingsTest {
   }
 
   @Test
-  void aKeyIsLockedOnceAnExtensionRegistersIt() {
+  void aSettingBecomesAdminOnlyAfterAnExtensionRegistersIt() {
     Session bob = server.session("bob");
     bob.run("SET spark.late.key = 1");
     var entry = SQLConf.buildConf("spark.late.key").intConf().createOptional();
@@ -98,7 +98,7 @@ class ExtensionSettingsTest {
   }
 
   @Test
-  void aUserMaySetCustomAndCommonTuningKeys() {
+  void aRegularUserMayChangeHarmlessSettings() {
     Session bob = server.session("bob");
     for (String key :
         List.of(
@@ -118,7 +118,7 @@ class ExtensionSettingsTest {
   }
 
   @Test
-  void aSessionCreatedWithALockedKeyCannotReadTables() {
+  void aSessionCannotReadTablesIfItStartedWithAnAdminOnlySetting() {
     Session bob = server.session("bob");
     bob.spark().conf().set(TurboExtension.RULE_KEY, "v2");
     assertDenied(bob.attempt("SELECT * FROM b"), TurboExtension.RULE_KEY);
@@ -134,7 +134,7 @@ class ExtensionSettingsTest {
   }
 
   @Test
-  void resetKeepsALockedDefaultSetByTheCoordinator() {
+  void theResetCommandKeepsTheCoordinatorsAdminOnlyDefaults() {
     var request = ConfigRequest.newBuilder();
     request
         .getOperationBuilder()

@@ -78,7 +78,7 @@ class HookOrderTest {
           # The rules of other extensions are checked before a barrier changes.
           OPTIMIZER | WatchOptimizer | OptimizeBarriers
           """)
-  void hookComesBeforeThoseThatDependOnIt(Point point, String earlier, String later) {
+  void aHookPrecedesTheHooksThatDependOnIt(Point point, String earlier, String later) {
     for (String first : earlier.split(" ")) {
       for (String second : later.split(" ")) {
         boolean isDeclared = false;
@@ -97,7 +97,7 @@ class HookOrderTest {
   }
 
   @Test
-  void sessionOfAServerHasTheRulesInTheDeclaredOrder(@TempDir Path warehouse) {
+  void pluginRulesAreInstalledInTheDeclaredOrder(@TempDir Path warehouse) {
     try (var server = new ServerWithAuthorization(warehouse)) {
       var state = server.session("admin").spark().sessionState();
       Map.of(
@@ -124,7 +124,7 @@ class HookOrderTest {
   /** Spark applies the checks of executed plans in reverse order, so they are put in front. */
   @ParameterizedTest
   @MethodSource("serverAndBatch")
-  void eachHookIsAppendedToSparksListUnlessItMustPrecedeOtherExtensions(List<Hook> hooks)
+  void aHookIsAppendedUnlessItMustPrecedeOtherExtensions(List<Hook> hooks)
       throws IllegalAccessException {
     SparkSessionExtensions extensions = new SparkSessionExtensions();
     extensions.injectResolutionRule(session -> null);

@@ -62,7 +62,7 @@ class LakeCatalogsTest extends CatalogConformance {
   }
 
   @Test
-  void aTableWhoseMetadataOmitsItsCatalogUsesThatCatalogsGrants() {
+  void grantsApplyEvenIfTableMetadataOmitsTheCatalog() {
     String table = "$c.hr." + UCSingleCatalog.WITHOUT_CATALOG;
     use(subjects.get(1));
     run("admin", "CREATE TABLE " + table + " (id INT) $using");
@@ -71,14 +71,14 @@ class LakeCatalogsTest extends CatalogConformance {
   }
 
   @Test
-  void anIcebergTagWithADotUsesThePrivilegesOfItsTable() {
+  void tablePrivilegesApplyToAnIcebergTagWithADottedName() {
     use(subjects.get(2));
     run("alice", "ALTER TABLE $c.hr.pay CREATE TAG `v1.0`", "TABLE $c.hr.pay.`tag_v1.0`");
     denied("bob", "TABLE $c.hr.pay.`tag_v1.0`", "CREATE TABLE $c.hr.new.`tag_v1.0` (id INT)");
   }
 
   @Test
-  void aCatalogQualifiedRenameTargetIsCheckedAgainstItsSchema() {
+  void renamingATableChecksTheTargetSchemaIfTheNewNameIncludesTheCatalog() {
     use(subjects.get(2));
     run("bob", "CREATE TABLE $c.hr.draft (id INT)");
     // Libra lets it pass. Unlike Iceberg's catalog for Hive, this one does not accept the form.

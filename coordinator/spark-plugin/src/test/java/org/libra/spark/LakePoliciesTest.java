@@ -29,12 +29,12 @@ class LakePoliciesTest extends PolicyFixture {
   }
 
   @Test
-  void deltaColumnsUsedByAPolicyCannotBeRenamedOrDropped() {
+  void aDeltaColumnCannotBeRenamedOrDroppedIfAPolicyUsesIt() {
     keepsColumns(schema, "delta TBLPROPERTIES ('delta.columnMapping.mode' = 'name')");
   }
 
   @Test
-  void icebergColumnsUsedByAPolicyCannotBeRenamedOrDropped() {
+  void anIcebergColumnCannotBeRenamedOrDroppedIfAPolicyUsesIt() {
     session("admin").run("CREATE SCHEMA ice.hr", "GRANT OWN ON SCHEMA ice.hr TO alice");
     keepsColumns("ice.hr", "iceberg");
   }
@@ -108,7 +108,7 @@ class LakePoliciesTest extends PolicyFixture {
   }
 
   @Test
-  void aReaderMayResetTheSettingsThatDeltaAdds() {
+  void aRowFilteredDeltaTableStaysReadableAfterSettingsAreReset() {
     filter("id = 1");
     assertEquals("[1]", bob.run("RESET", IDS));
   }

@@ -51,7 +51,7 @@ class LakeSourcesTest {
   }
 
   @Test
-  void aGrantOnTheDirectoryCoversVersionsAndMetadataTables() {
+  void aPathGrantAlsoAllowsReadingTheTableHistory() {
     test.server.spark.grant("PATH", test.expand("$OPEN/d"), "pat");
     test.server.spark.grant("PATH", test.expand("$OPEN/ice/s/t"), "pat");
     test.assertAllowed(
@@ -64,7 +64,7 @@ class LakeSourcesTest {
   }
 
   @Test
-  void oneGrantCoversKafkaForBatchesAndStreams() {
+  void aKafkaGrantAllowsBothBatchAndStreamingReads() {
     String options = " <kafka.bootstrap.servers=$BAIT> <subscribe=t> ";
     for (String name : List.of("kafka", "org.apache.spark.sql.kafka010.KafkaSourceProvider")) {
       for (boolean isStream : List.of(false, true)) {

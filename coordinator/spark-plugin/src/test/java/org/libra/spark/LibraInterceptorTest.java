@@ -59,7 +59,7 @@ class LibraInterceptorTest {
   }
 
   @Test
-  void theErrorNamesAnUnknownCallOrAMissingArgument() {
+  void anInvalidPluginCallReturnsADescriptiveError() {
     assertEquals(
         List.of("java.lang.IllegalArgumentException: unknown call: other"), ask("8", "other"));
     assertEquals(

@@ -76,7 +76,7 @@ class ListsTest {
   }
 
   @Test
-  void aBrokenCatalogFailsOnlyItsOwnList() {
+  void aBrokenCatalogDoesNotPreventListingOtherCatalogs() {
     assertEquals("[broken,][spark_catalog,]", list("'what': 'names'"));
     assertEquals(
         "[spark_catalog,hr,names,VIEW][spark_catalog,hr,pay,TABLE]",
@@ -86,7 +86,7 @@ class ListsTest {
   }
 
   @Test
-  void completionListsTheTablesAndViewsOfTheCurrentSchema() {
+  void autocompletionOffersTheTablesAndViewsOfTheCurrentSchema() {
     assertEquals("[names,view][pay,table]", list("'what': 'current-names'"));
   }
 

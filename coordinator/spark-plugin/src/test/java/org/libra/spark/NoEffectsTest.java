@@ -109,7 +109,7 @@ class NoEffectsTest {
   }
 
   @Test
-  void unrelatedPrivilegesAllowNoSideEffectsOnPrivateData() {
+  void deniedStatementsHaveNoSideEffectsEvenIfTheUserHasOtherPrivileges() {
     test.assertNoFaults("eve", PrivateDirectory.requests("statements.txt"));
     test.assertNoFaults("eve", PrivateDirectory.requests("detours.txt"));
   }
@@ -144,7 +144,7 @@ class NoEffectsTest {
   }
 
   @Test
-  void unauthorizedReadsHaveSideEffectsWithoutTheEarlyCheck() throws Exception {
+  void unauthorizedReadsHaveSideEffectsIfThePreAnalysisCheckIsRemoved() throws Exception {
     SparkSession first = SparkSession.getDefaultSession().get();
     @SuppressWarnings("unchecked")
     var builders =
@@ -219,7 +219,7 @@ class NoEffectsTest {
   }
 
   @Test
-  void aSettingMadeWithAuthorizationOffCannotLeakASystemProperty() {
+  void aSettingCannotLeakASystemPropertyEvenIfItPredatesAuthorization() {
     ConnectServer.Client eve = test.server.client("eve");
     String key = "spark.sql.sources.default";
     test.server.spark.inMode(
@@ -273,20 +273,20 @@ class NoEffectsTest {
   }
 
   @Test
-  void aDeniedCtasNamesBothTheCreateAndSelectPrivileges() {
+  void aDeniedCtasReportsBothMissingPrivileges() {
     String answer = test.server.client("bob").sql("CREATE TABLE own.t USING csv AS TABLE hr.staff");
     assertTrue(answer.matches("(?s).*GRANT CREATE .*GRANT SELECT .*"), answer);
   }
 
   @Test
-  void aSchemaMayHaveTheNameOfAFormat() {
+  void aSchemaNamedJsonIsNotMistakenForAFileFormat() {
     test.run("admin", "CREATE SCHEMA json", "CREATE VIEW json.one AS SELECT 1 a");
     test.server.spark.grant("SELECT", "json.one", "vic");
     assertEquals("[1]", test.run("vic", "SELECT * FROM json.one"));
   }
 
   @Test
-  void aSourceWithoutAnAdapterIsGrantedByItsCanonicalName() {
+  void aDataSourceGrantAppliesEvenIfTheFormatIsWrittenInUpperCase() {
     String read =
         "AnalyzePlanRequest schema { plan { root { read { is_streaming: true data_source { format:"
             + " 'SOCKET' <host=127.0.0.1> <port=1> } } } } }";

@@ -70,7 +70,7 @@ class PoliciesTest {
   }
 
   @Test
-  void noErrorPrintsAHiddenValue() {
+  void aCastDoesNotFailOnValuesThatAPolicyHides() {
     assertEquals("[1,null][2,10]", bob.run("SELECT id, pin FROM pay WHERE CAST(note AS INT) > 0"));
   }
 
@@ -94,7 +94,7 @@ class PoliciesTest {
   }
 
   @Test
-  void partitionsAndFieldsArePrunedButExplainShowsNoFiles() {
+  void pruningStillWorksOnATableWithPolicies() {
     String plan = planOf("SELECT pair.a FROM pay WHERE dt = 'd1'");
     assertTrue(
         plan.contains("= d1)], PushedFilters") && plan.contains("pair:struct<a:int>>"), plan);
@@ -104,7 +104,7 @@ class PoliciesTest {
   }
 
   @Test
-  void conditionsThatCannotFailPrunePartitions() {
+  void aPredicatePrunesPartitionsOnlyIfItCannotThrow() {
     assertTrue(prunesBy("isnull", "SELECT id FROM pay WHERE dt IS NULL"));
     assertTrue(prunesBy("StartsWith", "SELECT id FROM pay WHERE dt LIKE 'd%'"));
     assertTrue(prunesBy(" IN ", "SELECT id FROM pay WHERE dt IN ('d1', 'd2')"));
@@ -112,7 +112,7 @@ class PoliciesTest {
   }
 
   @Test
-  void masksWithoutARowFilterAllowDynamicPartitionPruning() {
+  void dynamicPartitionPruningWorksWithMasksButNotWithRowFilters() {
     admin.run("CREATE TABLE masked USING parquet PARTITIONED BY (dt) AS SELECT 'x' pin, 'd1' dt");
     server.grant("SELECT", "default.masked", "bob");
     server.addPolicy("default.masked", "pin", "'*'");
@@ -187,7 +187,7 @@ class PoliciesTest {
   }
 
   @Test
-  void aNewPolicyDuringACatalogOutageStopsOnlyAffectedStreams() {
+  void aNewPolicyStopsOnlyAffectedStreamsEvenIfTheCatalogIsDown() {
     server.grant("CREATE", "", "alice");
     server.session("alice").run("CREATE SCHEMA alices");
     admin.run("CREATE TABLE alices.events (id INT) USING parquet");
@@ -240,7 +240,7 @@ class PoliciesTest {
   }
 
   @Test
-  void executorsNeedNoClassOfThePlugIn() {
+  void aSerializedPolicyExpressionReferencesNoPluginClass() {
     byte[] bytes = SerializationUtils.serialize(new NullOnError(Literal.TrueLiteral()));
     assertFalse(new String(bytes, ISO_8859_1).contains("libra"));
   }

@@ -113,7 +113,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void readsAreDeniedIfAPolicyColumnResolvesDifferently() {
+  void aQueryIsDeniedIfTheColumnsOfItsRowFilterHaveChanged() {
     filter(MAPPED);
     recreate("acl", "usr STRING, region_code STRING");
     assertDenied(bob.attempt(IDS), "the columns that it uses have changed");
@@ -144,7 +144,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void aRestrictedUserCannotReplaceAFiltersMappingTable() {
+  void aRestrictedUserCannotReplaceTheLookupTableOfARowFilter() {
     filter(MAPPED);
     alice.run("DROP TABLE acl");
     bob.run(
@@ -194,7 +194,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void aPolicyWithoutColumnBindingsRejectsAmbiguousColumnNames() {
+  void aPolicyDeniesAccessIfAnUnqualifiedColumnBecomesAmbiguous() {
     server.addPolicy(
         schema + ".pay",
         "",
@@ -205,7 +205,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void errorsDoNotLeakValuesFromAMasksLookupTable() {
+  void errorsDoNotLeakValuesFromTheLookupTableOfAMask() {
     mask("(SELECT max(clear) FROM vault WHERE vid = id AND region = 'eu')");
     assertEquals("[1]", bob.run(IDS + " WHERE ssn IS NOT NULL AND CAST(ssn AS INT) > 0"));
   }
@@ -223,7 +223,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void aSettingCannotChangeBetweenTheCheckAndTheExecution() {
+  void anUnsafeSettingIsDeniedWhileARowFilteredQueryRuns() {
     filter("to_json(st) <> '{}'");
     String set = "SET spark.sql.jsonGenerator.ignoreNullFields = false";
     String rows =
@@ -244,7 +244,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void rebuildingACacheWithAnUnsafeSettingDoesNotBypassAFilter() {
+  void aRowFilterStillAppliesAfterACacheIsRebuiltWithAnUnsafeSetting() {
     filter("CAST(st AS STRING) <> '{null}'");
     String key = "spark.sql.legacy.castComplexTypesToString.enabled";
     alice.run("CREATE TABLE other (id INT) USING parquet", "GRANT SELECT, MODIFY ON other TO bob");
@@ -259,7 +259,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void aRowFilterIgnoresTheReadersCacheOfTheMappingTable() {
+  void aRowFilterIgnoresUserCachedCopiesOfItsLookupTable() {
     alice.run(
         "CREATE TABLE ends USING csv OPTIONS (timestampFormat 'yyyy-MM-dd HH:mm') AS SELECT 'us' r,"
             + " TIMESTAMP '2026-01-01 00:00' t",
@@ -276,7 +276,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void describingAProtectedTableHidesStatisticsLocationAndProperties() {
+  void describeHidesSensitiveMetadataIfTheTableHasARowFilter() {
     filter("id = 1");
     alice.run(
         "ALTER TABLE pay SET TBLPROPERTIES (note = 'SECRET')",
@@ -354,7 +354,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void aStatementThatBreaksAPolicyWarns() {
+  void aStatementWarnsIfItBreaksAPolicy() {
     filter(MAPPED);
     String warning = "Warning: The policy f on";
     assertHas(alice.run("CREATE POLICY a ON acl ROW FILTER (true)"), warning);
@@ -371,7 +371,7 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
-  void anExtensionCannotBypassThePolicyBarrier() {
+  void aQueryIsDeniedIfAnExtensionBypassesItsRowFilter() {
     filter("upper(region) = 'EU'");
     String query = IDS + " WHERE CAST(ssn AS INT) > 0";
     for (String sql :

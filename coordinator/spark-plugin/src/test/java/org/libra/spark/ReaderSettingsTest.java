@@ -110,7 +110,7 @@ class ReaderSettingsTest {
 
   /** Shows that the views can leak, and so that the sweep below can fail. */
   @Test
-  void settingsThatLeakDataHiddenByAViewAreDenied() {
+  void aSettingIsDeniedIfItWouldLeakDataThatAViewHides() {
     for (List<String> statements :
         List.of(
             List.of(
@@ -147,7 +147,7 @@ class ReaderSettingsTest {
   }
 
   @Test
-  void optionsOfADeniedReadDoNotAffectLaterViewReads() {
+  void aDeniedQueryDoesNotPassItsOptionsToLaterQueries() {
     Session bob = server.session("bob");
     // Without its own privilege, the table would be in the session's cache before the column is
     // missed.
@@ -184,7 +184,7 @@ class ReaderSettingsTest {
    * LIBRA_TEST_REPEATS} it also changes each setting alone, which takes some minutes.
    */
   @Test
-  void noAllowedSettingLeaksDataHiddenByAView() throws ClassNotFoundException {
+  void allowedSettingsDoNotLeakDataThatAViewHides() throws ClassNotFoundException {
     Class.forName("org.apache.spark.sql.hive.HiveUtils$");
     Class.forName("org.apache.spark.sql.connect.config.Connect$");
     List<ConfigEntry<?>> entries = new ArrayList<>(SQLConf$.MODULE$.getConfigEntries());

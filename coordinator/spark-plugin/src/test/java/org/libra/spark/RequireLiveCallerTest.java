@@ -84,19 +84,19 @@ class RequireLiveCallerTest {
   }
 
   @Test
-  void sparkThreadPoolsRunATaskAsItsSubmitter() {
+  void aTaskInASparkThreadPoolRunsAsItsSubmitter() {
     assertEquals("ann/ann/of-ann", as("ann", this::inPoolOfSpark));
     assertEquals("bob/bob/of-bob", as("bob", this::inPoolOfSpark));
   }
 
   @Test
-  void anUnknownThreadPoolHasNoUserWithAuthorizationOff() {
+  void aTaskInAnUnknownThreadPoolHasNoUserIfAuthorizationIsOff() {
     assertEquals("ann/ann/of-ann", as("ann", this::inPoolOfSpark));
     assertEquals("//null", as("bob", this::inUnknownPool));
   }
 
   @Test
-  void anUnknownThreadPoolIsRejectedWithAuthorizationOn() {
+  void aTaskInAnUnknownThreadPoolIsRejectedIfAuthorizationIsOn() {
     Grants.update(
         new PoolsAndPrivilegesUpdate.Privileges(
             "ON", List.of(), List.of(), List.of(), null, List.of()));

@@ -134,7 +134,7 @@ class StatementKindsTest {
           CODE                                               | SELECT reflect('java.lang.Math', 'abs', -1)
           CODE                                               | SELECT TRANSFORM(id) USING 'cat' AS (id) FROM VALUES (1) AS t(id)
           """)
-  void aStatementIsDeniedWithoutItsGrantsAndRunsWithThem(String needed, String statement) {
+  void aStatementRunsOnlyAfterItsPrivilegesAreGranted(String needed, String statement) {
     String sql = statement.replace("/FILES", files.toString());
     List<String> grants = List.of(needed.replace("/FILES", files.toString()).split(", "));
     assertDenied(bob.attempt(sql));

@@ -135,7 +135,7 @@ class ViewPrivilegesTest {
   }
 
   @Test
-  void aDefaultValueRunsNoCodeForAnotherUser() {
+  void aDefaultExpressionCannotRunCodeAsAnotherUser() {
     for (List<String> definitionAndUse :
         List.of(
             List.of(
@@ -150,7 +150,7 @@ class ViewPrivilegesTest {
   }
 
   @Test
-  void onlyItsCreatorChangesAGlobalTemporaryView() {
+  void aGlobalTemporaryViewCanBeChangedOnlyByItsCreator() {
     ann().run("CREATE GLOBAL TEMPORARY VIEW g AS SELECT 'of ann' AS x");
     for (String sql :
         List.of(
@@ -168,13 +168,13 @@ class ViewPrivilegesTest {
   }
 
   @Test
-  void aGlobalTemporaryViewDoesNotBorrowItsReadersPrivileges() {
+  void aGlobalTemporaryViewCannotUseThePrivilegesOfItsReader() {
     server.inMode("OFF", () -> bob().run("CREATE GLOBAL TEMPORARY VIEW c AS SELECT " + CODE));
     assertDenied(ann().attempt("SELECT * FROM global_temp.c"), "bob, who owns a view");
   }
 
   @Test
-  void aSchemaBelongsToItsCreatorHoweverItsNameIsWritten() {
+  void aSchemaBelongsToItsCreatorEvenIfCreatedByDynamicSql() {
     for (String create :
         List.of(
             "CREATE SCHEMA IDENTIFIER('m' || 'ine')",
@@ -198,7 +198,7 @@ class ViewPrivilegesTest {
 
   @Test
   @EnabledIf("isNewerThan41")
-  void aMetricViewDoesNotBorrowItsReadersPrivileges() {
+  void aMetricViewCannotUseThePrivilegesOfItsReader() {
     String[] definitions = {
       metricView("b.c0", "b.pay", CODE, "count(1)"),
       metricView("b.c1", "b.pay", "team", "concat(max(team), " + CODE + ")"),

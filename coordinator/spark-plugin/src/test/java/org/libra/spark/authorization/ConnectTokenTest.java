@@ -12,7 +12,7 @@ import org.libra.spark.compat.JdkInternals;
 
 class ConnectTokenTest {
   @Test
-  void anEnvironmentTokenIsHiddenFromChildProcessesAndConfCopies() throws Exception {
+  void theConnectTokenIsHiddenAfterItIsReadFromTheEnvironment() throws Exception {
     SparkConf conf = new SparkConf(false);
     JdkInternals.setEnvironmentVariable(ConnectToken.VARIABLE, "sesame");
     assertTrue(ConnectToken.isExposed(conf));

@@ -36,7 +36,7 @@ class LinkTest {
   private int references;
 
   @Test
-  void thePlugInLinksWithThisSpark() throws Exception {
+  void thePluginIsBinaryCompatibleWithTheSparkUnderTest() throws Exception {
     Path code =
         Path.of(SparkVersion.class.getProtectionDomain().getCodeSource().getLocation().toURI());
     try (FileSystem jar = Files.isDirectory(code) ? null : FileSystems.newFileSystem(code);

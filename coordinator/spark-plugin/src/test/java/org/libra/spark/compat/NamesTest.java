@@ -94,7 +94,7 @@ class NamesTest {
   }
 
   @Test
-  void methodsMatchedOnTheCallStackExistInSpark() throws IllegalAccessException {
+  void sparkHasEveryMethodThatStackInspectionExpects() throws IllegalAccessException {
     for (CallStack.Frame frame : constants(CallStack.class, CallStack.Frame.class)) {
       assertTrue(
           Arrays.stream(frame.type().getDeclaredMethods())

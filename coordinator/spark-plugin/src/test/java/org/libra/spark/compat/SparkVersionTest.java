@@ -22,7 +22,7 @@ class SparkVersionTest {
 
   @ParameterizedTest
   @ValueSource(strings = {"4.0.1", "4.2.0", "4.10.0", "14.1.0", "5.1.0", "<unknown>"})
-  void aVersionMismatchMessageNamesBothVersions(String running) {
+  void aVersionMismatchIsReportedWithBothVersions(String running) {
     String sentence = SparkVersion.mismatchMessage("4.1", running).orElseThrow();
     assertTrue(
         sentence.contains("built for Spark 4.1, but this is Spark " + running + ":"), sentence);

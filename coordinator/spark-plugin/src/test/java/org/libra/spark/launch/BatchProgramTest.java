@@ -66,7 +66,7 @@ final class BatchProgramTest {
 
   /** On a busy machine, the process id is written late. */
   @Test
-  void aProgramWithoutAPidFileStillReturnsItsExitCode() throws IOException {
+  void theExitCodeIsReturnedEvenIfThePidFileIsMissing() throws IOException {
     BatchProgram program = start("sleep 3; exit 5");
     while (!Files.exists(BatchProgram.logFile(directory))) {
       Threads.sleep(10);
@@ -85,7 +85,7 @@ final class BatchProgramTest {
   }
 
   @Test
-  void onlyTheOwnerCanReadTheSettings() throws IOException {
+  void theSparkConfFileIsReadableOnlyByItsOwner() throws IOException {
     Path conf = BatchProgram.writeSparkConfFile(directory, Map.of("spark.a", "b = c"));
     assertEquals(
         "rw-------",

@@ -54,7 +54,7 @@ final class ExceptionExtractorTest {
   }
 
   @Test
-  void withoutAnExceptionTheLastLinesAreKept() {
+  void theLastLinesAreReturnedIfTheLogHasNoException() {
     check("26/12/23 01:16:03 INFO x\nno input for 2026-12-01\n", "no input for 2026-12-01\n");
     List<String> many = "line\n".repeat(50).lines().toList();
     assertEquals(20, ExceptionExtractor.extractFrom(many).size());

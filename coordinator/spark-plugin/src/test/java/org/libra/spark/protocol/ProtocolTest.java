@@ -91,7 +91,7 @@ class ProtocolTest {
 
   @ParameterizedTest
   @MethodSource("messages")
-  void eachExampleMessageRoundTripsAndIgnoresUnknownFields(String name) throws IOException {
+  void eachExampleMessageSurvivesAJsonRoundTrip(String name) throws IOException {
     String extended = example(name).put("newField", 1).toString();
     assertEquals(example(name), readAndWrite(extended, MESSAGES.get(name)));
     // Json.write leaves out nulls. This mapper writes them, so it shows fields that the example
@@ -133,7 +133,7 @@ class ProtocolTest {
     "batch-response, wanted",
     "session-changes-request, since"
   })
-  void aMissingOrNullFieldIsAnErrorThatNamesIt(String name, String field) throws IOException {
+  void aMissingRequiredFieldIsReportedByName(String name, String field) throws IOException {
     for (JsonNode wrong :
         List.<JsonNode>of(example(name).without(field), example(name).putNull(field))) {
       IOException error =

@@ -53,7 +53,7 @@ class CoreAccountTest {
   }
 
   @Test
-  void longRunningStatementsHavePriorityUpToTwiceTheReservation() {
+  void longStatementsHavePriorityUntilTheirPoolUsesTwiceItsReservation() {
     high.waitingTasks = 100;
     high.runningTasks = 3;
     interactive.runningTasks = 1;
@@ -73,7 +73,7 @@ class CoreAccountTest {
   }
 
   @Test
-  void longRunningStatementsLeaveOneCoreToPoolsWithoutAReservation() {
+  void longStatementsLeaveOneCoreForPoolsThatReserveNone() {
     high.configuredReservation = 2;
     high.runningTasks = 2;
     interactive.runningTasks = 1;

@@ -43,7 +43,7 @@ class SessionLogTest {
   }
 
   @Test
-  void aDefinitionIsRetainedWhileARecordedCallUsesIt() {
+  void aReplacedViewIsRetainedWhileADataFrameViewDependsOnIt() {
     log.add("view", "v", "1", null);
     log.add("view", "other", "1", null);
     log.add("view", "frame", "call", call("select * from v"));
@@ -54,7 +54,7 @@ class SessionLogTest {
   }
 
   @Test
-  void theSettingsInEffectForARecordedCallAreRetained() {
+  void anOldSettingIsRetainedIfADataFrameViewWasCreatedUnderIt() {
     log.add("setting", "zone", "1", null);
     log.add("view", "frame", "call", call("select 1"));
     log.add("setting", "zone", "2", null);

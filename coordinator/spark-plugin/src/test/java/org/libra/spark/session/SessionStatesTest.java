@@ -174,7 +174,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void onlySessionsThatCachedDataReportACache() throws Exception {
+  void aSessionReportsCachedDataOnlyIfItCachedTheDataItself() throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     SparkSession neighbour = open(other, JSON.createObjectNode());
     run("CREATE TABLE hot (x INT) USING parquet");
@@ -201,7 +201,8 @@ class SessionStatesTest {
   }
 
   @Test
-  void anUploadIsRecordedEvenIfPolledBeforeItCompletes(@TempDir Path directory) throws Exception {
+  void anUploadIsRecordedEvenIfTheSessionIsPolledMidUpload(@TempDir Path directory)
+      throws Exception {
     open(one, JSON.createObjectNode());
     beginUpload("files/slow");
     assertEquals(List.of("lost"), changes(one, 0).path("entries").findValuesAsText("kind"));
@@ -210,7 +211,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void sqlStateIsRestored() throws Exception {
+  void sqlDefinedStateIsRestoredAfterASessionMoves() throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     for (String sql :
         List.of(
@@ -269,7 +270,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void aViewRedefinedFromItselfIsRestoredWithTheSameRows() throws Exception {
+  void aViewIsRestoredEvenIfItReadsItsPreviousDefinition() throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     run("CREATE TABLE orders USING parquet AS SELECT id FROM range(1000)");
     createView(session, "orders", "SELECT * FROM orders WHERE id < 100");
@@ -309,7 +310,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void aClonedSessionKeepsAViewRedefinedFromItself() throws Exception {
+  void aClonedSessionKeepsAViewThatReadsItsPreviousDefinition() throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     run("CREATE TABLE cloned USING parquet AS SELECT 1 AS x");
     createView(session, "cloned", "SELECT x + 1 AS x FROM cloned");
@@ -325,8 +326,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void aViewWithChangedDependenciesIsReportedLostOnRestore(@TempDir Path directory)
-      throws Exception {
+  void aViewIsNotRestoredIfItsDependenciesChanged(@TempDir Path directory) throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     Files.writeString(directory.resolve("a.csv"), "x,y\n1,2\n");
     run("CREATE TABLE w USING parquet AS SELECT 1 AS a", "CREATE VIEW stored AS SELECT 1 AS a");
@@ -383,7 +383,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void restoreAcrossSparkVersionsDropsOnlyViewsWhoseTablesChanged() throws Exception {
+  void aViewIsRestoredOnAnotherSparkVersionUnlessItsTableChanged() throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     run("CREATE TABLE grows USING parquet AS SELECT 1 AS a");
     createView(session, "changed", "SELECT hash(*) AS h FROM grows");
@@ -408,7 +408,8 @@ class SessionStatesTest {
   }
 
   @Test
-  void temporaryTablesHiveUdfsAndCollationsAreRestored(@TempDir Path directory) throws Exception {
+  void uncommonTemporaryObjectsAreRestoredAfterASessionMoves(@TempDir Path directory)
+      throws Exception {
     open(one, JSON.createObjectNode());
     Files.writeString(directory.resolve("a.csv"), "7\n");
     run(
@@ -440,7 +441,7 @@ class SessionStatesTest {
   }
 
   @Test
-  void serverLocalStateFromScriptsAndCodeIsReportedLost(@TempDir Path directory) throws Exception {
+  void serverLocalStateIsReportedLostAfterASessionMoves(@TempDir Path directory) throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     run("BEGIN CREATE GLOBAL TEMPORARY VIEW in_script AS SELECT 1; END");
     run("EXECUTE IMMEDIATE 'ADD FILE " + Files.writeString(directory.resolve("added"), "") + "'");

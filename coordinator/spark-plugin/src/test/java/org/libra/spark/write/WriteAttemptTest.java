@@ -61,7 +61,7 @@ class WriteAttemptTest {
 
   @ParameterizedTest
   @MethodSource("transitions")
-  void beginRunningChangesOnlyAPlanningAttempt(State from, State to) {
+  void anAttemptStartsRunningOnlyFromThePlanningState(State from, State to) {
     startIn(from);
     attempt.beginRunning(to);
     assertEquals(from == State.PLANNING ? to : from, attempt.state());
@@ -69,7 +69,7 @@ class WriteAttemptTest {
 
   @ParameterizedTest
   @MethodSource("transitions")
-  void writeBeforeItsCommitEntersEachStateAndUndoRestoresThePreviousOne(State from, State to) {
+  void undoingATransitionRestoresThePreviousState(State from, State to) {
     startIn(from);
     Runnable undo = attempt.enter(to);
     assertEquals(isCancellable(from) ? to : from, attempt.state());
@@ -79,7 +79,7 @@ class WriteAttemptTest {
 
   @ParameterizedTest
   @MethodSource("transitions")
-  void cancellationBeforeTheCommitRefusesEachTransition(State from, State to) {
+  void aWriteCannotChangeStateAfterItIsCancelled(State from, State to) {
     startIn(from);
     assertEquals(from, attempt.cancel());
     if (isCancellable(from)) {
@@ -91,7 +91,7 @@ class WriteAttemptTest {
   }
 
   @Test
-  void writeCancelledWhilePlanningCannotBeginRunning() {
+  void aWriteCannotStartIfItWasCancelledDuringPlanning() {
     attempt.register();
     attempt.cancel();
     assertRefused(() -> attempt.beginRunning(State.COMMITS_AFTER_JOBS));
@@ -104,7 +104,7 @@ class WriteAttemptTest {
   }
 
   @Test
-  void cancellationDuringAFailedCommitRefusesItsRetry() {
+  void aFailedCommitCannotBeRetriedAfterCancellation() {
     startIn(State.CHECKS_CANCEL_BEFORE_COMMIT);
     Runnable undo = attempt.enter(State.COMMITTING);
     attempt.cancel();
@@ -114,7 +114,7 @@ class WriteAttemptTest {
 
   @ParameterizedTest
   @EnumSource
-  void cancelledWriteEndsWithoutInterruptOnlyIfItsCommitIsTracked(State state) {
+  void aCancelledWriteNeedsAnInterruptUnlessItsCommitIsTracked(State state) {
     startIn(state);
     assertEquals(state == State.COMMITTING, attempt.isEnding());
     var tracked =
@@ -123,7 +123,7 @@ class WriteAttemptTest {
   }
 
   @Test
-  void writeWhoseThreadHasDiedIsNotEnding() throws InterruptedException {
+  void aCommitIsNotConsideredInProgressAfterItsThreadDies() throws InterruptedException {
     Thread thread = new Thread(attempt::register);
     thread.start();
     thread.join();
@@ -177,7 +177,7 @@ class WriteAttemptTest {
     "call dropped, possible, false",
     "call altered, possible, false"
   })
-  void recordedStepsDecideTheOutcomeAndRepeatability(
+  void theOutcomeOfAnAttemptDependsOnTheStepsItRan(
       String steps, String changes, boolean isRepeatable) {
     Stream.of(steps.split(" ")).forEach(this::run);
     assertEquals(isRepeatable, attempt.isRepeatable(() -> false));
@@ -186,19 +186,19 @@ class WriteAttemptTest {
 
   @ParameterizedTest
   @CsvSource({"change", "ddl", "catalog", "write", "commit"})
-  void attemptReportedAsUnchangedRefusesLaterChanges(String step) {
+  void anAttemptCannotWriteAfterItReportsNoChanges(String step) {
     attempt.cancelAndGetStatus();
     assertRefused(() -> run(step));
     assertEquals("none", attempt.cancelAndGetStatus().changes());
   }
 
   @Test
-  void commandInsideALargerRelationIsNotRepeatable() {
+  void aCommandIsNotRepeatableIfItIsNestedInAQuery() {
     assertFalse(attempt.isRepeatable(() -> true));
   }
 
   @Test
-  void attemptWithoutItsRequestHasNoOutcomeAndIsNotRepeatable() {
+  void anAttemptHasNoOutcomeIfItsRequestWasNotRecorded() {
     assertNull(new WriteAttempt().cancelAndGetStatus());
     assertFalse(new WriteAttempt().isRepeatable(() -> false));
   }
@@ -211,7 +211,7 @@ class WriteAttemptTest {
 
   @ParameterizedTest
   @CsvSource({"NONE, r, r, WITH_RECEIPT", "NONE, '', '', FINAL", "WITH_RECEIPT, r, '', FINAL"})
-  void grantHasAReceiptOnlyIfNoEarlierCommitIsOpen(
+  void aCommitRequestOmitsItsReceiptIfAnEarlierCommitIsOpen(
       Grant from, String receipt, String sent, Grant to) {
     Gate gate = gateWith(from);
     List<String> requests = new ArrayList<>();
@@ -222,7 +222,7 @@ class WriteAttemptTest {
 
   @ParameterizedTest
   @EnumSource
-  void refusedGrantLeavesTheGateUnchanged(Grant from) {
+  void aDeniedCommitRequestLeavesThePermissionStateUnchanged(Grant from) {
     Gate gate = gateWith(from);
     assertThrows(
         IllegalStateException.class,
@@ -244,7 +244,8 @@ class WriteAttemptTest {
     "FINAL, true, FINAL",
     "FINAL, false, FINAL"
   })
-  void endOfCommitChangesOnlyAGrantWithAnOpenReceipt(Grant from, boolean hasSucceeded, Grant to) {
+  void endingACommitChangesThePermissionStateOnlyIfAReceiptIsPending(
+      Grant from, boolean hasSucceeded, Grant to) {
     Gate gate = gateWith(from);
     gate.endCommit(hasSucceeded);
     assertEquals(to, gate.grant);

@@ -119,7 +119,7 @@ class WriteAttemptsTest {
 
   @ParameterizedTest
   @MethodSource("firstChanges")
-  void guardedWriteAsksOnceBeforeItsFirstChange(Runnable change) {
+  void aGuardedWriteRequestsCommitPermissionOnlyOnce(Runnable change) {
     WriteAttempts.guard(List.of(), "");
     change.run();
     WriteAttempts.guard(List.of(), "");
@@ -129,7 +129,7 @@ class WriteAttemptsTest {
 
   @ParameterizedTest
   @MethodSource("firstChanges")
-  void refusedGrantPreventsTheChange(Runnable change) {
+  void aWriteChangesNothingIfCommitPermissionIsDenied(Runnable change) {
     refusesGrants = true;
     WriteAttempts.guard(List.of(), "");
     assertTrue(assertThrows(Exception.class, change::run).getMessage().contains("abandoned"));
@@ -137,14 +137,14 @@ class WriteAttemptsTest {
   }
 
   @Test
-  void unguardedOperationAsksForNoGrant() {
+  void anUnguardedWriteCommitsWithoutRequestingPermission() {
     WriteAttempts.beginCommit();
     assertEquals(List.of(), receipts);
     assertEquals("in-commit", changes());
   }
 
   @Test
-  void eachTryHasAReceiptUntilOneSucceeds() throws IOException {
+  void eachCommitAttemptSendsAReceiptUntilACommitSucceeds() throws IOException {
     WriteAttempts.guard(List.of(), "");
     for (String receipt : List.of("conflict", "success", "compaction")) {
       WriteAttempts.awaitGrant(List.of(), () -> receipt);
@@ -155,7 +155,7 @@ class WriteAttemptsTest {
   }
 
   @Test
-  void guardedThreadWithoutAnEntryAsksForAGrantWithoutReceipt() throws IOException {
+  void aWriteStillRequestsCommitPermissionAfterItsRecordIsEvicted() throws IOException {
     DriverContext.setLocalProperty(DriverContext.OPERATION_ID_PROPERTY, "evicted");
     DriverContext.setLocalProperty(DriverContext.GUARDED_PROPERTY, "true");
     WriteAttempts.awaitGrant(List.of(), () -> "receipt");
@@ -164,7 +164,7 @@ class WriteAttemptsTest {
   }
 
   @Test
-  void equalIdsOfAnotherUserNeedTheirOwnGrant() {
+  void usersDoNotShareCommitPermissionEvenIfTheirOperationIdsMatch() {
     WriteAttempts.guard(List.of(), "");
     WriteAttempts.beginChange();
     DriverContext.setLocalProperty(DriverContext.SESSION_USER_PROPERTY, "other");
@@ -173,7 +173,7 @@ class WriteAttemptsTest {
   }
 
   @Test
-  void commitInAnotherJobGroupIsRecordedButKeepsTheState() {
+  void aCommitIsRecordedEvenIfItRunsInAnotherJobGroup() {
     WriteAttempt attempt = WriteAttempts.register();
     DriverContext.setLocalProperty(DriverContext.JOB_GROUP_PROPERTY, "library");
     WriteAttempts.beginCommit();
@@ -182,7 +182,7 @@ class WriteAttemptsTest {
   }
 
   @Test
-  void threadOfAStreamRecordsNoChanges() {
+  void changesAreNotRecordedIfAStreamingQueryMakesThem() {
     DriverContext.setLocalProperty(DriverContext.STREAM_ID_PROPERTY, "stream");
     WriteAttempts.beginChange();
     assertEquals("none", changes());
@@ -197,7 +197,7 @@ class WriteAttemptsTest {
   }
 
   @Test
-  void fullMapEvictsOldOperationsButNoRunningWrite() {
+  void aRunningWriteIsNotEvictedWhenTheOperationMapIsFull() {
     assertFalse(WriteAttempts.isAnyRunningInSession(id));
     WriteAttempt attempt = WriteAttempts.register();
     for (int i = 0; i <= 100_000; i++) {

@@ -61,8 +61,7 @@ class ConnectPlanInspectorTest {
           root { extension { type_url: 'types/other.Relation' } }              | CODE
           root { filter { condition { extension {} } } }                       | CODE
           """)
-  void plainAndCompressedPlansRequireTheExpectedPrivileges(String text, String expected)
-      throws Exception {
+  void aPlanRequiresTheSamePrivilegesWhenCompressed(String text, String expected) throws Exception {
     Plan plan = TextFormat.parse(text, Plan.class);
     assertEquals(expected, privilegesOf(plan), text);
     assertEquals(expected, privilegesOf(compressed(plan)), text);

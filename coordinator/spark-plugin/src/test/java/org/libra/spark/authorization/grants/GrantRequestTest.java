@@ -44,7 +44,7 @@ class GrantRequestTest {
   }
 
   @Test
-  void aRefusalFailsTheStatement() throws Exception {
+  void aGrantStatementFailsIfTheCoordinatorRejectsIt() throws Exception {
     CompletableFuture<Void> statement = send();
     GrantRequest.deliverAnswer(new GrantMessages.Answer(next().id(), "no", true, false, List.of()));
     assertEquals(

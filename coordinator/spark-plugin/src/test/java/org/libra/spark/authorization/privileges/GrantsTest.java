@@ -153,7 +153,7 @@ class GrantsTest {
   }
 
   @Test
-  void unknownPipelineCommandsAndListenersNeedPrivileges() {
+  void unsafeConnectCommandsRequireAPrivilege() {
     ExecutePlanRequest.Builder request = ExecutePlanRequest.newBuilder();
     request
         .getPlanBuilder()
@@ -182,7 +182,7 @@ class GrantsTest {
   }
 
   @Test
-  void aDenialMessageNamesTheMissingGrant() throws IOException {
+  void aDenialMessageIncludesTheMissingGrant() throws IOException {
     Caller ann = caller("ann.lee", "{}");
     RequiredPrivilege read = new RequiredPrivilege(ann, Privilege.SELECT, ORDERS);
     assertEquals(

@@ -9,7 +9,7 @@ import org.libra.spark.common.SqlTokens;
 
 class GrantStatementsTest {
   @Test
-  void onlyAlterStatementsThatChangeTheOwnerAreIntercepted() {
+  void anAlterStatementIsInterceptedOnlyIfItChangesTheOwner() {
     for (String own :
         List.of(
             "ALTER TABLE t OWNER TO bob",

@@ -37,7 +37,7 @@ class StatementParserTest {
   }
 
   @Test
-  void namesKeepTheirCaseAndLoseTheirQuotes() {
+  void theParserUnquotesIdentifiersWithoutChangingTheirCase() {
     Map.of(
             "Lake . Fin.`a``.B`;", List.of("Lake", "Fin", "a`.B"),
             "db.2024", List.of("db", "2024"),
@@ -64,7 +64,7 @@ class StatementParserTest {
   }
 
   @Test
-  void anUnclosedQuoteCommentOrParenthesisIsASyntaxError() {
+  void anUnclosedDelimiterIsASyntaxError() {
     for (String text : List.of("bob /* a", "bob'", "`bob", "(a", "bob/*+ a */")) {
       String message = assertThrows(Exception.class, () -> parser(text), text).getMessage();
       assertTrue(message.contains("not expected"), message);

@@ -11,7 +11,7 @@ import scala.jdk.javaapi.CollectionConverters;
 
 class CoordinatorCacheCheckTest {
   @Test
-  void sqlWithClockReadsTimeTravelOrDynamicIdentifiersIsNotCacheable() {
+  void sqlIsNotCacheableIfItMayDependOnTheTime() {
     for (String text :
         List.of(
             "`Now`()",

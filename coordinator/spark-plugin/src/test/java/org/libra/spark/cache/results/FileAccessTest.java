@@ -9,7 +9,7 @@ import org.junit.jupiter.api.Test;
 
 class FileAccessTest {
   @Test
-  void aMissingFileSystemIsACacheMissAndNoError() {
+  void aQueryIsNotCacheableIfItsFileSystemClassIsMissing() {
     Configuration hadoop = new Configuration();
     hadoop.set("fs.abfss.impl", "example.MissingFileSystem");
     FileAccess access = new FileAccess();

@@ -138,7 +138,7 @@ class ResultKeyTest {
   }
 
   @Test
-  void theKeyExcludesDeltasLastCommitVersionSetting() {
+  void theCacheKeyIgnoresTheSettingWhereDeltaRecordsItsLastCommit() {
     SparkConf conf =
         new SparkConf(false).set("spark.databricks.delta.lastCommitVersionInSession", "3");
     assertEquals(Map.of(), KeySettings.ofServer(conf));

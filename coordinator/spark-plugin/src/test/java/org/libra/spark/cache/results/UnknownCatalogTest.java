@@ -25,7 +25,7 @@ class UnknownCatalogTest {
   }
 
   @Test
-  void aTableOfACatalogWithoutAnAdapterHasNoResultKey(@TempDir Path warehouse) {
+  void aQueryIsNotCacheableIfItsCatalogHasNoAdapter(@TempDir Path warehouse) {
     try (SparkSession spark = LocalSpark.start(warehouse).session()) {
       spark.sql("CREATE TABLE t (id INT) USING csv");
       computeKey(spark);

@@ -67,20 +67,20 @@ class CommandTableTest {
   }
 
   @Test
-  void commandWithoutRowIsUnlistedAndMayChangeAnything() {
+  void anUnlistedCommandIsAssumedToMakeArbitraryChanges() {
     CommandEffects effects = CommandTable.of(new OneRowRelation());
     assertFalse(effects.isListed());
     assertEquals(Changes.ANY, effects.changes());
   }
 
   @Test
-  void scalaObjectGetsTheRowOfItsName() {
+  void aCommandIsFoundByNameEvenIfItIsAScalaObject() {
     assertEquals(
         CommandTable.ROWS.get("ClearCacheCommand"), CommandTable.of(ClearCacheCommand$.MODULE$));
   }
 
   @Test
-  void rowThatNeedsAWritePrivilegeNeverClaimsToChangeNothing() {
+  void aCommandIsNotClassifiedAsReadOnlyIfItNeedsAWritePrivilege() {
     Set<Privilege> writing = EnumSet.complementOf(EnumSet.of(Privilege.SELECT, Privilege.CODE));
     CommandTable.ROWS.forEach(
         (name, row) ->

@@ -14,7 +14,7 @@ class GuaranteesTest {
   private static final String CATALOG = "spark.sql.catalog.ice";
 
   @Test
-  void aConnectTokenInSparkConfLimitsTheAuthorizationGuarantee() {
+  void theAuthorizationGuaranteeIsLimitedIfSparkConfContainsTheToken() {
     SparkConf conf = new SparkConf(false).set("spark.connect.authenticate.token", "sesame");
     assertTrue(
         Guarantees.checkPrivileges(conf).stream().anyMatch(it -> it.reason().contains("token")));
@@ -40,7 +40,7 @@ class GuaranteesTest {
     ".token-refresh-enabled=true, , '', ''",
     ".s3.secret-access-key=x, , off, Privileges",
   })
-  void unsafeCatalogOrCredentialSettingsDowngradeTheReportedGuarantees(
+  void guaranteesAreDowngradedIfASettingIsUnsafe(
       String settings, String logStoreProblem, String states, String words) {
     SparkConf conf = new SparkConf(false).set(CATALOG, "org.apache.iceberg.spark.SparkCatalog");
     for (String setting : settings.split(" ")) {

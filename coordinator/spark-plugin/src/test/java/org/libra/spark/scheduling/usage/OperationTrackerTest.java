@@ -24,7 +24,7 @@ class OperationTrackerTest {
   }
 
   @Test
-  void everyNodeReceivesOperationChangesAndTaskCompletions() {
+  void operationUpdatesAreDeliveredToEveryCoordinator() {
     Node first = new Node();
     Node second = new Node();
     for (String id : List.of("a", "b", "c", "a")) {

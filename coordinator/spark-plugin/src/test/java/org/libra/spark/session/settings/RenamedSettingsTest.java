@@ -11,14 +11,14 @@ class RenamedSettingsTest {
   private static final String OLD_KEY = "spark.libra.allWritersUsePlugin";
 
   @Test
-  void oldKeyOfAServerIsRefusedWithItsNewName() {
+  void aRenamedSettingIsRejectedWithAHintToItsNewName() {
     SparkConf conf = new SparkConf(false).set(OLD_KEY, "false");
     var error = assertThrows(IllegalArgumentException.class, () -> RenamedSettings.refuse(conf));
     assertTrue(error.getMessage().endsWith(OLD_KEY + "; use libra.tables.writers"));
   }
 
   @Test
-  void newKeyIsAcceptedAndOldKeysBecomeStatic() {
+  void theOldNameOfARenamedSettingBecomesAStaticConfig() {
     RenamedSettings.refuse(new SparkConf(false).set("spark.libra.resultCache.enabled", "false"));
     assertTrue(SQLConf.isStaticConfigKey(OLD_KEY));
   }

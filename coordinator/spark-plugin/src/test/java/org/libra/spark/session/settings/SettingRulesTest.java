@@ -48,7 +48,7 @@ class SettingRulesTest {
 
   /** Otherwise such a key would count as a user's own variable. */
   @Test
-  void everyHadoopHiveAndOrcKeyIsLockedOrHasARule() {
+  void everyHadoopEcosystemSettingIsClassified() {
     Configuration defaults = new Configuration();
     List.of("hdfs", "mapred", "yarn").forEach(it -> defaults.addResource(it + "-default.xml"));
     List<String> keys = new ArrayList<>();

@@ -10,7 +10,7 @@ import org.libra.spark.protocol.Json;
 
 class IcebergReceiptTest {
   @Test
-  void storedReceiptWithTheFirstFieldNamesDecodes() throws IOException {
+  void aStoredReceiptKeepsItsOriginalJsonFieldNames() throws IOException {
     String stored =
         """
         {"table":["c","t"],"folder":"/t","uuid":"u","branch":"main","id":"i",

@@ -15,7 +15,7 @@ class LockRegistriesTest {
   private final LockRegistries registries = new LockRegistries();
 
   @Test
-  void aWriteToSharedTablesIsRefusedBeforeTheFirstPoll() {
+  void writingToSharedTablesFailsUntilACoordinatorConnects() {
     registries.requireForAllStatements();
     assertNull(registries.current());
     IOException refusal = assertThrows(IOException.class, registries::forWrite);
@@ -24,7 +24,7 @@ class LockRegistriesTest {
   }
 
   @Test
-  void aWriteToSharedTablesUsesTheRegistryThatPolledLast() throws Exception {
+  void writingToSharedTablesUsesTheMostRecentlySeenLockRegistry() throws Exception {
     registries.requireForAllStatements();
     for (String id : List.of("first", "restored", "first")) {
       LockRegistryClient registry = registries.withId(id);
@@ -36,7 +36,7 @@ class LockRegistriesTest {
   }
 
   @Test
-  void aWriteToPrivateTablesNeedsNoRegistryAndIsReported() throws IOException {
+  void writingToPrivateTablesNeedsNoLockRegistry() throws IOException {
     registries.withId("first");
     assertNull(registries.current());
     assertFalse(registries.hasUnregisteredWrites());

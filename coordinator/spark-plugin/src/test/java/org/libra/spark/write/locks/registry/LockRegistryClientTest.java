@@ -54,7 +54,7 @@ class LockRegistryClientTest {
   }
 
   @Test
-  void aLateGrantDoesNotAllowPublishingUnderALostLock() throws Exception {
+  void aWriterCannotCommitAfterLosingItsLockEvenIfAStaleGrantArrives() throws Exception {
     LockRegistryClient.Lock lock = client.requestLock("t", true);
     ProcessReport report = client.awaitNextReport(null);
     RegistryResponse grant =
@@ -79,7 +79,7 @@ class LockRegistryClientTest {
   }
 
   @Test
-  void aPendingCommitIgnoresResponsesToEarlierReports() throws Exception {
+  void aPendingCommitIgnoresStaleRegistryResponses() throws Exception {
     client.reportGuarded("");
     RegistryResponse earlier = answer(client.awaitNextReport(null));
     FutureTask<Void> writer =
@@ -124,7 +124,7 @@ class LockRegistryClientTest {
   }
 
   @Test
-  void aChangeUpdatesTheVersionsOfParentAndChildDirectories() {
+  void changingADirectoryUpdatesTheVersionsOfItsParentsAndChildren() {
     DirectoryVersions directories = new DirectoryVersions("r");
     directories.update(
         versions(Map.of("s3a://b/t/day=1/", 5L, "s3a://b/db/", 6L), 2, "s3a://b/u/day=1/"));
