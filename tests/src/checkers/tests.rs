@@ -581,7 +581,7 @@ fn an_empty_log_gives_an_unknown_verdict() {
 }
 
 #[test]
-fn written_rows_must_match_the_reported_state() {
+fn the_checker_flags_rows_that_contradict_the_statement_outcome() {
     // State, error class, rows written of 25, and what is wrong.
     let cases = [
         ("succeeded", None, 25, None),

@@ -133,7 +133,7 @@ fn a_statement_is_not_resent_after_any_response() {
 }
 
 #[test]
-fn a_statement_is_not_resent_to_a_server_that_forgets_operations() {
+fn a_statement_is_not_resent_if_the_server_cannot_detect_duplicates() {
     let (_, action) = not_found(RecoveryState {
         remembers_operations: false,
         ..RECOVERED

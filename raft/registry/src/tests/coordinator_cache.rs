@@ -242,7 +242,7 @@ fn the_staleness_limit_applies_if_a_server_runs_as_its_user() {
 }
 
 #[test]
-fn attacks_9_and_10_the_cache_is_bypassed_until_a_lost_write_has_surely_ended() {
+fn attacks_9_and_10_the_cache_is_bypassed_while_a_lost_server_may_still_write() {
     let release = Kind::NoteWriter(NoteWriter {
         owner: SERVER.to_owned(),
         for_ms: 0,

@@ -110,7 +110,7 @@ fn session_state_updates_are_merged_even_if_out_of_order() {
 }
 
 #[test]
-fn an_oversized_session_state_is_stored_again_after_it_shrinks() {
+fn storing_of_session_state_resumes_when_it_fits_the_size_limit() {
     let mut bench = bench();
     let mut large = change(0, &[], &[1]);
     large.objects[0].value = "x".repeat(5 << 20);

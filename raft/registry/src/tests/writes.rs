@@ -266,7 +266,7 @@ fn attack_18_a_removed_server_keeps_its_lock_if_its_termination_is_unconfirmed()
 }
 
 #[test]
-fn attack_19_a_terminated_server_keeps_its_lock_until_the_write_is_resolved() {
+fn attack_19_a_dead_server_keeps_its_lock_until_the_outcome_of_its_commit_is_known() {
     let mut bench = guarded(Some("r"));
     bench.done(termination());
     bench.loses_server();

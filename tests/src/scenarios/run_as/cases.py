@@ -121,7 +121,9 @@ def cached_results_are_not_shared_between_users():
     equal([cache_level("alice"), cache_level("alice", pool="stale")], ["spark", "coordinator"])
     equal(cache_level("bob", pool="stale"), None)
     hdfs("warehouse/report", "SETPERMISSION", permission=700)
-    fails(lambda: bob(query), "Permission denied: user=bob")
+    # HDFS refuses the listing, or the file if Bob's server has cached the list.
+    error = fails(lambda: bob(query))
+    assert "Permission denied: user=bob" in error or "FAILED_READ_FILE" in error, error
 
 
 def hadoop_proxy_user_rules_limit_impersonation():

@@ -253,8 +253,8 @@ mod tests {
         let names: Vec<_> = json.as_object().unwrap().keys().cloned().collect();
         assert_eq!(
             names.join(" "),
-            "activeStatements appId conf createdAt epoch error lastActivity mode moves owner resets server \
-             serverGroup sessionId sparkSessionId sparkUiUrl sparkVersion state statements stays suspended user"
+            "activeStatements appId conf createdAt epoch error lastActivity mode moveBlockers moves owner resets server \
+             serverGroup sessionId sparkSessionId sparkUiUrl sparkVersion state statements suspended user"
         );
     }
 }
