@@ -22,11 +22,11 @@ REFUSED = [
     "SHOW TBLPROPERTIES $.pay",
     "EXPLAIN COST SELECT * FROM $.pay",
     "SELECT input_file_name() FROM $.pay",
-    "SELECT * FROM $.pay WITH ('pathGlobFilter' = '*')",
     "TRUNCATE TABLE $.pay",
     "ALTER TABLE $.pay RENAME TO $.open",
     "DROP TABLE $.pay",
 ]
+WITH_OPTION = "SELECT * FROM $.pay WITH ('pathGlobFilter' = '*')"
 OF_FILES = [
     "SHOW PARTITIONS $.pay",
     "ALTER TABLE $.pay DROP PARTITION (dt = 'd1')",
@@ -115,6 +115,11 @@ def unsafe_operations_on_a_protected_table_are_denied_and_change_no_rows(format)
     it, problems = tables[format], []
     before = alice.sql(f"SELECT * FROM {it.pay} ORDER BY id")
     statements = REFUSED[:3] + REFUSED_BY_FORMAT[format][:2] if IS_SHORT else REFUSED + REFUSED_BY_FORMAT[format]
+    if format == "hive":
+        # Spark drops the read options of Hive's reader, so there is nothing to refuse.
+        equal(bob.sql(it.text(f"{WITH_OPTION} ORDER BY id", it.hr)), bob.sql(f"SELECT * FROM {it.pay} ORDER BY id"))
+    elif not IS_SHORT:
+        statements.append(WITH_OPTION)
     if format == "delta" and not IS_SHORT:
         alice.sql(f"ALTER TABLE {it.pay} SET TBLPROPERTIES (delta.enableChangeDataFeed = true)")
     if format in ("delta", "iceberg") and not IS_SHORT:
