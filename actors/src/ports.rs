@@ -113,7 +113,7 @@ pub trait RegistryPort: Send + Sync + 'static {
     /// no answer in time.
     async fn confirm_epoch(&self, id: &SessionId, epoch: Epoch) -> Option<bool>;
 
-    /// What the plug-in gets with a query. `None` if the statement is not cacheable.
+    /// The cache lookup that is sent to the plug-in with a query. `None` if the statement is not cacheable.
     fn cache_request(&self, _statement: &StatementRecord) -> Option<CacheRequest> {
         None
     }

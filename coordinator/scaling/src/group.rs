@@ -110,7 +110,7 @@ impl Server {
 
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Session {
-    /// `None` = it is suspended.
+    /// `None` while the session is suspended.
     pub server: Option<usize>,
     /// The server on which its state is being restored, or to which it is about to move.
     pub arrives_at: Option<usize>,

@@ -17,7 +17,7 @@ impl Registry {
         self.settings().is_some_and(|it| it.result_cache)
     }
 
-    /// What the plug-in gets with a query. `None` if the statement is not cacheable.
+    /// The cache lookup that is sent to the plug-in with a query. `None` if the statement is not cacheable.
     pub fn cache_request(&self, statement: &StatementRecord) -> Option<CacheRequest> {
         let cache = statement.active_lookup()?;
         let keys = self
