@@ -438,11 +438,13 @@ async fn rotating_a_kerberos_key_needs_no_restart() -> Result<()> {
     let old_keytab = kdc.keytab(&SERVICES[..1])?;
     kdc.new_key_version(SERVICES[0])?;
     let after = User::new(&kdc, "alice")?;
-    assert_contains(
-        &after.me(&node)?,
-        &["keytab has an old key version: export"],
-    );
-    until_logged(&node, "keytab is likely out of date").await?;
+    // The node logs each cause at most once a second, and the impostor's refusal had the same cause.
+    until("the log explains the refusal", TIME_LIMIT, || async {
+        let refusal = after.me(&node)?;
+        assert_contains(&refusal, &["keytab has an old key version: export"]);
+        Ok(node.log()?.contains("keytab is likely out of date"))
+    })
+    .await?;
     fs::rename(old_keytab, &keytab)?;
     until_doctor_says(
         &node,
