@@ -171,11 +171,9 @@ impl Scenario for Compare {
         for &check in &checks {
             report.require(check.size().0, count(check));
         }
-        if !options.short && checks.contains(&Check::ResultCache) {
-            report.require(
-                "cache hits",
-                report.count(Check::ResultCache.size().0).div_ceil(3),
-            );
+        if checks.contains(&Check::ResultCache) {
+            let a_third = report.count(Check::ResultCache.size().0).div_ceil(3);
+            report.require("cache hits", options.pick(1, a_third));
         }
         let resets = report.count("moves that ended in a reset");
         if !options.short && 100 * resets > MAX_RESETS_IN_PERCENT * report.count("moves") {

@@ -120,7 +120,8 @@ class ResultCache:
                         refresh_all(schema, names, "first")
                     continue
                 statement = eval(step.code, names)
-                counts[self.COUNTED] += 1
+                # If the write that creates its table fails, a sequence shows nothing.
+                counts[self.COUNTED] += "error" not in statement
                 if not statement["cache"]["hit"]:
                     computed[step.code] = outcome(statement)
                     count_reason(counts, statement)
@@ -139,7 +140,7 @@ def count_reason(counts, statement):
     if "missReason" in statement["cache"]:
         counts[f"miss: {statement['cache']['missReason']}"] += 1
     elif "error" in statement:
-        counts["queries without the privilege" if "PERMISSION" in statement["error"]["errorClass"] else "queries that failed"] += 1
+        counts[f"queries that failed with {statement['error']['errorClass']}"] += 1
 
 
 def session_on(schema, node, user):
