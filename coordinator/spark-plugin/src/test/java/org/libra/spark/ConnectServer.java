@@ -116,14 +116,19 @@ final class ConnectServer implements AutoCloseable {
     }
   }
 
-  ConnectServer(Path warehouse, Map<String, String> settings) {
+  /** Adds what the server needs to the settings of its SparkContext. */
+  static Map<String, String> withOwnSettings(Map<String, String> settings) {
     Map<String, String> all = new HashMap<>(settings);
     all.put("spark.connect.grpc.binding.address", "127.0.0.1");
     all.put("spark.connect.grpc.binding.port", "0");
     all.put("spark.connect.grpc.interceptor.classes", LibraInterceptor.class.getName());
     all.put("spark.sql.codegen.wholeStage", "false");
     all.put("spark.sql.codegen.factoryMode", "NO_CODEGEN");
-    spark = new ServerWithAuthorization(warehouse, all);
+    return all;
+  }
+
+  ConnectServer(Path warehouse, Map<String, String> settings) {
+    spark = new ServerWithAuthorization(warehouse, withOwnSettings(settings));
     SparkConnectService.start(SparkSession.getDefaultSession().get().sparkContext());
     channel =
         NettyChannelBuilder.forAddress("127.0.0.1", SparkConnectService$.MODULE$.localPort())
