@@ -20,6 +20,10 @@
 #
 # Give Iceberg a metastore that runs by itself. With that of compose.yaml or of the chart, set
 # spark.hadoop.iceberg.engine.hive.lock-enabled=false, as `libra dev` does.
+#
+# With Comet, alone or beside those parts (deploy/docs/comet.md):
+#
+#   --build-arg PYSPARK_VERSION=4.1.4 --build-arg LAKE=comet
 ARG BASE=docker.io/library/debian:bookworm-slim
 
 FROM ${BASE} AS build

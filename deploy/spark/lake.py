@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Adds a table format, or the connector for S3, to an installation of Spark: the jars, and the settings in its directory conf."""
+"""Adds a table format, the connector for S3, or Comet to an installation of Spark: the jars, and the settings in its directory conf."""
 
 # `libra dev`, the image and deploy/docs/production.md all use this file. So it needs only Python's standard library.
 
 import argparse
 import hashlib
 import http.client
+import platform
 import re
 import sys
 import urllib.request
@@ -14,6 +15,7 @@ from pathlib import Path
 REPOSITORY = "https://repo.maven.apache.org/maven2"
 # The part, the versions of Spark, the jar, and its SHA-256.
 JARS = """
+comet 4.1 org.apache.datafusion:comet-spark-spark4.1_2.13:1.2.0 5055c43dca9e8cce83c33b1ff25646d1436c94698ca48beb3475bf60843b8d37
 delta 4.1 io.delta:delta-spark_4.1_2.13:4.4.1 ef0e152d6f43a22a4fed7b65a1b7508cee1e20a70f7d301fb53c6a9225e1b979
 delta 4.2 io.delta:delta-spark_4.2_2.13:4.4.1 2b1d2cd411bf0bbced64b96fe621f8ffce7bb6e394c8064ab783fc6edce449be
 delta 4.1,4.2 io.delta:delta-storage:4.4.1 f585818d646cb3625b305270ec24f3e6f0b6ea63ed9bac1ae8f340f8faaeae8f
@@ -43,7 +45,21 @@ SETTINGS = {
         "spark.sql.sources.default": "iceberg",
     },
     "s3a": {},
+    # The test harness reads these lines too.
+    "comet": {
+        "spark.plugins": "org.apache.spark.CometPlugin",
+        "spark.shuffle.manager": "org.apache.spark.sql.comet.execution.shuffle.CometShuffleManager",
+        "spark.memory.offHeap.enabled": "true",
+        "spark.memory.offHeap.size": "2g",
+        # Otherwise Comet only logs that it cannot load its library, and stays off.
+        "spark.comet.nativeLoadRequired": "true",
+        # A native task can ignore a cancellation until its end. That must not cost the executor.
+        "spark.task.reaper.killTimeout": "300s",
+    },
 }
+LISTS = {"spark.plugins", "spark.sql.extensions"}
+# A part may replace these values, because they come from Libra's own spark-defaults.conf.
+SHIPPED = {"spark.task.reaper.killTimeout": "5s"}
 # These go to core-site.xml, because the metastore does not read Spark's settings. Hadoop fills in the variables.
 S3A = {
     "fs.s3a.endpoint": "${env.AWS_ENDPOINT_URL_S3:-${env.AWS_ENDPOINT_URL:-}}",
@@ -52,6 +68,8 @@ S3A = {
     "fs.s3a.path.style.access": "true",
     # Hadoop's own providers do not know AWS_PROFILE.
     "fs.s3a.aws.credentials.provider": "software.amazon.awssdk.auth.credentials.DefaultCredentialsProvider",
+    # Comet's native reader does not know that provider, so it must ask Hadoop.
+    "fs.s3a.comet.credential.provider.class": "org.apache.comet.cloud.s3.HadoopS3ACredentialProviderAdapter",
     # Other programs, and catalogs of Iceberg, write locations as s3://.
     "fs.s3.impl": "org.apache.hadoop.fs.s3a.S3AFileSystem",
 }
@@ -138,7 +156,7 @@ def refuse_second_format(file, parts):
 
 
 def configure(conf, part):
-    """Writes the settings of a part. What the operator has set stays, but a list of extensions gets one more."""
+    """Writes the settings of a part. What the operator has set stays, but a list of classes gets one more."""
     conf.mkdir(exist_ok=True)
     file = conf / "spark-defaults.conf"
     file.touch()
@@ -148,7 +166,9 @@ def configure(conf, part):
             file.write_text(f"{text}\n{key} {value}\n", "utf-8")
         elif value in found[1]:
             continue
-        elif key == "spark.sql.extensions":
+        elif found[1] == SHIPPED.get(key):
+            file.write_text(text[: found.start(1)] + value + text[found.end(1) :], "utf-8")
+        elif key in LISTS:
             end, separator = found.end(1), "," if found[1] else " "
             file.write_text(text[:end] + separator + value + text[end:], "utf-8")
         else:
@@ -173,6 +193,9 @@ def main():
     options = parser.parse_args()
     if {"delta", "iceberg"} <= set(options.parts):
         parser.error("choose either delta or iceberg, because each replaces Spark's catalog")
+    machine = f"{platform.system()} on {platform.machine()}"
+    if "comet" in options.parts and machine not in ("Linux on x86_64", "Linux on aarch64"):
+        sys.exit(f"comet needs Linux on x86_64 or aarch64, but this is {machine}")
     refuse_second_format(options.home / "conf/spark-defaults.conf", options.parts)
     directory = options.home / "jars"
     wanted = [jar for part in options.parts for jar in jars_of(part, options.home)]

@@ -1,4 +1,4 @@
-//! `--table-format` and `--warehouse`.
+//! `--table-format`, `--warehouse` and `--comet`.
 //!
 //! With these options the data directory gets a `SPARK_HOME` of its own: links to pyspark's files, and what
 //! `deploy/spark/lake.py` adds. Servers, batches and the metastore all start from there, so all have
@@ -23,8 +23,11 @@ use crate::settings::Settings;
 use crate::{Stop, say, watchdog};
 
 const SCRIPT: &str = include_str!("../../../deploy/spark/lake.py");
+const DEFAULTS_FILE: &str = "conf/spark-defaults.conf";
 const WAREHOUSE_KEY: &str = "spark.sql.warehouse.dir";
 pub(crate) const EXTENSIONS_KEY: &str = "spark.sql.extensions";
+const PLUGINS_KEY: &str = "spark.plugins";
+const KILL_TIMEOUT_KEY: &str = "spark.task.reaper.killTimeout";
 /// Coordinators pass `HADOOP_*` on to their drivers, but not `AWS_*`. So [`environment`] gives these variables that
 /// prefix, and this `spark-env.sh` takes it away.
 const SPARK_ENV: &str =
@@ -34,7 +37,7 @@ const MADE_WITH: &str = "table-options";
 
 /// Downloads the jars that the options need, if the cache lacks them.
 pub(crate) fn download(pyspark: &Pyspark, options: &Options, stop: &Stop) -> Result<()> {
-    if !options.has_lake() {
+    if !options.adds_jars() {
         return Ok(());
     }
     run_script(&pyspark.home, &["--download-only"], options, stop)
@@ -52,7 +55,7 @@ pub(crate) fn prepare(
     let data = settings.data_dir.clone();
     let has_own_metastore = !settings.has_catalog();
     let is_new = has_own_metastore && check_data_directory(&data, &describe(options))?;
-    if !options.has_lake() {
+    if !options.adds_jars() {
         return Ok(pyspark);
     }
     let mut defaults = match options.table_format {
@@ -81,8 +84,10 @@ pub(crate) fn prepare(
     link_home(&pyspark.home, &home, &defaults)
         .with_context(|| format!("cannot write to {}", home.display()))?;
     run_script(&home, &[], options, stop)?;
-    let written = fs::read_to_string(home.join("conf/spark-defaults.conf"))?;
-    add_extension(&mut settings.conf, &written);
+    let written = fs::read_to_string(home.join(DEFAULTS_FILE))?;
+    for key in [EXTENSIONS_KEY, PLUGINS_KEY] {
+        add_class(&mut settings.conf, key, &written);
+    }
     if let Some(warehouse) = &options.warehouse {
         let listing = list(&home, warehouse, stop)?;
         for table in examples {
@@ -100,13 +105,25 @@ pub(crate) fn prepare(
     Ok(Pyspark { home, ..pyspark })
 }
 
-/// Appends the extension in `defaults` to those of the user. Otherwise the user's setting would replace it.
-fn add_extension(conf: &mut [(String, String)], defaults: &str) {
-    let needed = defaults
+/// The setting of the task reaper that Comet needs, if this Spark has Comet. For the servers that it launches, Libra's
+/// own default would override the file.
+pub(crate) fn kill_timeout(pyspark: &Pyspark) -> Option<(&'static str, String)> {
+    let defaults = fs::read_to_string(pyspark.home.join(DEFAULTS_FILE)).ok()?;
+    let timeout = value_of(KILL_TIMEOUT_KEY, &defaults)?;
+    Some((KILL_TIMEOUT_KEY, timeout.to_owned()))
+}
+
+fn value_of<'a>(key: &str, defaults: &'a str) -> Option<&'a str> {
+    defaults
         .lines()
-        .find_map(|it| it.strip_prefix(EXTENSIONS_KEY));
-    if let Some(needed) = needed.map(str::trim)
-        && let Some((_, list)) = conf.iter_mut().find(|(key, _)| key == EXTENSIONS_KEY)
+        .find_map(|it| it.strip_prefix(key))
+        .map(str::trim)
+}
+
+/// Appends the class in `defaults` to the user's list. Otherwise the user's setting would replace it.
+fn add_class(conf: &mut [(String, String)], key: &str, defaults: &str) {
+    if let Some(needed) = value_of(key, defaults)
+        && let Some((_, list)) = conf.iter_mut().find(|it| it.0 == key)
         && !list.split(',').any(|it| it.trim() == needed)
     {
         if !list.is_empty() {
@@ -118,7 +135,7 @@ fn add_extension(conf: &mut [(String, String)], defaults: &str) {
 
 /// Changes the environment of a coordinator, so that its drivers find the settings and the store.
 pub(crate) fn environment(coordinator: &mut Command, options: &Options) {
-    if options.has_lake() {
+    if options.adds_jars() {
         coordinator.env_remove("SPARK_CONF_DIR");
     }
     for (name, value) in std::env::vars_os() {
@@ -174,7 +191,7 @@ fn link_home(original: &Path, home: &Path, defaults: &str) -> io::Result<()> {
     }
     fs::create_dir(home.join("conf"))?;
     fs::write(home.join("conf/spark-env.sh"), SPARK_ENV)?;
-    fs::write(home.join("conf/spark-defaults.conf"), defaults)
+    fs::write(home.join(DEFAULTS_FILE), defaults)
 }
 
 /// The command that runs `lake.py` for the Spark in `home`.
@@ -185,6 +202,7 @@ fn script(home: &Path, cache: &Path, options: &Options) -> Command {
         .arg(home)
         .args(options.table_format.map(TableFormat::name))
         .args(options.warehouse.is_some().then_some("s3a"))
+        .args(options.comet.then_some("comet"))
         .args(io::stderr().is_terminal().then_some("--terminal"))
         .arg("--cache")
         .arg(cache.join("jars"));
@@ -200,8 +218,7 @@ fn run_script(home: &Path, arguments: &[&str], options: &Options, stop: &Stop) -
     let mut command = script(home, &cache, options);
     ensure!(
         run(command.args(arguments), &mut io::stderr(), stop)?,
-        "cannot get the jars for {}. Try again, or name another Maven repository with --jar-repository",
-        describe(options)
+        "cannot get the jars. Try again, or name another Maven repository with --jar-repository"
     );
     Ok(())
 }
@@ -284,13 +301,17 @@ mod tests {
     }
 
     #[test]
-    fn each_table_format_uses_the_newest_compatible_spark() {
+    fn each_option_selects_the_newest_compatible_spark() {
         let directory = TempDir::new().unwrap();
         let versions = include_str!("../../spark-plugin/spark-versions");
         for format in [
             &[][..],
             &["--table-format=delta"],
             &["--table-format=iceberg"],
+            #[cfg(target_os = "linux")]
+            &["--comet"],
+            #[cfg(target_os = "linux")]
+            &["--comet", "--table-format=delta"],
         ] {
             let arguments = [format, &["--warehouse=s3a://b/t"]].concat();
             let rows = versions.lines().rev();
@@ -333,7 +354,11 @@ mod tests {
     fn the_table_format_extension_is_appended_once_to_user_extensions() {
         for (given, wanted) in [("a.B", "a.B,c.D"), ("", "c.D"), ("a.B, c.D", "a.B, c.D")] {
             let mut conf = [(EXTENSIONS_KEY.to_owned(), given.to_owned())];
-            add_extension(&mut conf, "spark.a 1\n\nspark.sql.extensions c.D\n");
+            add_class(
+                &mut conf,
+                EXTENSIONS_KEY,
+                "spark.a 1\n\nspark.sql.extensions c.D\n",
+            );
             assert_eq!(conf[0].1, wanted);
         }
     }

@@ -5,7 +5,7 @@
 //! coordinators; [`login`] finds the token if the coordinators require one; [`examples`] creates tables and prints
 //! commands to paste. When Spark or the metastore ends, [`server`] starts it again.
 //!
-//! [`lake`] adds a table format and an object store to Spark, if the options ask for them. [`class_archive`] makes
+//! [`lake`] adds a table format, an object store and Comet to Spark, if the options ask for them. [`class_archive`] makes
 //! later starts faster. [`programs`] has the commands that start Spark's servers, also for tests.
 //!
 //! `cargo dev` runs the program `libra-dev`, which builds `libra`, installs pyspark at the same time, and then runs
@@ -119,6 +119,9 @@ fn start(
 /// Installs pyspark if necessary. Prints pyspark's directory if the user has asked only for the installation.
 fn install(options: &Options, stop: &Stop) -> Result<Pyspark> {
     let cache = install::cache_directory()?;
+    if options.comet {
+        machine::check_comet()?;
+    }
     machine::check(!options.install_only, &cache, options.spark_version())?;
     let pyspark = install::pyspark(&cache, options.spark_version(), stop)?;
     if options.install_only {

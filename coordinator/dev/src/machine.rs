@@ -27,6 +27,19 @@ pub(crate) fn check(starts_spark: bool, cache: &Path, spark: &str) -> Result<()>
     Ok(())
 }
 
+/// Checks that this machine can run the native library in Comet's jar.
+pub(crate) fn check_comet() -> Result<()> {
+    use std::env::consts::{ARCH, OS};
+    if !matches!((OS, ARCH), ("linux", "x86_64" | "aarch64")) {
+        bail!("--comet needs Linux on x86_64 or aarch64, but this is {OS} on {ARCH}");
+    }
+    #[cfg(target_arch = "x86_64")]
+    if !is_x86_feature_detected!("avx2") {
+        bail!("--comet needs a processor with AVX2");
+    }
+    Ok(())
+}
+
 /// The standard output and error of a program; `None` if it cannot be started or fails.
 fn output_of(program: &Path, arguments: &[&str]) -> Option<String> {
     let output = Command::new(program)

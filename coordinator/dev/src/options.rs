@@ -23,7 +23,8 @@ Options:
       --table-format <NAME>  Format of new tables: delta or iceberg. Selects a compatible Spark [default: Parquet files]
       --warehouse <URL>      Keeps the tables in an object store: s3a://bucket/path. Reads AWS_ENDPOINT_URL, AWS_REGION,
                              and AWS_ACCESS_KEY_ID with AWS_SECRET_ACCESS_KEY, or AWS_PROFILE
-      --jar-repository <URL> Maven repository for the jars of --table-format and --warehouse [default: Maven Central]
+      --comet                Runs queries in Apache DataFusion Comet, a native engine. Selects Spark 4.1; needs Linux
+      --jar-repository <URL> Maven repository for the jars of the three options above [default: Maven Central]
       --config <FILE>        Configuration file [default: ./application.yml, if it exists]
       --set <KEY=VALUE>      Sets one key of the configuration; can be repeated
       --data-dir <DIRECTORY>    Directory for the registry, results and Spark's files [default: ./data]
@@ -51,6 +52,7 @@ pub(crate) struct Options {
     pub(crate) table_format: Option<TableFormat>,
     /// `s3a://bucket/path`, without a slash at its end.
     pub(crate) warehouse: Option<String>,
+    pub(crate) comet: bool,
     pub(crate) jar_repository: Option<String>,
     pub(crate) config: Option<PathBuf>,
     /// The values of `--set`, and then the settings from
@@ -60,16 +62,16 @@ pub(crate) struct Options {
 
 impl Options {
     /// Whether Spark needs more than pyspark has.
-    pub(crate) fn has_lake(&self) -> bool {
-        self.table_format.is_some() || self.warehouse.is_some()
+    pub(crate) fn adds_jars(&self) -> bool {
+        self.table_format.is_some() || self.warehouse.is_some() || self.comet
     }
 
-    /// The newest Spark that runs the table format, as PyPI names it.
+    /// The newest Spark that runs the table format and Comet, as PyPI names it.
     pub(crate) fn spark_version(&self) -> &'static str {
-        match self.table_format {
-            None => "4.3.0",
-            Some(TableFormat::Delta) => "4.2.1",
-            Some(TableFormat::Iceberg) => "4.1.4",
+        match (self.table_format, self.comet) {
+            (None, false) => "4.3.0",
+            (Some(TableFormat::Delta), false) => "4.2.1",
+            (Some(TableFormat::Iceberg), _) | (_, true) => "4.1.4",
         }
     }
 }
@@ -108,6 +110,7 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
         elastic: false,
         table_format: None,
         warehouse: None,
+        comet: false,
         jar_repository: None,
         config: None,
         set: Vec::new(),
@@ -151,6 +154,7 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
                 options.spark_port = Some(number("--spark-port", &parser.value()?)?)
             }
             Arg::Long("spark-remote") => options.spark_remote = Some(parser.value()?.string()?),
+            Arg::Long("comet") => options.comet = true,
             Arg::Long("no-tables") => options.no_tables = true,
             Arg::Long("install-only") => options.install_only = true,
             Arg::Long("elastic") => options.elastic = true,
@@ -167,7 +171,11 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
         "--isolated starts a Spark server for each session: leave out --spark-remote"
     );
     ensure!(
-        !options.has_lake() || options.spark_remote.is_none(),
+        !options.comet || options.spark_remote.is_none(),
+        "--comet cannot configure a remote Spark server: leave out --spark-remote"
+    );
+    ensure!(
+        !options.adds_jars() || options.spark_remote.is_none(),
         "--table-format and --warehouse cannot be used with --spark-remote: they cannot configure a remote Spark server"
     );
     options.set.append(&mut own_settings);
@@ -332,6 +340,10 @@ pub(crate) mod tests {
             (
                 &["--spark-remote", "sc://x", "--elastic"],
                 "--elastic launches shared Spark servers: leave out --spark-remote",
+            ),
+            (
+                &["--comet", "--spark-remote", "sc://x"],
+                "--comet cannot configure a remote Spark server: leave out --spark-remote",
             ),
             (&["--colour"], "invalid option '--colour'"),
             (

@@ -63,7 +63,7 @@ impl Spark {
         let conf = conf(settings, &directory, port, ui_port, plugin);
         let log = prepare(&directory)
             .with_context(|| format!("cannot write to {}", directory.display()))?;
-        let command = pyspark.server(&directory, CONNECT_CLASS, &conf, options.has_lake())?;
+        let command = pyspark.server(&directory, CONNECT_CLASS, &conf, options.adds_jars())?;
         say("starting Spark Connect");
         let mut spark = Self {
             server: Server::start("Spark", command, port, log, &settings.data_dir)?,

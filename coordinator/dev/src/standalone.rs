@@ -9,7 +9,7 @@ use crate::ports::{Ports, get};
 use crate::programs::{Pyspark, SUBMISSION_PORT_KEY};
 use crate::server::Server;
 use crate::settings::Settings;
-use crate::{Stop, drivers, machine, say};
+use crate::{Stop, drivers, lake, machine, say};
 
 const MASTER_PORT: u16 = 7_077;
 const UI_PORT: u16 = 8_180;
@@ -60,7 +60,11 @@ impl Standalone {
         let worker = pyspark.worker(&directory, worker_port, &url, CORES, memory);
         let mut worker = start("Spark's worker", worker, worker_port, "worker.log")?;
         worker.until_ready(stop, |_| master.check().map(|()| has_worker(ui_port)))?;
-        let mut variables = drivers::variables(pyspark, settings, driver_conf(submission_port));
+        let mut conf = driver_conf(submission_port);
+        if let Some(((key, value), conf)) = lake::kill_timeout(pyspark).zip(conf.as_object_mut()) {
+            conf.insert(key.to_owned(), value.into());
+        }
+        let mut variables = drivers::variables(pyspark, settings, conf);
         variables.push(("LIBRA_SPARK_LAUNCH_MASTER", url));
         Ok(Self {
             worker,

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use super::description;
 use super::plan::Operator;
 
 /// Words that Spark writes into conditions by itself.
@@ -14,7 +15,7 @@ const SPARKS_WORDS: &str = "and or not in inset is null isnotnull isnull true fa
 const OPERATORS: [&str; 11] = ["=", "<", ">", "<=", ">=", "<=>", "+", "-", "*", "/", "%"];
 const SEPARATORS: [char; 6] = [' ', ',', '(', ')', '[', ']'];
 
-/// The start of an operator's name, its strategy, and what that means.
+/// An operator's name, its strategy, and what that means.
 const STRATEGIES: [(&str, &str, &str); 5] = [
     (
         "BroadcastHashJoin",
@@ -59,19 +60,19 @@ pub(super) struct VisibleWords(BTreeSet<String>);
 impl VisibleWords {
     /// `text` is the statement without its secrets. The names of the columns that `operators` read are visible too.
     pub(super) fn new<'a>(text: &str, operators: impl Iterator<Item = &'a Operator>) -> Self {
-        let columns = operators.filter_map(Operator::columns_read).flat_map(words);
+        let columns: Vec<_> = operators.filter_map(Operator::columns_read).collect();
         Self(
             words(text)
                 .chain(words(SPARKS_WORDS))
-                .chain(columns)
+                .chain(columns.iter().flat_map(|list| words(list)))
                 .collect(),
         )
     }
 
     /// What there is to say about a filter or a join. `None` for other operators.
     pub(super) fn detail(&self, operator: &Operator) -> Option<String> {
-        match operator.description.strip_prefix("Filter ") {
-            Some(condition) => Some(format!("where `{}`", self.mask(condition))),
+        match description::condition(&operator.description) {
+            Some(condition) => Some(format!("where `{}`", self.mask(&condition))),
             None => strategy(operator),
         }
     }
@@ -106,8 +107,9 @@ fn words(text: &str) -> impl Iterator<Item = String> {
 }
 
 fn strategy(join: &Operator) -> Option<String> {
-    let (_, name, meaning) = STRATEGIES.iter().find(|it| join.name.starts_with(it.0))?;
-    let mut parts = join.description.split(", ");
+    let (_, name, meaning) = STRATEGIES.iter().find(|it| join.spark_name() == it.0)?;
+    let arguments = join.description.trim_start_matches(&join.name);
+    let mut parts = arguments.trim_start().split(", ");
     let kind = parts.find_map(|part| JOIN_TYPES.iter().find(|it| it.0 == part));
     let kind = kind.map(|it| format!(" ({})", it.1)).unwrap_or_default();
     Some(format!("{name}{kind}: {meaning}"))

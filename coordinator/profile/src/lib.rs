@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** PURE. No runtime, no clock.
 
+mod description;
 mod details;
 mod explain;
 mod plan;

@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use libra_proto::secrets;
 use serde::Deserialize;
+
+use super::description;
 
 /// An operator, as Libra's plug-in in Spark reports it.
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Operator {
     id: u64,
     pub(super) name: String,
-    /// Spark's description, which lists columns in square brackets. It is not shown, as it can contain the query's
-    /// values.
+    /// Spark's description. It is not shown, as it can contain the query's values and secrets.
     #[serde(default)]
     pub(super) description: String,
     pub(super) rows: Option<u64>,
@@ -27,9 +27,8 @@ struct Words {
     /// A part of the operators' names.
     name: &'static str,
     what: &'static str,
-    /// Describes the key: the columns that decide which rows belong together. The pair has the word to print before the
-    /// columns, and the index (from 0) of their list in the operator's description.
-    key: Option<(&'static str, usize)>,
+    /// The word to print before the key: the columns that decide which rows belong together.
+    key: Option<&'static str>,
 }
 
 const fn words(name: &'static str, what: &'static str) -> Words {
@@ -37,8 +36,8 @@ const fn words(name: &'static str, what: &'static str) -> Words {
     Words { name, what, key }
 }
 
-const fn keyed(name: &'static str, what: &'static str, before: &'static str, list: usize) -> Words {
-    let key = Some((before, list));
+const fn keyed(name: &'static str, what: &'static str, before: &'static str) -> Words {
+    let key = Some(before);
     Words { name, what, key }
 }
 
@@ -47,12 +46,12 @@ static WORDS: [Words; 22] = [
     words("Scan", "reading"),
     words("CartesianProduct", "comparing all rows of"),
     words("NestedLoopJoin", "comparing all rows of"),
-    keyed("Join", "joining", "on", 0),
-    keyed("TakeOrdered", "finding the first rows", "by", 0),
-    keyed("WindowGroupLimit", "finding the first rows", "for each", 0),
-    keyed("Window", "computing window functions", "for each", 1),
-    keyed("Aggregate", "grouping", "by", 0),
-    keyed("Sort", "sorting", "by", 0),
+    keyed("Join", "joining", "on"),
+    keyed("TakeOrdered", "finding the first rows", "by"),
+    keyed("WindowGroupLimit", "finding the first rows", "for each"),
+    keyed("Window", "computing window functions", "for each"),
+    keyed("Aggregate", "grouping", "by"),
+    keyed("Sort", "sorting", "by"),
     words("Python", "running Python functions"),
     words("Pandas", "running Python functions"),
     words("InArrow", "running Python functions"),
@@ -68,7 +67,7 @@ static WORDS: [Words; 22] = [
     words("Range", "making rows"),
 ];
 /// Operators that only pass rows on.
-const SILENT: [&str; 9] = [
+const SILENT: [&str; 10] = [
     "AdaptiveSparkPlan",
     "AQEShuffleRead",
     "Coalesce",
@@ -76,18 +75,32 @@ const SILENT: [&str; 9] = [
     "CommandResult",
     "DeserializeToObject",
     "Project",
+    "RowToColumnar",
     "SerializeFromObject",
     "Union",
 ];
 /// If an operator's description contains this text, the operator only sorts inside each task, for the operator above.
 const SORTS_FOR_ANOTHER: &str = "], false, ";
+/// Operators that need sorted rows. Comet's description of a sort does not say whether it only serves such an operator.
+const NEED_SORTED_ROWS: [&str; 5] = [
+    "SortAggregate",
+    "SortMergeJoin",
+    "Window",
+    "WindowGroupLimit",
+    "WriteFiles",
+];
 /// Maximum length of a list of columns in an explanation. Longer lists are left out.
 const MAX_KEY_CHARS: usize = 60;
 
 impl Operator {
+    /// The name of the operator of Spark that does the same work.
+    pub(super) fn spark_name(&self) -> &str {
+        description::spark_name(&self.name)
+    }
+
     /// Whether the operator hands rows to other tasks. Then the operators below it belong to another step.
     fn ends_step(&self) -> bool {
-        self.name.contains("Exchange") || self.name.starts_with("Subquery")
+        self.name.contains("Exchange") || self.spark_name().starts_with("Subquery")
     }
 
     /// Whether the operator reads a table, files or cached rows.
@@ -97,9 +110,9 @@ impl Operator {
     }
 
     /// The list of the columns that a scan reads.
-    pub(super) fn columns_read(&self) -> Option<&str> {
-        let first = lists(&self.description).first().copied();
-        first.filter(|_| self.reads())
+    pub(super) fn columns_read(&self) -> Option<String> {
+        self.reads()
+            .then(|| description::columns(&self.description))?
     }
 
     pub(super) fn joins(&self) -> bool {
@@ -108,24 +121,22 @@ impl Operator {
 
     /// The name of the table that the operator reads, without catalog and schema.
     fn table(&self) -> Option<&str> {
-        let name = self.name.split(' ').next_back()?;
-        let is_table = self.reads() && !name.contains(['/', '(', '[']);
-        name.rsplit_once('.')
-            .filter(|_| is_table)
-            .map(|(_, table)| table)
+        description::table(&self.name, &self.description).filter(|_| self.reads())
     }
 
     fn words(&self) -> Option<&'static Words> {
         if self.reads() {
             return WORDS.first();
         }
-        WORDS.iter().find(|words| self.name.contains(words.name))
+        WORDS
+            .iter()
+            .find(|words| self.spark_name().contains(words.name))
     }
 
     /// Returns the word to print before the key, and the key: the columns that decide which rows belong together.
     fn key(&self) -> Option<(&'static str, String)> {
-        let (before, list) = self.words()?.key?;
-        let columns = lists(&self.description).get(list)?.to_string();
+        let before = self.words()?.key?;
+        let columns = description::key(&self.name, &self.description)?;
         let is_short = !columns.is_empty() && columns.len() <= MAX_KEY_CHARS;
         is_short.then_some((before, columns))
     }
@@ -136,65 +147,13 @@ impl Operator {
     }
 }
 
-/// The contents of the outermost square brackets.
-fn lists(description: &str) -> Vec<&str> {
-    let (mut lists, mut depth, mut begin) = (Vec::new(), 0, 0);
-    for (at, letter) in description.char_indices() {
-        match letter {
-            '[' => {
-                depth += 1;
-                if depth == 1 {
-                    begin = at + 1;
-                }
-            }
-            ']' => {
-                depth -= 1;
-                if depth == 0 {
-                    lists.extend(description.get(begin..at));
-                }
-            }
-            _ => {}
-        }
-    }
-    lists
-}
-
-/// Removes the numbers that Spark adds to column names, such as `#12L`. Also removes Spark's default sort orders.
-fn readable(description: &str) -> String {
-    let mut parts = description.split('#');
-    let mut text = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let rest = part.trim_start_matches(|letter: char| letter.is_ascii_digit());
-        if rest.len() == part.len() {
-            text.push('#');
-            text.push_str(rest);
-        } else {
-            text.push_str(rest.strip_prefix('L').unwrap_or(rest));
-        }
-    }
-    text.replace(" ASC NULLS FIRST", "")
-        .replace(" DESC NULLS LAST", " DESC")
-}
-
 /// A plan: its operators by id.
 #[derive(Debug)]
 pub(super) struct Plan(BTreeMap<u64, Operator>);
 
 impl Plan {
     pub(super) fn new(operators: Vec<Operator>) -> Self {
-        let operators = operators.into_iter().map(|operator| {
-            let description = readable(&operator.description);
-            let description = secrets::redact(&description).into_owned();
-            let id = operator.id;
-            (
-                id,
-                Operator {
-                    description,
-                    ..operator
-                },
-            )
-        });
-        Self(operators.collect())
+        Self(operators.into_iter().map(|it| (it.id, it)).collect())
     }
 
     pub(super) fn operators(&self) -> impl Iterator<Item = &Operator> {
@@ -236,17 +195,17 @@ impl Plan {
     /// What an operator does, such as "joining `orders` with `customers` on `customer_id`". `None` if it only passes
     /// rows on, or prepares them for the operator above it.
     pub(super) fn what(&self, operator: &Operator) -> Option<String> {
-        let name = operator.name.as_str();
-        let is_sort = name == "Sort" && operator.description.contains(SORTS_FOR_ANOTHER);
-        if is_sort || SILENT.contains(&name) {
+        let name = operator.spark_name();
+        if SILENT.contains(&name) || name == "Sort" && self.sorts_for_another(operator) {
             return None;
         }
         let Some(words) = operator.words() else {
             return Some(format!("running `{name}`"));
         };
         let key = operator.key();
-        let what = match (words.what, &key) {
-            ("grouping", None) => "computing totals",
+        let columns = description::key(&operator.name, &operator.description);
+        let what = match (words.what, columns.as_deref()) {
+            ("grouping", Some("")) => "computing totals",
             (what, _) => what,
         };
         let tables = if operator.reads() {
@@ -265,6 +224,14 @@ impl Plan {
         };
         let key = key.map(|(before, columns)| format!(" {before} `{columns}`"));
         Some(format!("{what}{object}{}", key.unwrap_or_default()))
+    }
+
+    fn sorts_for_another(&self, sort: &Operator) -> bool {
+        let above = |below: &&Operator| self.operators().find(|it| it.inputs.contains(&below.id));
+        let names = std::iter::successors(above(&sort), above).map(Operator::spark_name);
+        let consumer = names.take(2).find(|name| *name != "ColumnarToRow");
+        sort.description.contains(SORTS_FOR_ANOTHER)
+            || consumer.is_some_and(|name| NEED_SORTED_ROWS.contains(&name))
     }
 
     /// The name of the table from which all rows of an operator come. `None` if there are several tables, or none.

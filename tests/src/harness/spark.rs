@@ -3,7 +3,7 @@
 //! **Invariant:** servers listen on 127.0.0.1 only.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -22,6 +22,7 @@ use super::wait::until_some;
 
 const THRIFT_CLASS: &str = "org.apache.spark.sql.hive.thriftserver.HiveThriftServer2";
 const THRIFT_READY: &str = "Starting ThriftBinaryCLIService on port";
+const COMET: &str = "org.apache.datafusion:comet-spark-spark4.1_2.13:1.2.0";
 const UI_AT: &str = "Successfully started service 'SparkUI' on port ";
 /// 11 s on an idle machine with two cores, more than a minute on a loaded one.
 const READY_WITHIN: Duration = Duration::from_secs(180);
@@ -87,6 +88,30 @@ impl SparkBuilder {
     pub fn class_path(mut self, entry: &Path) -> Self {
         self.class_path.push(entry.to_owned());
         self
+    }
+
+    /// Installs Comet, with the settings of `deploy/spark/lake.py`. It needs Spark 4.1. Call this after
+    /// [`Self::with_shipped_task_settings`].
+    ///
+    /// # Errors
+    /// If its jar cannot be downloaded.
+    pub fn comet(self) -> Result<Self> {
+        let printed = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/jar.sh"))
+            .arg(COMET)
+            .stderr(Stdio::inherit())
+            .output()?;
+        ensure!(printed.status.success(), "{COMET} was not downloaded");
+        let jar = std::str::from_utf8(&printed.stdout)?.trim();
+        let script = include_str!("../../../deploy/spark/lake.py");
+        let (_, rest) = script
+            .split_once("\"comet\": {")
+            .context("lake.py has no settings for Comet")?;
+        let lines = rest.lines().map(str::trim).take_while(|it| *it != "},");
+        let settings = lines.filter_map(|it| it.trim_matches(['"', ',']).split_once("\": \""));
+        Ok(settings
+            .fold(self, |spark, (key, value)| spark.conf(key, value))
+            .class_path(Path::new(jar))
+            .conf("spark.executor.extraClassPath", jar))
     }
 
     /// Runs the server with this `JAVA_HOME`.

@@ -1,7 +1,7 @@
 //! Libra beside extensions of Spark that commit writes themselves. Authorization is off.
 
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{Lake, Libra, SparkBuilder};
@@ -11,7 +11,6 @@ const TURBO: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../coordinator/spark-plugin/src/test/java/example/turbo/TurboExtension.java"
 );
-const COMET: &str = "org.apache.datafusion:comet-spark-spark4.1_2.13:1.2.0";
 
 async fn check(lake: &Lake, spark: SparkBuilder, take_over: &str) -> Result<()> {
     let mut spark = spark.start().await?;
@@ -41,20 +40,10 @@ async fn long_real_a_write_committed_by_an_extension_is_never_repeated() -> Resu
 
 #[tokio::test]
 async fn long_real_a_write_committed_by_comet_is_never_repeated() -> Result<()> {
-    let jar = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/jar.sh"))
-        .arg(COMET)
-        .stderr(Stdio::inherit())
-        .output()?;
-    ensure!(jar.status.success(), "{COMET} was not downloaded");
     let lake = Lake::start().await?;
-    let shuffle = "org.apache.spark.sql.comet.execution.shuffle.CometShuffleManager";
     let spark = lake
         .spark()
-        .class_path(Path::new(String::from_utf8(jar.stdout)?.trim()))
-        .conf("spark.plugins", "org.apache.spark.CometPlugin")
-        .conf("spark.shuffle.manager", shuffle)
-        .conf("spark.memory.offHeap.enabled", "true")
-        .conf("spark.memory.offHeap.size", "512m")
+        .comet()?
         // The test counts the rows with Iceberg's own reader.
         .conf("spark.comet.scan.icebergNative.enabled", "false");
     check(&lake, spark, "SET spark.comet.write.iceberg.enabled = true").await

@@ -5,6 +5,7 @@ import java.util.List;
 import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.HealthTracker;
 import org.apache.spark.scheduler.SchedulingMode;
+import org.libra.spark.common.Comet;
 import org.libra.spark.compat.HiddenTasks;
 import org.libra.spark.protocol.GuaranteeReport;
 
@@ -88,6 +89,14 @@ final class CoreGuarantee {
               "limited",
               "when idle, Spark releases all executors, so the reserved cores are released too",
               "set spark.dynamicAllocation.minExecutors"));
+    }
+    if (preempts && Comet.isInstalled(context.conf())) {
+      reports.add(
+          report(
+              "limited",
+              "statements that run in Comet are not preempted, because a native task can ignore a"
+                  + " kill",
+              "reserve cores for short queries, or set spark.comet.enabled=false for long ones"));
     }
     if (preempts
         && FindPreemptibleStages.reaperEndsExecutors(context)

@@ -168,7 +168,7 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
    * Returns whether Spark's task reaper shuts down an executor when a killed task does not stop in
    * time.
    */
-  static boolean reaperEndsExecutors(SparkContext context) {
+  public static boolean reaperEndsExecutors(SparkContext context) {
     return !context.isLocal()
         && context.conf().getBoolean("spark.task.reaper.enabled", false)
         && !context.conf().get("spark.task.reaper.killTimeout", "-1").startsWith("-");

@@ -7,6 +7,7 @@ import java.util.Set;
 import java.util.TreeSet;
 import org.apache.spark.SparkConf;
 import org.apache.spark.sql.SparkSessionExtensionsProvider;
+import org.libra.spark.common.Comet;
 
 /**
  * Finds the extensions of Spark that prevent caching. Such an extension may check or filter each
@@ -18,6 +19,7 @@ public final class UnknownExtensions {
 
   private static final Set<String> KNOWN =
       Set.of(
+          Comet.EXTENSION,
           "io.delta.sql.DeltaSparkSessionExtension",
           "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions");
 

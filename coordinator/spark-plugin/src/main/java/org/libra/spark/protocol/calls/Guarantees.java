@@ -13,9 +13,11 @@ import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
 import org.libra.spark.authorization.ranger.Ranger;
 import org.libra.spark.cache.results.UnknownExtensions;
+import org.libra.spark.common.Comet;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.protocol.GuaranteeReport;
 import org.libra.spark.scheduling.CoreScheduler;
+import org.libra.spark.scheduling.FindPreemptibleStages;
 import org.libra.spark.session.settings.HideCatalogSettings;
 import org.libra.spark.session.settings.OperatorSession;
 import org.libra.spark.write.files.Committers;
@@ -62,6 +64,7 @@ final class Guarantees {
     guarantees.checkCommitters(context.conf());
     guarantees.checkTableFormats(context.conf(), DeltaLogStore.notInstalledReason());
     guarantees.checkDirectWrites();
+    guarantees.checkCometWriters(context.conf());
     guarantees.checkReads(context.conf());
     List<GuaranteeReport> all = new ArrayList<>();
     for (String guarantee : List.of(WRITERS, OVERWRITE, CANCEL, SURVIVES, FRESH, WHOLE)) {
@@ -104,12 +107,28 @@ final class Guarantees {
               "if the extension does not check or filter queries, add it to "
                   + UnknownExtensions.ALLOWED_KEY));
     }
+    if (FindPreemptibleStages.reaperEndsExecutors(context)) {
+      all.addAll(checkKillTimeout(context.conf()));
+    }
     all.addAll(CoreScheduler.of(context).guaranteeReports());
     for (GuaranteeReport report : CatalogGuarantees.of(context.conf())) {
       all.remove(new GuaranteeReport(report.guarantee(), "holds", "", ""));
       all.add(report);
     }
     return all;
+  }
+
+  static List<GuaranteeReport> checkKillTimeout(SparkConf conf) {
+    if (!Comet.isInstalled(conf) || conf.getTimeAsMs("spark.task.reaper.killTimeout") >= 60_000) {
+      return List.of();
+    }
+    return List.of(
+        new GuaranteeReport(
+            "An ordinary cancellation costs no executor",
+            "off",
+            "a native task of Comet can run to its end after a cancellation, and the task reaper"
+                + " kills its executor first",
+            "set spark.task.reaper.killTimeout=300s (deploy/docs/comet.md)"));
   }
 
   static List<GuaranteeReport> checkPrivileges(SparkConf conf) {
@@ -269,6 +288,19 @@ final class Guarantees {
   private static boolean isCatalog(SparkConf conf, String key, String type, String className) {
     return conf.get(key + ".type", "").equalsIgnoreCase(type)
         || conf.get(key + ".catalog-impl", "").equals(className);
+  }
+
+  void checkCometWriters(SparkConf conf) {
+    for (String writer : List.of("parquet", "iceberg", "iceberg.splitOperator")) {
+      String key = "spark.comet.write." + writer + ".enabled";
+      if (Comet.isInstalled(conf) && conf.get(key, "").strip().equalsIgnoreCase("true")) {
+        add(
+            "limited",
+            "a write that Comet commits itself gets no second attempt",
+            "remove " + key + " (deploy/docs/comet.md)",
+            SURVIVES);
+      }
+    }
   }
 
   private void checkDirectWrites() {

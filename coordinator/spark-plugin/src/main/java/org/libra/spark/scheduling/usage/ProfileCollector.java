@@ -56,8 +56,12 @@ public final class ProfileCollector extends SparkListener {
    */
   private static final int MAX_KEPT = 5_000;
 
-  private static final int MAX_DESCRIPTION = 500;
-  private static final String ROWS = "number of output rows";
+  /** Comet lists up to 25 columns before the keys or the condition of an operator. */
+  private static final int MAX_DESCRIPTION = 2_000;
+
+  /** The names of the metric with an operator's rows. Comet's joins have the second one. */
+  private static final Set<String> ROWS =
+      Set.of("number of output rows", "Number of rows produced");
 
   /**
    * The plans of an operation.
@@ -212,7 +216,7 @@ public final class ProfileCollector extends SparkListener {
     Long rows = null;
     for (SQLPlanMetric metric : CollectionConverters.asJava(node.metrics())) {
       String value = values.get(metric.accumulatorId());
-      if (metric.name().equals(ROWS) && value != null) {
+      if (ROWS.contains(metric.name()) && value != null) {
         // Spark formats the number with commas, as in 1,234.
         rows = Long.parseLong(value.replace(",", ""));
       }

@@ -8,6 +8,7 @@ import org.apache.spark.SparkConf;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
+import org.libra.spark.common.Comet;
 import org.libra.spark.protocol.GuaranteeReport;
 
 class GuaranteesTest {
@@ -18,6 +19,21 @@ class GuaranteesTest {
     SparkConf conf = new SparkConf(false).set("spark.connect.authenticate.token", "sesame");
     assertTrue(
         Guarantees.checkPrivileges(conf).stream().anyMatch(it -> it.reason().contains("token")));
+  }
+
+  @ParameterizedTest
+  @CsvSource({"true, 5s, true, 1", "true, 300s, false, 0", "false, 5s, true, 0"})
+  void aShortKillTimeoutAndANativeWriterAreReportedOnlyWithComet(
+      boolean hasComet, String timeout, String writes, int reports) {
+    SparkConf conf =
+        new SparkConf(false)
+            .set("spark.sql.extensions", hasComet ? "a.B," + Comet.EXTENSION : "a.B")
+            .set("spark.task.reaper.killTimeout", timeout)
+            .set("spark.comet.write.iceberg.enabled", writes);
+    assertEquals(reports, Guarantees.checkKillTimeout(conf).size());
+    Guarantees guarantees = new Guarantees();
+    guarantees.checkCometWriters(conf);
+    assertEquals(reports, guarantees.reports.size());
   }
 
   /** A setting that begins with a dot belongs to an Iceberg catalog. */
