@@ -41,7 +41,10 @@ impl Metastore {
     }
 
     /// Starts it with a warehouse on another file system, which needs this class path and these settings of Hadoop.
-    pub(super) async fn start_on(
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_on(
         warehouse: &str,
         class_path: &str,
         settings: Vec<(String, String)>,

@@ -14,6 +14,7 @@ pub mod result_cache;
 pub mod scale;
 pub mod start;
 pub mod thrift;
+pub mod warehouse;
 
 mod clients;
 pub(crate) mod process;

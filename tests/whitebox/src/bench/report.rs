@@ -13,9 +13,9 @@ struct Row {
     /// Name of the measured value.
     measure: String,
     /// The measured side, such as `1 node` or `3 nodes`.
-    side: &'static str,
+    side: String,
     value: f64,
-    unit: &'static str,
+    unit: String,
 }
 
 /// The goal of a figure.
@@ -62,18 +62,12 @@ impl Report {
         Ok(self)
     }
 
-    pub(super) fn row(
-        &mut self,
-        measure: &str,
-        side: &'static str,
-        value: f64,
-        unit: &'static str,
-    ) {
+    pub(super) fn row(&mut self, measure: &str, side: &str, value: f64, unit: &str) {
         self.rows.push(Row {
             measure: measure.to_owned(),
-            side,
+            side: side.to_owned(),
             value,
-            unit,
+            unit: unit.to_owned(),
         });
     }
 
@@ -127,6 +121,11 @@ impl Report {
             value,
             &format!("{unit}  (goal {sign} {limit}: {word})"),
         );
+    }
+
+    /// The printed line of the newest figure.
+    pub(super) fn last_figure(&self) -> &str {
+        self.figures.last().map_or("", String::as_str)
     }
 
     /// Whether all goals were met.

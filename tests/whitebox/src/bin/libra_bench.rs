@@ -11,7 +11,7 @@ use clap::{Parser, Subcommand};
 use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
 use libra_whitebox::bench::{
-    cluster, failover, policies, reservations, result_cache, scale, start, thrift,
+    cluster, failover, policies, reservations, result_cache, scale, start, thrift, warehouse,
 };
 use tokio::runtime::Runtime;
 
@@ -43,6 +43,8 @@ enum Benchmark {
     Cluster(cluster::Options),
     /// The largest known installations, on the stub: 12,000 users, 5,000 sessions and 15 million ended statements.
     Scale(scale::Options),
+    /// Large tables on slow storage, and TPC-H with Comet, beside plain Spark Connect and Spark's Thrift Server.
+    Warehouse(warehouse::Options),
 }
 
 fn main() -> ExitCode {
@@ -72,6 +74,7 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
         Benchmark::Agents(options) => reservations::run_beside_agents(options).boxed_local(),
         Benchmark::Reservations(options) => reservations::run(options).boxed_local(),
         Benchmark::Scale(options) => scale::run(options).boxed_local(),
+        Benchmark::Warehouse(options) => warehouse::run(options).boxed_local(),
         Benchmark::Start(options) => start::run(options).boxed_local(),
     })
 }
