@@ -38,6 +38,7 @@ import org.libra.spark.write.locks.registry.LockRegistries;
 import org.libra.spark.write.streams.RunningStreams;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import org.sparkproject.connect.grpc.Context;
 import org.sparkproject.connect.grpc.ForwardingServerCallListener.SimpleForwardingServerCallListener;
 import org.sparkproject.connect.grpc.Metadata;
 import org.sparkproject.connect.grpc.ServerCall;
@@ -214,6 +215,12 @@ final class ConnectInterceptor implements ServerInterceptor {
         }
         forgetJobProperties();
         RequestContext context = createContext();
+        if (execution == null
+            || execution.getRequestOptionsList().stream()
+                .noneMatch(it -> it.getReattachOptions().getReattachable())) {
+          // Spark blocks this listener until it has the answer, so onCancel would come too late.
+          context.cancelWhen(Context.current()::isCancelled);
+        }
         if (execution != null) {
           PipelineRuns.onRequest(execution, context);
         }

@@ -31,6 +31,7 @@ import org.libra.spark.authorization.owners.KeepOwnerOnReplace;
 import org.libra.spark.authorization.owners.RecordOwners;
 import org.libra.spark.authorization.owners.RecordSchemaOwner;
 import org.libra.spark.authorization.owners.RecordUserInTableFormats;
+import org.libra.spark.authorization.owners.StatementLookups;
 import org.libra.spark.authorization.policies.rules.ApplyPolicies;
 import org.libra.spark.authorization.policies.rules.OptimizeBarriers;
 import org.libra.spark.authorization.policies.rules.VerifyBarriers;
@@ -114,6 +115,7 @@ final class HookOrder {
         parser("MetricViews", (parser, session) -> MetricViews.wrapParser(parser)),
         parser("CheckVariables", CheckVariables::wrapParser),
         beforeAnalysis("RequireLiveCaller", RequireLiveCaller::new),
+        beforeAnalysis("StatementLookups", StatementLookups::beforeAnalysis),
         beforeAnalysis("EarlyCheck", EarlyCheck::new),
         beforeAnalysis("CheckProcedurePrivileges", CheckProcedurePrivileges::new),
         beforeAnalysis("CheckTableFormatPrivileges", CheckTableFormatPrivileges::new),
@@ -133,10 +135,13 @@ final class HookOrder {
                 PrivilegeCheck::checkOfStream,
                 OperationTracker::recordStream)),
         beforeExecution("RequireLiveCaller", RequireLiveCaller::new),
+        beforeExecution(
+            "BeforeChecks", session -> observer(plan -> StatementLookups.beforeChecks())),
         beforeExecution("PrivilegeCheck", PrivilegeCheck::new),
         beforeExecution("RefuseNestedCommands", session -> new RefuseNestedCommands()),
         beforeExecution("FilterTableLists", FilterTableLists::beforeExecution),
         beforeExecution("ApplyPolicies", ApplyPolicies::new),
+        beforeExecution("AfterChecks", session -> observer(StatementLookups::afterChecks)),
         beforeExecution(
             "RegisterCancellableWrites",
             session -> observer(RegisterCancellableWrites::beforeExecution)),

@@ -33,6 +33,9 @@ public class OwnerlessCatalog implements TableCatalog, SupportsNamespaces {
   /** The description of a table with this name does not name its catalog. */
   public static final String WITHOUT_CATALOG = "anonymous";
 
+  /** Counts the calls of {@link #loadTable}. */
+  public static final AtomicLong LOADS = new AtomicLong();
+
   private record Entry(StructType columns, Map<String, String> properties, long createdAt) {}
 
   private static final Map<String, Map<String, Map<String, Entry>>> BY_DIRECTORY =
@@ -60,6 +63,7 @@ public class OwnerlessCatalog implements TableCatalog, SupportsNamespaces {
 
   @Override
   public Table loadTable(Identifier table) throws NoSuchTableException {
+    LOADS.incrementAndGet();
     Entry entry = tables(table.namespace()).get(table.name());
     if (entry == null) {
       throw new NoSuchTableException(table);

@@ -3,6 +3,7 @@ package org.libra.spark;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.unitycatalog.spark.OwnerlessCatalog;
 import io.unitycatalog.spark.UCSingleCatalog;
 import java.nio.file.Path;
 import java.util.List;
@@ -45,6 +46,17 @@ class BuiltInCatalogsTest extends CatalogConformance {
   @Override
   Map<String, String> serverSettings() {
     return Map.of(CatalogAdapter.adapterKey("declared"), "unity");
+  }
+
+  @Test
+  void listingsLoadNoTableWhereLibraKnowsTheOwners() {
+    for (Subject catalog : subjects.subList(2, 4)) {
+      use(catalog);
+      long before = OwnerlessCatalog.LOADS.get();
+      assertTrue(run("analyst", "SHOW TABLES IN $c.hr").contains("pay"));
+      assertEquals("", run("stranger", "SHOW TABLES IN $c.hr"));
+      assertEquals(before, OwnerlessCatalog.LOADS.get());
+    }
   }
 
   @Test

@@ -447,10 +447,18 @@ abstract class CatalogConformance {
     assertTrue(
         tables.contains(",pay,false]") || catalog.className().endsWith("SessionCatalog"), tables);
     assertEquals("", run("stranger", "SHOW TABLES IN $c.hr"));
+    String columns =
+        "SHOW JDBC METADATA {\"what\": \"columns\", \"catalog\": \"$c\", \"schema\": \"hr\","
+            + " \"name\": \"P_y\"}";
+    assertEquals(
+        tables.contains(",pay,") && catalog.adapter() != CatalogAdapter.NONE,
+        run("alice", columns).contains("salary"));
+    assertEquals("", run("stranger", columns));
     if (catalog.hasViews()) {
       run("alice", "CREATE VIEW $c.hr.listed AS SELECT 1 AS n");
       assertTrue(run("analyst", "SHOW VIEWS IN $c.hr").contains("listed"));
       assertEquals("", run("stranger", "SHOW VIEWS IN $c.hr"));
+      assertTrue(run("alice", "SHOW VIEWS IN $c.hr LIKE 'l*'").contains("listed"));
     }
   }
 

@@ -41,6 +41,13 @@ class HookOrderTest {
           BEFORE_ANALYSIS | SetUser | *
           # No table is looked up without a privilege.
           BEFORE_ANALYSIS | EarlyCheck | CheckProcedurePrivileges CheckTableFormatPrivileges InvalidateStaleTables RefreshCachedSnapshots
+          # No check uses the answers of an earlier statement.
+          BEFORE_ANALYSIS | StatementLookups | EarlyCheck
+          BEFORE_EXECUTION | BeforeChecks | PrivilegeCheck
+          # The analysis of a policy is part of the statement.
+          BEFORE_EXECUTION | ApplyPolicies | AfterChecks
+          # What a command reads for its changes comes from the catalog.
+          BEFORE_EXECUTION | AfterChecks | RecordOwners KeepOwnerOnReplace AddTableLocks
           # A refused CALL has changed nothing.
           BEFORE_ANALYSIS | CheckProcedurePrivileges | RecordVisibleChanges
           # The outer parser checks variables before any other substitutes them.

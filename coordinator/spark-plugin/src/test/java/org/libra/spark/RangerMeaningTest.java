@@ -26,6 +26,9 @@ class RangerMeaningTest extends PolicyFixture {
         {"id": 2, "name": "view", "service": "hive",
          "resources": {"database": {"values": ["*"]}, "table": {"values": ["v"]}, "column": {"values": ["*"]}},
          "policyItems": [{"users": ["eve"], %2$s}]},
+        {"id": 5, "name": "owners", "service": "hive",
+         "resources": {"database": {"values": ["*"]}, "table": {"values": ["of_*"]}, "column": {"values": ["*"]}},
+         "policyItems": [{"users": ["{OWNER}"], %2$s}]},
         {"id": 3, "name": "filter", "service": "hive", "policyType": 2,
          "resources": {"database": {"values": ["*"]}, "table": {"values": ["pay"]}},
          "rowFilterPolicyItems": [{"users": ["bob"], %2$s, "rowFilterInfo": {"filterExpr": "%3$s"}}]},
@@ -52,6 +55,14 @@ class RangerMeaningTest extends PolicyFixture {
     assertDenied(alice.attempt(rename.formatted("region")), "ranger-3");
     assertDenied(alice.attempt(rename.formatted("ssn")), "ranger-4");
     alice.run(rename.formatted("id"));
+  }
+
+  @Test
+  void listingsShowAnOwnerOnlyWhatRangerAllows() throws IOException {
+    eve.run("CREATE VIEW of_eve AS SELECT 1 n", "CREATE VIEW unlisted AS SELECT 1 n");
+    bob.run("CREATE VIEW of_bob AS SELECT 1 n", "CREATE VIEW v AS SELECT 1 n");
+    useRanger();
+    assertEquals("[%1$s,of_eve,false][%1$s,v,false]".formatted(schema), eve.run("SHOW TABLES"));
   }
 
   private void useRanger() throws IOException {

@@ -5,6 +5,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.WeakHashMap;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.BooleanSupplier;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.compat.CallStack;
@@ -50,6 +51,8 @@ public final class RequestContext {
   private final Set<Thread> threads =
       Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
   private volatile boolean isStopped;
+  private volatile boolean isInterrupted;
+  private volatile BooleanSupplier hasClientLeft = () -> false;
 
   /**
    * Creates the context of a request.
@@ -110,6 +113,27 @@ public final class RequestContext {
     }
     boolean isCurrent = context.isStopped || context.hasLiveThread();
     return isCurrent && CallStack.hasPropertiesOfItsTask() ? context : null;
+  }
+
+  /** Like {@link #ofThread}, but null on a thread that the request does not own. */
+  public static RequestContext ownerOfThread() {
+    return SparkThreads.isOfOneOperation(Thread.currentThread()) ? ofThread() : OWNER.get();
+  }
+
+  /** Ties the request to its gRPC call, because no other call can fetch its answer. */
+  public void cancelWhen(BooleanSupplier hasClientLeft) {
+    this.hasClientLeft = hasClientLeft;
+  }
+
+  /**
+   * Returns whether the client has left, or Spark has interrupted this thread. Neither ends a call
+   * to a catalog.
+   */
+  public boolean isCancelled() {
+    if (Thread.currentThread().isInterrupted()) {
+      isInterrupted = true;
+    }
+    return isInterrupted || hasClientLeft.getAsBoolean();
   }
 
   private void ownThread() {

@@ -190,6 +190,11 @@ public enum CatalogAdapter {
         || (catalog instanceof CatalogExtension && catalog.name().equals(Catalogs.SESSION_CATALOG));
   }
 
+  /** Returns whether a catalog keeps all its schemas, tables and views in Spark's own. */
+  public static boolean isOnlyMetastore(CatalogPlugin catalog) {
+    return extendsMetastore(catalog) && (of(catalog) == HIVE || of(catalog) == DELTA);
+  }
+
   /** Returns the name of the adapter in settings and messages. */
   public String label() {
     return name().toLowerCase(Locale.ROOT).replace('_', '-');

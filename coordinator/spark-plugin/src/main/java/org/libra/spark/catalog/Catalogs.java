@@ -2,6 +2,7 @@ package org.libra.spark.catalog;
 
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Locale;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
@@ -62,6 +63,13 @@ public final class Catalogs {
   /** Returns the name of a table in the form that Spark's own catalog takes. */
   public static TableIdentifier inMetastore(Identifier table) {
     return new TableIdentifier(table.name(), Option.apply(table.namespace()[0]));
+  }
+
+  /** Returns the name of a schema as Spark passes it to its metastore. */
+  public static String schemaInMetastore(String name, SparkSession session) {
+    return session.sessionState().conf().caseSensitiveAnalysis()
+        ? name
+        : name.toLowerCase(Locale.ROOT);
   }
 
   /** Returns the catalog with this name; empty if the session has none. */

@@ -2,8 +2,13 @@ package org.libra.spark.compat;
 
 import java.lang.invoke.MethodHandles;
 import java.lang.reflect.Field;
+import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
 import java.util.function.BooleanSupplier;
 import javassist.util.proxy.ProxyFactory;
 import javassist.util.proxy.ProxyObject;
@@ -20,6 +25,8 @@ import org.libra.spark.compat.ForwardingProxy.Handler;
  * <p>Load this class only if the catalog is Hive's: Spark can be built without Hive.
  */
 public final class HiveClients {
+  private static final String HIVE = "org.apache.hadoop.hive.ql.metadata.Hive";
+
   private static final String THRIFT_BASED_CLIENT =
       "org.apache.hadoop.hive.ql.metadata.SessionHiveMetaStoreClient";
 
@@ -53,6 +60,47 @@ public final class HiveClients {
         (self, method, inherited, arguments) ->
             handler.handle(method, arguments, () -> Reflection.invoke(method, client, arguments)));
     field(catalog, "client").set(catalog, proxy);
+  }
+
+  /**
+   * Searches a schema for the tables and views that have this owner, in their field or in the
+   * property that Iceberg uses. The result can have further names.
+   *
+   * @return empty if the metastore cannot search, as with AWS Glue
+   */
+  public static Optional<Set<String>> tablesThatMayBelongTo(
+      String user, String schema, ExternalCatalog hiveCatalog) {
+    // A filter has no escapes, and ".*" matches any text. Derby and Oracle cannot compare a
+    // property with "=".
+    String like = " LIKE \"" + user.replaceAll("[^A-Za-z0-9]+", ".*") + "\"";
+    String equals = user.matches("[\\w.@-]+") ? " = \"" + user + "\"" : like;
+    HiveClient client = ((HiveExternalCatalog) hiveCatalog).client();
+    return client.withHiveState(
+        () -> {
+          try {
+            // Spark has just given this thread its connection and Hive's class loader.
+            Class<?> hive =
+                Class.forName(HIVE, true, Thread.currentThread().getContextClassLoader());
+            Object metastore =
+                Reflection.callGetterChain(
+                    ((ThreadLocal<?>) Reflection.field(hive, "hiveDB").get(null)).get(), "getMSC");
+            Method search =
+                metastore
+                    .getClass()
+                    .getMethod("listTableNamesByFilter", String.class, String.class, short.class);
+            Set<String> names = new HashSet<>();
+            for (String filter :
+                List.of(
+                    "hive_filter_field_params__owner" + like,
+                    "hive_filter_field_owner__" + equals)) {
+              ((List<?>) search.invoke(metastore, schema, filter, (short) -1))
+                  .forEach(it -> names.add((String) it));
+            }
+            return Optional.of(names);
+          } catch (Exception unsupported) {
+            return Optional.empty();
+          }
+        });
   }
 
   /** Returns the object whose monitor keeps other threads from using the connection. */

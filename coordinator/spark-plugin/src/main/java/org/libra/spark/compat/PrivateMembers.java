@@ -7,6 +7,7 @@ import java.util.Map;
 import java.util.TreeMap;
 import java.util.WeakHashMap;
 import java.util.function.Predicate;
+import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.mapreduce.lib.output.FileOutputCommitter;
@@ -17,6 +18,7 @@ import org.apache.spark.internal.config.ConfigReader;
 import org.apache.spark.sql.SparkSession;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.QualifiedTableName;
+import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.catalog.VariableDefinition;
 import org.apache.spark.sql.catalyst.expressions.Literal;
@@ -30,6 +32,7 @@ import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
 import org.apache.spark.sql.types.DataType;
 import org.sparkproject.guava.cache.Cache;
 import org.sparkproject.guava.cache.CacheBuilder;
+import scala.Function0;
 import scala.Function1;
 import scala.collection.immutable.Seq;
 import scala.collection.mutable.Buffer;
@@ -198,6 +201,27 @@ public final class PrivateMembers {
               Reflection.method(Literal.class, "default", DataType.class), null, type);
     } catch (NoSuchMethodException error) {
       throw Reflection.unknownVersion(Literal.class, error);
+    }
+  }
+
+  /** Wraps the metastore of one session. Does not connect to it. */
+  public static void wrapExternalCatalog(
+      SessionCatalog catalog, UnaryOperator<ExternalCatalog> wrapper) {
+    // Scala holds this monitor while it initializes the lazy field.
+    synchronized (catalog) {
+      try {
+        Field value = Reflection.field(SessionCatalog.class, "externalCatalog");
+        Field builder = Reflection.field(SessionCatalog.class, "externalCatalogBuilder");
+        if (value.get(catalog) instanceof ExternalCatalog present) {
+          value.set(catalog, wrapper.apply(present));
+        } else {
+          Function0<?> original = (Function0<?>) builder.get(catalog);
+          Function0<?> wrapping = () -> wrapper.apply((ExternalCatalog) original.apply());
+          builder.set(catalog, wrapping);
+        }
+      } catch (ReflectiveOperationException error) {
+        throw Reflection.unknownVersion(SessionCatalog.class, error);
+      }
     }
   }
 

@@ -9,6 +9,8 @@ import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.View;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.execution.command.ResetCommand;
 import org.apache.spark.sql.execution.command.SetCommand;
 import org.apache.spark.sql.internal.SQLConf;
@@ -19,7 +21,9 @@ import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.owners.CatalogEntry;
 import org.libra.spark.authorization.owners.ObjectNames;
 import org.libra.spark.authorization.owners.PresentOwners;
+import org.libra.spark.authorization.owners.StatementLookups;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
+import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.ViewScope;
 import org.libra.spark.session.settings.Environment;
@@ -70,7 +74,12 @@ public record EarlyCheck(SparkSession session) implements PlanRule {
       CatalogTable description = view.description();
       if (description == null && UnresolvedNames.isFullName(view.name(), session)) {
         Securable name = new ObjectNames(session).table(List.of(view.name().split("\\.")));
-        description = CatalogEntry.load(name, session).inMetastore();
+        CatalogPlugin catalog = Catalogs.get(name.name().get(0), session);
+        Identifier identifier = Catalogs.identifier(name.name());
+        description =
+            PresentOwners.isInMetastore(catalog, identifier, session)
+                ? StatementLookups.record(Catalogs.inMetastore(identifier), session)
+                : CatalogEntry.load(name, session).inMetastore();
       }
       String owner = description == null ? null : PresentOwners.userOfView(description, session);
       if (owner != null && !owner.isEmpty()) {

@@ -19,6 +19,7 @@ import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.plans.logical.CompoundBody;
 import org.apache.spark.sql.catalyst.plans.logical.LeafNode;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.Project;
 import org.apache.spark.sql.catalyst.plans.logical.SupervisingCommand;
 import org.apache.spark.sql.catalyst.plans.logical.TableSpecBase;
 import org.apache.spark.sql.catalyst.plans.logical.UnresolvedDataSource;
@@ -92,6 +93,12 @@ final class UnresolvedPlan {
     if (node.analyzed() || node instanceof SupervisingCommand || node instanceof CompoundBody) {
       return;
     }
+    // A DataFrame can have hundreds of projections, and each round of the analysis visits them.
+    if (node instanceof Project columns) {
+      CollectionConverters.asJava(node.expressions()).forEach(this::addFunctions);
+      add(columns.child(), privilege);
+      return;
+    }
     addNode(node, privilege);
     for (Expression expression : CollectionConverters.asJava(node.expressions())) {
       addFunctions(expression);
@@ -109,6 +116,7 @@ final class UnresolvedPlan {
   }
 
   private static Privilege privilegeOnTarget(LogicalPlan node, Privilege ofParent) {
+
     if (node.nodeName().equals("RestoreTableStatement")) {
       return Privilege.OWN;
     }
@@ -117,6 +125,7 @@ final class UnresolvedPlan {
   }
 
   private void addNode(LogicalPlan node, Privilege privilege) {
+
     PathPrivileges paths = needs.paths();
     if (node instanceof UnresolvedDataSource read) {
       paths.addRead(

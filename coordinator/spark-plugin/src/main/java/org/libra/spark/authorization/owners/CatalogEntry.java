@@ -160,7 +160,7 @@ public record CatalogEntry(
     } catch (AnalysisException dropped) {
       throw Errors.throwUnchecked(dropped);
     }
-    PresentOwners.forget();
+    StatementLookups.forgetAll();
     if (!load(object, session).owner().equals(user)) {
       throw unsupported(
           "The catalog did not store the new owner of " + object + ". Use GRANT" + " OWN.");
@@ -189,7 +189,7 @@ public record CatalogEntry(
         () ->
             metastore.alterTable(
                 CaseClass.copy(metastore.getTableRawMetadata(name), "owner", user)));
-    PresentOwners.forget();
+    StatementLookups.forgetAll();
   }
 
   private static RuntimeException unsupported(String message) {

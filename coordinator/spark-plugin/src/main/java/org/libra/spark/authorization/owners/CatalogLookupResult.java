@@ -101,6 +101,11 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners, Lis
 
   /** Returns the columns of a table or view; none if it does not exist. */
   public static StructType columnsOf(Securable table, SparkSession session) {
+    return StatementLookups.once(
+        List.of("columns", table.name()), session, () -> loadColumns(table, session));
+  }
+
+  private static StructType loadColumns(Securable table, SparkSession session) {
     try {
       CatalogPlugin catalog = Catalogs.get(table.name().get(0), session);
       Identifier name = Catalogs.identifier(table.name());

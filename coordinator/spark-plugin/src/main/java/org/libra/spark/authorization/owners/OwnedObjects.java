@@ -152,6 +152,7 @@ public final class OwnedObjects {
 
   /** One broken table or catalog must not hide all others. */
   private void attempt(Object place, Errors.Action search) {
+    StatementLookups.stopIfCancelled();
     try {
       search.run();
     } catch (InterruptedException cancelled) {

@@ -8,11 +8,11 @@ import java.util.concurrent.Callable;
 import java.util.function.Supplier;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.apache.spark.sql.connector.catalog.Identifier;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
-import org.libra.spark.common.BoundedMaps;
-import org.libra.spark.common.DriverContext;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -22,10 +22,6 @@ import scala.jdk.javaapi.CollectionConverters;
  * views, in its relation cache, and for DataFrames. An earlier owner must not read on through them.
  */
 public final class PresentOwners {
-  /**
-   * The answers of the catalog. Each holds for one request, whose plan is checked several times.
-   */
-  private static final Map<List<Object>, String> ANSWERS = BoundedMaps.withMaxSize(1_000);
 
   /** The last answers for the streaming query that this thread checks; else null. */
   private static final ThreadLocal<Map<Object, String>> LAST_ANSWERS = new ThreadLocal<>();
@@ -64,7 +60,47 @@ public final class PresentOwners {
     if (planned.kind() != Securable.Kind.TABLE || planned.owner().isEmpty()) {
       return planned.owner();
     }
-    return askOnce(planned, planned.owner(), () -> CatalogEntry.load(planned, session).owner());
+
+    Identifier name = Catalogs.identifier(planned.name());
+    return askOr(
+        planned,
+        planned.owner(),
+        () ->
+            load(Catalogs.get(planned.name().get(0), session), name, session)
+                    .owner()
+                    .equals(planned.owner())
+                ? planned.owner()
+                // Either of the two may be the older one.
+                : StatementLookups.once(
+                    List.of("owner", planned),
+                    session,
+                    () -> CatalogEntry.load(planned, session).owner()));
+  }
+
+  /**
+   * Returns a table or view with its owner, as the statement sees it. Throws Spark's own error if
+   * there is none.
+   */
+  public static Securable load(CatalogPlugin catalog, Identifier name, SparkSession session) {
+    if (isInMetastore(catalog, name, session)) {
+      return TableObjects.of(StatementLookups.record(Catalogs.inMetastore(name), session), session);
+    }
+    return StatementLookups.once(
+        List.of("table", Catalogs.fullName(catalog, name)),
+        session,
+        () -> {
+          CatalogEntry entry = CatalogEntry.load(catalog, name, session);
+          return entry.object().withOwner(entry.owner());
+        });
+  }
+
+  /** Like {@link TableObjects#isInMetastore}, but asks once in a statement. */
+  public static boolean isInMetastore(
+      CatalogPlugin catalog, Identifier name, SparkSession session) {
+    return StatementLookups.once(
+        List.of("place", Catalogs.fullName(catalog, name)),
+        session,
+        () -> TableObjects.isInMetastore(catalog, name, session.sessionState().catalog()));
   }
 
   /** Returns the user whose privileges apply to a view's query; null or empty for the reader. */
@@ -81,20 +117,14 @@ public final class PresentOwners {
       return null;
     }
     List<Object> query = query(planned);
-    return askOnce(
+    return askOr(
         query,
         user,
         () -> {
-          CatalogTable present =
-              session.sessionState().catalog().getTableRawMetadata(planned.identifier());
+          CatalogTable present = StatementLookups.record(planned.identifier(), session);
           // The new owner has agreed only to the present query.
           return query(present).equals(query) ? TableObjects.userOfView(present) : user;
         });
-  }
-
-  /** Makes the next statement of a script see a change of owner. */
-  public static void forget() {
-    ANSWERS.clear();
   }
 
   /** Returns all that decides what a view reads. */
@@ -104,19 +134,9 @@ public final class PresentOwners {
     return List.of(view.identifier(), view.viewText(), settings);
   }
 
-  private static String askOnce(Object object, String plannedOwner, Callable<String> catalog) {
-    List<Object> key = List.of(DriverContext.operationStartNanos(), object, plannedOwner);
+  private static String askOr(Object object, String plannedOwner, Callable<String> catalog) {
     try {
-      return ask(
-          object,
-          () -> {
-            String owner = ANSWERS.get(key);
-            if (owner == null) {
-              owner = catalog.call();
-              ANSWERS.put(key, owner);
-            }
-            return owner;
-          });
+      return ask(object, catalog);
     } catch (Exception error) {
       // A table that is gone gets Spark's own error. If the catalog fails, nobody is the owner.
       return Catalogs.mayExist(error) ? "" : plannedOwner;

@@ -260,7 +260,7 @@ public record RecordOwners(SparkSession session) implements PlanRule {
               .formatted(object),
           error);
     } finally {
-      PresentOwners.forget();
+      StatementLookups.forgetAll();
     }
   }
 }

@@ -1,6 +1,8 @@
 package org.libra.spark.authorization.owners;
 
+import java.util.List;
 import java.util.Map;
+import org.apache.spark.sql.catalyst.analysis.NoSuchNamespaceException;
 import org.apache.spark.sql.catalyst.analysis.ResolvedNamespace;
 import org.apache.spark.sql.catalyst.plans.logical.CreateNamespace;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -17,6 +19,7 @@ import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CaseClass;
+import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Records the creator of a schema in a property of the schema.
@@ -71,12 +74,25 @@ public final class RecordSchemaOwner implements PlanRule {
     return switch (storeOf(catalog)) {
       case CATALOG -> {
         Map<String, String> properties =
-            catalog.loadNamespaceMetadata(Catalogs.namespace(schema.name()));
+            StatementLookups.once(
+                List.of("schema", schema.name()),
+                session,
+                () -> propertiesOf(Catalogs.namespace(schema.name()), catalog, session));
         yield properties.getOrDefault(OWNER, properties.get(SupportsNamespaces.PROP_OWNER));
       }
       case LIBRA -> Grants.current().recordedOwner(schema, "");
       case NOBODY -> null;
     };
+  }
+
+  private static Map<String, String> propertiesOf(
+      String[] namespace, SupportsNamespaces catalog, SparkSession session)
+      throws NoSuchNamespaceException {
+    // Spark would ask first whether the schema exists.
+    return CatalogAdapter.isOnlyMetastore(catalog) && namespace.length == 1
+        ? CollectionConverters.asJava(
+            session.sharedState().externalCatalog().getDatabase(namespace[0]).properties())
+        : catalog.loadNamespaceMetadata(namespace);
   }
 
   /**

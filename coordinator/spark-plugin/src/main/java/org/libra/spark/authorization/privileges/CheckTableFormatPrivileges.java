@@ -2,6 +2,8 @@ package org.libra.spark.authorization.privileges;
 
 import java.util.List;
 import java.util.Locale;
+import java.util.function.Predicate;
+import org.apache.commons.lang3.ClassUtils;
 import org.apache.spark.sql.catalyst.analysis.ExpressionWithUnresolvedIdentifier;
 import org.apache.spark.sql.catalyst.analysis.FunctionRegistry$;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedFunction;
@@ -14,6 +16,7 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.Project;
 import org.apache.spark.sql.catalyst.plans.logical.ScriptTransformation;
 import org.apache.spark.sql.catalyst.trees.CurrentOrigin;
+import org.apache.spark.sql.catalyst.trees.TreePattern$;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
 import org.apache.spark.sql.execution.command.ResetCommand;
@@ -73,7 +76,7 @@ public record CheckTableFormatPrivileges(SparkSession session) implements PlanRu
     }
     if (grants.mayBind(caller)
         && !grants.allows(code)
-        && plan.exists(node -> Plans.hasExpression(node, CheckTableFormatPrivileges::asksForFile))
+        && hasNewExpression(plan, CheckTableFormatPrivileges::asksForFile)
         && CallStack.isInDeltaOrIceberg()) {
       throw Errors.permissionDenied(
           caller.name()
@@ -100,7 +103,17 @@ public record CheckTableFormatPrivileges(SparkSession session) implements PlanRu
   }
 
   private boolean mayReadOrRunCode(LogicalPlan plan) {
-    return plan.exists(node -> node.expressions().exists(it -> it.exists(this::isUnchecked)));
+    return hasNewExpression(plan, this::isUnchecked);
+  }
+
+  /**
+   * Skips the analyzed parts without subqueries. Each step of a DataFrame contains all earlier
+   * ones.
+   */
+  private static boolean hasNewExpression(LogicalPlan plan, Predicate<Expression> test) {
+    return (!plan.analyzed() || plan.containsPattern(TreePattern$.MODULE$.PLAN_EXPRESSION()))
+        && (Plans.hasExpression(plan, test)
+            || plan.children().exists(it -> hasNewExpression(it, test)));
   }
 
   private boolean isUnchecked(Expression expression) {
@@ -135,6 +148,6 @@ public record CheckTableFormatPrivileges(SparkSession session) implements PlanRu
     return builtIn.isDefined()
         && builtIn.equals(session.sessionState().catalog().lookupBuiltinOrTempFunction(name))
         && !SparkClasses.USER_CODE_NODES.contains(
-            builtIn.get().getClassName().replaceFirst(".*\\.", ""));
+            ClassUtils.getShortClassName(builtIn.get().getClassName()));
   }
 }

@@ -1,8 +1,11 @@
 package org.libra.spark.authorization.privileges;
 
 import java.util.ArrayList;
-import java.util.Arrays;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.function.Function;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.ResolvedNamespace;
@@ -11,18 +14,24 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.ShowTables;
 import org.apache.spark.sql.catalyst.plans.logical.ShowTablesExtended;
 import org.apache.spark.sql.catalyst.plans.logical.ShowViews;
+import org.apache.spark.sql.catalyst.util.StringUtils;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.CatalogV2Util;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.connector.catalog.TableSummary;
 import org.apache.spark.sql.execution.command.RunnableCommand;
 import org.apache.spark.sql.execution.command.ShowTablesCommand;
 import org.apache.spark.sql.execution.command.ShowViewsCommand;
+import org.apache.spark.sql.execution.datasources.v2.V2SessionCatalog;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.owners.ListedOwners;
 import org.libra.spark.authorization.policies.VisibleDetails;
+import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
@@ -42,19 +51,22 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
     }
     if (plan instanceof ShowTables tables
         && tables.namespace() instanceof ResolvedNamespace schema) {
-      return tables.copy(filtered(schema), tables.pattern(), tables.output());
+      return tables.copy(filtered(schema, tables.pattern()), tables.pattern(), tables.output());
     }
     if (plan instanceof ShowTablesExtended tables
         && tables.namespace() instanceof ResolvedNamespace schema) {
-      LogicalPlan list = tables.copy(filtered(schema), tables.pattern(), tables.output());
+      LogicalPlan list =
+          tables.copy(
+              filtered(schema, Option.apply(tables.pattern())), tables.pattern(), tables.output());
       return Grants.current().hasPolicies() ? withoutHiddenDetails(list, schema) : list;
     }
     if (plan instanceof ShowViews views && views.namespace() instanceof ResolvedNamespace schema) {
-      return views.copy(filtered(schema), views.pattern(), views.output());
+      return views.copy(filtered(schema, views.pattern()), views.pattern(), views.output());
     }
     if (plan.nodeName().equals("ShowIcebergViews")
         && Reflection.callGetterChain(plan, "namespace") instanceof ResolvedNamespace schema) {
-      return CaseClass.copy(plan, "namespace", filtered(schema));
+      return CaseClass.copy(
+          plan, "namespace", filtered(schema, Reflection.callGetterChain(plan, "pattern")));
     }
     return plan;
   }
@@ -79,7 +91,7 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
    * Returns a copy of the resolved schema, with its catalog wrapped in a proxy. The proxy lists
    * only the tables that the caller may see.
    */
-  private ResolvedNamespace filtered(ResolvedNamespace schema) {
+  private ResolvedNamespace filtered(ResolvedNamespace schema, Option<String> pattern) {
     CatalogPlugin catalog = schema.catalog();
     if (!(catalog instanceof TableCatalog) || ForwardingProxy.isProxy(catalog)) {
       return schema;
@@ -89,10 +101,12 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
             catalog,
             (method, arguments, other) -> {
               Object answer = other.run();
-              return answer instanceof Identifier[] all
-                  ? Arrays.stream(all)
-                      .filter(it -> isVisible(catalog, it, false))
-                      .toArray(Identifier[]::new)
+              if (answer instanceof Identifier[] all) {
+                return visible(catalog, List.of(all), it -> it, pattern).toArray(Identifier[]::new);
+              }
+              return answer instanceof TableSummary[] all
+                  ? visible(catalog, List.of(all), TableSummary::identifier, pattern)
+                      .toArray(TableSummary[]::new)
                   : answer;
             });
     return schema.copy(visible, schema.namespace(), schema.metadata());
@@ -108,22 +122,22 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
       // Spark's error for a missing partition would tell which ones exist.
       TableIdentifier table =
           new TableIdentifier(show.tableIdentifierPattern().get(), show.databaseName());
-      if (!new RequiredPrivileges(session, Grants.current()).isVisible(table, true)) {
+      if (!new RequiredPrivileges(session, Grants.current()).areDetailsVisible(table)) {
         throw Errors.permissionDenied(
             Caller.current().name() + " may not see the partitions of " + table + ".");
       }
     }
     List<Row> visible = new ArrayList<>();
-    for (Row row : CollectionConverters.asJava(command.run(session))) {
-      boolean isTemporary = row.getBoolean(2);
+    List<Row> rows = CollectionConverters.asJava(command.run(session));
+    // These rows are the metastore's, also if another catalog has replaced Spark's.
+    CatalogPlugin metastore = new V2SessionCatalog(session.sessionState().catalog());
+    for (Row row : visible(metastore, rows, FilterTableLists::nameIn, Option.empty())) {
       TableIdentifier table = new TableIdentifier(row.getString(1), Option.apply(row.getString(0)));
-      if (isTemporary
-          || new RequiredPrivileges(session, Grants.current()).isVisible(table, withDetails)) {
-        visible.add(row);
-      } else if (withDetails
-          && new RequiredPrivileges(session, Grants.current()).isVisible(table, false)) {
-        visible.add(VisibleDetails.ofListed(row));
-      }
+      boolean isWhole =
+          !withDetails
+              || row.getBoolean(2)
+              || new RequiredPrivileges(session, Grants.current()).areDetailsVisible(table);
+      visible.add(isWhole ? row : VisibleDetails.ofListed(row));
     }
     StructType columns = ((LogicalPlan) command).schema();
     return session.createDataFrame(visible, columns).queryExecution().analyzed();
@@ -136,15 +150,78 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
     for (Row row : Plans.runUnchecked(list, session)) {
       boolean isFree =
           row.getBoolean(2)
-              || isVisible(schema.catalog(), Identifier.of(namespace, row.getString(1)), true);
+              || areDetailsVisible(schema.catalog(), Identifier.of(namespace, row.getString(1)));
       rows.add(isFree ? row : VisibleDetails.ofListed(row));
     }
     return LocalRelation.fromExternalRows(list.output(), Plans.seq(rows));
   }
 
-  private boolean isVisible(CatalogPlugin catalog, Identifier table, boolean withDetails) {
-    boolean isTemporary = table.namespace().length == 0 && CatalogV2Util.isSessionCatalog(catalog);
-    return isTemporary
-        || new RequiredPrivileges(session, Grants.current()).isVisible(catalog, table, withDetails);
+  private static Identifier nameIn(Row row) {
+    return Identifier.of(
+        row.getBoolean(2) ? new String[0] : new String[] {row.getString(0)}, row.getString(1));
+  }
+
+  /**
+   * Returns the entries of one schema that match the pattern, and that the caller may see. It asks
+   * for the owners last, together, and only where they decide.
+   */
+  private <T> List<T> visible(
+      CatalogPlugin catalog,
+      List<T> entries,
+      Function<T, Identifier> nameOf,
+      Option<String> pattern) {
+    List<Identifier> names = entries.stream().map(nameOf).toList();
+    if (pattern.isDefined()) {
+      Set<String> matching =
+          Set.copyOf(
+              CollectionConverters.asJava(
+                  StringUtils.filterPattern(
+                      Plans.seq(names.stream().map(Identifier::name).toList()), pattern.get())));
+      names = names.stream().filter(it -> matching.contains(it.name())).toList();
+    }
+    Grants grants = Grants.current();
+    String user = Caller.current().name();
+    Map<Identifier, Boolean> isVisible = new HashMap<>();
+    List<Identifier> dependOnOwner = new ArrayList<>();
+    for (Identifier name : names) {
+      if (isTemporary(catalog, name)) {
+        isVisible.put(name, true);
+        continue;
+      }
+      RequiredPrivileges check = new RequiredPrivileges(session, grants);
+      Securable table = Securable.table(catalog, name, null);
+      isVisible.put(name, check.isVisible(table));
+      if (check.isVisible(table.withOwner(user)) != isVisible.get(name)) {
+        dependOnOwner.add(name);
+      }
+    }
+    // Ranger can also deny something to owners.
+    new ListedOwners(catalog, user, session)
+        .ownedAmong(dependOnOwner)
+        .forEach(name -> isVisible.computeIfPresent(name, (it, toOthers) -> !toOthers));
+    return entries.stream().filter(it -> isVisible.getOrDefault(nameOf.apply(it), false)).toList();
+  }
+
+  private boolean isTemporary(CatalogPlugin catalog, Identifier table) {
+    String[] schema = table.namespace();
+    return CatalogV2Util.isSessionCatalog(catalog)
+        && (schema.length == 0
+            || (CatalogAdapter.extendsMetastore(catalog)
+                && schema.length == 1
+                && schema[0].equals(session.sessionState().catalog().globalTempDatabase())
+                && session
+                    .sessionState()
+                    .catalog()
+                    .getRawGlobalTempView(table.name())
+                    .isDefined()));
+  }
+
+  /** Takes a table that the caller may see. */
+  private boolean areDetailsVisible(CatalogPlugin catalog, Identifier table) {
+    Grants grants = Grants.current();
+    return isTemporary(catalog, table)
+        || (grants.ranger == null
+            && grants.policiesOn(Securable.table(catalog, table, null)).isEmpty())
+        || new RequiredPrivileges(session, grants).areDetailsVisible(catalog, table);
   }
 }

@@ -24,6 +24,7 @@ import org.libra.spark.authorization.owners.RecordSchemaOwner;
 import org.libra.spark.cache.tables.RefreshStaleCacheEntries;
 import org.libra.spark.catalog.commands.CommandTable;
 import org.libra.spark.common.BoundedMaps;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.UserCode;
@@ -60,8 +61,7 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
   public LogicalPlan apply(LogicalPlan plan) {
     // Skip the internal plans of a command, because the command itself was already checked.
     // isPartOfCommand() inspects the stack and is slow, so the cheap test comes first.
-    boolean isInExecution =
-        session.sparkContext().getLocalProperty(SQLExecution.EXECUTION_ID_KEY()) != null;
+    boolean isInExecution = isInExecution();
     if (isInExecution && isPartOfCommand()) {
       return plan;
     }
@@ -185,10 +185,16 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
     }
   }
 
+  private static boolean isInExecution() {
+    return DriverContext.localProperty(SQLExecution.EXECUTION_ID_KEY()) != null;
+  }
+
   /** Checks the privileges, but records no tables. */
   public static void refuse(RequiredPrivileges needs, Grants grants) {
     Caller caller = Caller.current();
-    if (grants.requiresPrivilegeCheck(caller)) {
+    // An internal plan is never refused, so do not look its owners up.
+    if (grants.requiresPrivilegeCheck(caller)
+        && !(needs.hasTables() && isInExecution() && isInternalPlan())) {
       refuseOwnPlan(needs.missing(), grants, caller);
     }
   }

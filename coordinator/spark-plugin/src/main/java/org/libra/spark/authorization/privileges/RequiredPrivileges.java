@@ -6,6 +6,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.function.Consumer;
+import java.util.function.Predicate;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.apache.hadoop.fs.Path;
@@ -22,6 +23,7 @@ import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
+import org.apache.spark.sql.catalyst.expressions.AttributeReference;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.PlanExpression;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
@@ -68,6 +70,7 @@ import org.libra.spark.authorization.owners.CatalogEntry;
 import org.libra.spark.authorization.owners.ObjectNames;
 import org.libra.spark.authorization.owners.PresentOwners;
 import org.libra.spark.authorization.owners.RecordSchemaOwner;
+import org.libra.spark.authorization.owners.StatementLookups;
 import org.libra.spark.authorization.owners.TableObjects;
 import org.libra.spark.authorization.policies.PolicyBarrier;
 import org.libra.spark.authorization.views.GlobalTempViews;
@@ -371,26 +374,48 @@ public final class RequiredPrivileges {
   }
 
   /**
-   * Returns whether the current thread's caller may read or change the table.
-   *
-   * @param withDetails whether the caller would see its files and statistics, which policies hide
+   * Returns whether the caller may read or change a table, if it has the given owner. Loads no
+   * table.
    */
-  boolean isVisible(TableIdentifier table, boolean withDetails) {
-    return mayReadOrChange(demand -> identifier(table, demand, Caller.current()), withDetails);
+  boolean isVisible(Securable table) {
+    Caller caller = Caller.current();
+    // Ask for the schema's owner only if no grant gives either privilege.
+    for (Predicate<RequiredPrivilege> allows :
+        List.<Predicate<RequiredPrivilege>>of(grants::allows, this::isAllowed)) {
+      for (Privilege privilege : List.of(Privilege.SELECT, Privilege.MODIFY)) {
+        needs.clear();
+        need(privilege, table, caller);
+        String access = privilege == Privilege.SELECT ? "select" : "update";
+        if (needs.stream()
+            .allMatch(
+                it ->
+                    isForRanger(it)
+                        ? grants.ranger.refusal(caller, access, it.object()).isEmpty()
+                        : allows.test(it))) {
+          return true;
+        }
+      }
+    }
+    return false;
   }
 
-  boolean isVisible(CatalogPlugin catalog, Identifier table, boolean withDetails) {
-    return mayReadOrChange(demand -> named(catalog, table, demand, Caller.current()), withDetails);
+  /** Returns whether the caller may see a table's files and statistics, which policies hide. */
+  boolean areDetailsVisible(TableIdentifier table) {
+    return areDetailsVisible(demand -> identifier(table, demand, Caller.current()));
   }
 
-  private boolean mayReadOrChange(Consumer<Demand> addTable, boolean withDetails) {
+  boolean areDetailsVisible(CatalogPlugin catalog, Identifier table) {
+    return areDetailsVisible(demand -> named(catalog, table, demand, Caller.current()));
+  }
+
+  private boolean areDetailsVisible(Consumer<Demand> addTable) {
     for (Privilege privilege : List.of(Privilege.SELECT, Privilege.MODIFY)) {
       needs.clear();
       uses.clear();
       addTable.accept(new Demand(privilege, false));
       if (needs.stream().allMatch(it -> isForRanger(it) || isAllowed(it))
           && uses.deniedByRanger().isEmpty()) {
-        return !withDetails || !uses.isBound();
+        return !uses.isBound();
       }
     }
     return false;
@@ -518,6 +543,10 @@ public final class RequiredPrivileges {
   }
 
   private void add(Expression expression, Caller caller) {
+    // Most expressions of a wide plan only pass a column on.
+    if (expression instanceof AttributeReference) {
+      return;
+    }
     if (expression instanceof PlanExpression<?> subquery
         && subquery.plan() instanceof LogicalPlan plan) {
       add(plan, caller);
@@ -996,7 +1025,7 @@ public final class RequiredPrivileges {
       table(Securable.path(directory), Privilege.OWN, caller);
       return;
     }
-    if (TableObjects.isInMetastore(catalog, identifier, catalog())) {
+    if (PresentOwners.isInMetastore(catalog, identifier, session)) {
       identifier(Catalogs.inMetastore(identifier), demand, caller);
       return;
     }
@@ -1008,8 +1037,7 @@ public final class RequiredPrivileges {
     boolean exists = demand.privilege() != null;
     try {
       if (exists) {
-        CatalogEntry entry = CatalogEntry.load(catalog, identifier, session);
-        table = entry.object().withOwner(entry.owner());
+        table = PresentOwners.load(catalog, identifier, session);
       }
     } catch (Exception error) {
       exists = Catalogs.mayExist(error);
@@ -1038,7 +1066,7 @@ public final class RequiredPrivileges {
     String owner = null;
     boolean exists = demand.privilege() != null;
     try {
-      owner = exists ? TableObjects.owner(catalog.getTableMetadata(table)) : null;
+      owner = exists ? TableObjects.owner(StatementLookups.record(table, session)) : null;
     } catch (Exception error) {
       exists = Catalogs.mayExist(error);
     }
@@ -1080,7 +1108,7 @@ public final class RequiredPrivileges {
     TableIdentifier name = catalog().qualifyIdentifier(table.identifier());
     CatalogTable known;
     try {
-      known = catalog().getTableMetadata(name);
+      known = StatementLookups.record(name, session);
     } catch (Exception notThere) {
       known = null;
     }

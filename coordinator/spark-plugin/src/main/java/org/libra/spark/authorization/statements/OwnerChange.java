@@ -14,6 +14,7 @@ import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.owners.CatalogEntry;
 import org.libra.spark.authorization.owners.OwnedObjects;
 import org.libra.spark.authorization.owners.PresentOwners;
+import org.libra.spark.authorization.owners.StatementLookups;
 import org.libra.spark.authorization.policies.Policy;
 import org.libra.spark.authorization.policies.rules.PolicyChecks;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
@@ -55,7 +56,7 @@ final class OwnerChange {
   }
 
   private void alterLocked(Securable object) {
-    PresentOwners.forget();
+    StatementLookups.forgetAll();
     PrivilegeCheck.requireOwnership(object, session);
     CatalogEntry entry = CatalogEntry.load(object, session);
     if (entry.hasStoredOwner(newOwner)) {

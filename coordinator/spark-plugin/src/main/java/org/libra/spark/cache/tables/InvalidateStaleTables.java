@@ -12,8 +12,8 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
-import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.write.files.TableSettings;
 
@@ -34,7 +34,7 @@ public record InvalidateStaleTables(SparkSession session) implements PlanRule {
     PrivateMembers.enableRelationCache(
         session.sessionState().catalog(), TableSettings.cachesFileLists());
     SharedOptions.forgetInView();
-    plan.transformDownWithSubqueries(new PlanRewrite<>(this::look));
+    Plans.allNodes(plan).forEach(this::look);
     QueryPlanningTracker.get().foreach(it -> BEGAN_AT.putIfAbsent(it, System.nanoTime()));
     return plan;
   }
@@ -48,7 +48,7 @@ public record InvalidateStaleTables(SparkSession session) implements PlanRule {
         .exists(it -> BEGAN_AT.containsKey(it) && version.isOlderThan(BEGAN_AT.get(it)));
   }
 
-  private LogicalPlan look(LogicalPlan node) {
+  private void look(LogicalPlan node) {
     if (node instanceof UnresolvedRelation relation) {
       forgetIfOld(relation);
     } else if (node instanceof InsertIntoStatement insert) {
@@ -57,7 +57,6 @@ public record InvalidateStaleTables(SparkSession session) implements PlanRule {
       // The table behind an IDENTIFIER clause is not known yet, so invalidate all cached tables.
       session.sessionState().catalog().invalidateAllCachedTables();
     }
-    return node;
   }
 
   /**

@@ -16,7 +16,6 @@ import java.util.stream.Stream;
 import org.apache.commons.io.FilenameUtils;
 import org.apache.commons.io.IOCase;
 import org.apache.spark.sql.AnalysisException;
-import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
@@ -29,13 +28,15 @@ import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTableCatalog;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.authorization.owners.ListedOwners;
+import org.libra.spark.authorization.owners.StatementLookups;
+import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.NameRules;
 import org.libra.spark.common.Errors;
-import org.libra.spark.common.Plans;
 import org.libra.spark.protocol.Listing;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
-import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -97,6 +98,9 @@ final class CatalogSearch {
   private final SessionCatalog sessionCatalog;
   private final Listing listing;
 
+  /** The schemas of Spark's own catalog; null until they are needed. */
+  private List<String> ownSchemas;
+
   CatalogSearch(SparkSession session, Listing listing) {
     this.session = session;
     this.listing = withCatalogOfSchema(listing, session);
@@ -148,8 +152,10 @@ final class CatalogSearch {
   }
 
   private boolean isSchema(String name) {
-    return CollectionConverters.asJava(sessionCatalog.listDatabases()).stream()
-        .anyMatch(name::equalsIgnoreCase);
+    if (ownSchemas == null) {
+      ownSchemas = CollectionConverters.asJava(sessionCatalog.listDatabases());
+    }
+    return ownSchemas.stream().anyMatch(name::equalsIgnoreCase);
   }
 
   /** Returns the schemas, and that of the global temporary views. */
@@ -183,7 +189,10 @@ final class CatalogSearch {
     if (Catalogs.get(catalog, session) instanceof SupportsNamespaces namespaces) {
       // Each question for children is a remote call, and these catalogs have none.
       boolean isFlat =
-          catalog.equals(Catalogs.SESSION_CATALOG) || namespaces instanceof JDBCTableCatalog;
+          catalog.equals(Catalogs.SESSION_CATALOG)
+              || namespaces instanceof JDBCTableCatalog
+              || Set.of(NameRules.METASTORE, NameRules.FLAT)
+                  .contains(CatalogAdapter.of(namespaces).names);
       for (String[] name : namespaces.listNamespaces()) {
         found.add(new Schema(catalog, List.of(name)));
       }
@@ -195,6 +204,7 @@ final class CatalogSearch {
   }
 
   private static List<Schema> childrenOf(Schema parent, SupportsNamespaces catalog) {
+    StatementLookups.stopIfCancelled();
     try {
       // Some catalogs ignore the parent, and list their top level again.
       return Stream.of(catalog.listNamespaces(parent.namespace()))
@@ -219,6 +229,7 @@ final class CatalogSearch {
     List<T> found = new ArrayList<>();
     int failures = 0;
     for (P place : places) {
+      StatementLookups.stopIfCancelled();
       try {
         found.addAll(lister.list(place));
       } catch (Exception | LinkageError error) {
@@ -233,11 +244,7 @@ final class CatalogSearch {
 
   /** Returns the tables and views with their comments, and the temporary views. */
   List<Relation> relations() {
-    List<Relation> found = new ArrayList<>();
-    for (Relation it : storedRelations()) {
-      boolean isComplete = it.isView() || it.schema().catalog().equals(Catalogs.SESSION_CATALOG);
-      found.add(isComplete ? it : load(it.schema(), it.name()));
-    }
+    List<Relation> found = storedRelationsWithComments();
     globalTempSchema()
         .ifPresent(
             schema -> {
@@ -267,6 +274,30 @@ final class CatalogSearch {
         .toList();
   }
 
+  /**
+   * Like {@link #storedRelations}, but loads the tables of other catalogs, which have no bulk call.
+   */
+  List<Relation> storedRelationsWithComments() {
+    List<Relation> found = new ArrayList<>(storedRelations());
+    List<Integer> ofIceberg = new ArrayList<>();
+    for (int i = 0; i < found.size(); i++) {
+      Relation it = found.get(i);
+      if (it.isView() || it.schema().catalog().equals(Catalogs.SESSION_CATALOG)) {
+        continue;
+      }
+      CatalogAdapter adapter = CatalogAdapter.of(it.schema().catalog(), session);
+      if (adapter.isIceberg()) {
+        ofIceberg.add(i);
+      } else if (adapter != CatalogAdapter.JDBC) {
+        // A JDBC table has no comment. Other catalogs may run a query, which needs this thread.
+        found.set(i, load(it.schema(), it.name()));
+      }
+    }
+    StatementLookups.inParallel(
+        ofIceberg, i -> found.set(i, load(found.get(i).schema(), found.get(i).name())));
+    return found;
+  }
+
   private boolean hasSelectedType(Relation relation) {
     return listing.types().isEmpty()
         || listing.types().stream().anyMatch(relation.type()::equalsIgnoreCase);
@@ -274,19 +305,13 @@ final class CatalogSearch {
 
   private List<Relation> relationsIn(Schema schema) throws AnalysisException {
     List<Relation> names = namesIn(schema);
-    if (!schema.catalog().equals(Catalogs.SESSION_CATALOG) || names.isEmpty()) {
+    if (!CatalogAdapter.extendsMetastore(Catalogs.get(schema.catalog(), session))) {
       return names;
     }
-    // One call reads all entries. It lacks those that a replacement of Spark's catalog keeps
-    // elsewhere.
-    List<TableIdentifier> ids =
-        names.stream()
-            .map(it -> new TableIdentifier(it.name(), Option.apply(schema.name())))
-            .toList();
+    // The metastore lacks the entries that a replacement of Spark's catalog keeps elsewhere.
     Map<String, Relation> entries = new HashMap<>();
-    details(schema.inSql(), () -> sessionCatalog.getTablesByName(Plans.seq(ids)))
-        .ifPresent(
-            all -> all.foreach(it -> entries.put(it.identifier().table(), relation(schema, it))));
+    ListedOwners.records(schema.name(), names.stream().map(Relation::name).toList(), session)
+        .forEach(it -> entries.put(it.identifier().table(), relation(schema, it)));
     return names.stream().map(it -> entries.getOrDefault(it.name(), it)).toList();
   }
 
@@ -295,7 +320,16 @@ final class CatalogSearch {
     Set<String> views = new TreeSet<>();
     Set<String> names = new TreeSet<>(shown("TABLES", schema));
     try {
-      views.addAll(shown("VIEWS", schema));
+      if (!CatalogAdapter.isOnlyMetastore(Catalogs.get(schema.catalog(), session))) {
+        views.addAll(shown("VIEWS", schema));
+      } else if (!names.isEmpty()) {
+        // A metastore lists its views among the tables, so the privileges have been checked.
+        StatementLookups.stopIfCancelled();
+        String stored = Catalogs.schemaInMetastore(schema.name(), session);
+        views.addAll(
+            CollectionConverters.asJava(sessionCatalog.externalCatalog().listViews(stored, "*")));
+        views.retainAll(names);
+      }
     } catch (AnalysisException | UnsupportedOperationException hasNoViews) {
       LOG.debug("{} is listed without views: {}", schema.inSql(), hasNoViews.toString());
     }
@@ -318,6 +352,7 @@ final class CatalogSearch {
 
   /** One table that is broken, or has just been dropped, must not hide all others. */
   private static <T> Optional<T> details(String name, Callable<T> load) {
+    StatementLookups.stopIfCancelled();
     try {
       return Optional.of(load.call());
     } catch (Exception error) {
@@ -352,11 +387,25 @@ final class CatalogSearch {
   }
 
   private List<String> shown(String what, Schema schema) throws AnalysisException {
-    return session.sql("SHOW " + what + " IN " + schema.inSql()).collectAsList().stream()
+    return session
+        .sql("SHOW " + what + " IN " + schema.inSql() + likeClause())
+        .collectAsList()
+        .stream()
         .filter(row -> !row.getBoolean(2))
         .map(row -> row.getString(1))
         .filter(name -> matches(listing.name(), name))
         .toList();
+  }
+
+  /** Returns a clause that keeps at least the selected names, so that no others are checked. */
+  private String likeClause() {
+    if (listing.name() == null || listing.name().isEmpty()) {
+      return "";
+    }
+    return ALTERNATIVES
+        .splitAsStream(listing.name())
+        .map(it -> it.replaceAll("[^A-Za-z0-9]+", "*"))
+        .collect(Collectors.joining("|", " LIKE '", "'"));
   }
 
   private List<String> matching(scala.collection.Seq<String> names) {

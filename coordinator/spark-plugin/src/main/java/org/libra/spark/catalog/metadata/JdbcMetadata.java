@@ -19,6 +19,7 @@ import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.NumericType;
 import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.metadata.CatalogSearch.Relation;
 import org.libra.spark.catalog.metadata.CatalogSearch.Schema;
@@ -148,7 +149,8 @@ public final class JdbcMetadata {
    * The columns have the form of SHOW TABLE EXTENDED, which coordinators read without a plug-in.
    */
   private void addStoredRelations(boolean withColumns) {
-    for (Relation it : search.storedRelations()) {
+    for (Relation it :
+        withColumns ? search.storedRelationsWithComments() : search.storedRelations()) {
       String tree = withColumns ? "Schema: " + search.columnsOf(it).treeString() : null;
       add(it.schema().catalog(), it.schema().name(), it.name(), it.type(), tree);
     }
@@ -216,9 +218,11 @@ public final class JdbcMetadata {
   /** Built-in functions are listed once, in the first schema. */
   private void addFunctions() throws AnalysisException {
     boolean isFirst = true;
-    for (Schema schema : search.schemas()) {
+    boolean hasAllSchemas =
+        CatalogAdapter.extendsMetastore(Catalogs.get(Catalogs.SESSION_CATALOG, session));
+    for (Schema schema : search.storedSchemas()) {
       if (!schema.catalog().equals(Catalogs.SESSION_CATALOG)
-          || !session.sessionState().catalog().databaseExists(schema.name())) {
+          || !(hasAllSchemas || session.sessionState().catalog().databaseExists(schema.name()))) {
         continue;
       }
       for (Tuple2<FunctionIdentifier, String> function :
