@@ -6,7 +6,8 @@ import java.io.IOException;
 import java.net.URI;
 import java.nio.file.FileSystemException;
 import java.nio.file.Files;
-import java.nio.file.attribute.BasicFileAttributes;
+import java.nio.file.attribute.PosixFileAttributes;
+import java.nio.file.attribute.PosixFilePermissions;
 import java.util.ArrayList;
 import java.util.List;
 import org.apache.commons.io.function.IOSupplier;
@@ -72,10 +73,12 @@ public class RemoteFileSystem extends RawLocalFileSystem {
 
   private FileStatus status(File file) throws IOException {
     try {
-      var it = Files.readAttributes(file.toPath(), BasicFileAttributes.class);
+      var it = Files.readAttributes(file.toPath(), PosixFileAttributes.class);
       long time = it.lastModifiedTime().toMillis();
       Path path = new Path(getScheme(), "store", file.getPath());
-      return new FileStatus(it.size(), it.isDirectory(), 1, 128 << 20, time, path);
+      var mode = FsPermission.valueOf("-" + PosixFilePermissions.toString(it.permissions()));
+      return new FileStatus(
+          it.size(), it.isDirectory(), 1, 128 << 20, time, 0, mode, "spark", "spark", path);
     } catch (FileSystemException missing) {
       throw new FileNotFoundException(file.getPath());
     }

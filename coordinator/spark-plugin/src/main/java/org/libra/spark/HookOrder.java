@@ -47,6 +47,7 @@ import org.libra.spark.cache.results.ResultCache;
 import org.libra.spark.cache.tables.InlineCurrentUser;
 import org.libra.spark.cache.tables.InvalidateCatalogFunctions;
 import org.libra.spark.cache.tables.InvalidateStaleTables;
+import org.libra.spark.cache.tables.ReadsInAnalysis;
 import org.libra.spark.cache.tables.RefreshCachedSnapshots;
 import org.libra.spark.cache.tables.RefreshFileLists;
 import org.libra.spark.cache.tables.RefreshStaleCacheEntries;
@@ -162,6 +163,7 @@ final class HookOrder {
         beforeAnalysis("InvalidateCatalogFunctions", InvalidateCatalogFunctions::new),
         beforeAnalysis("InvalidateStaleTables", InvalidateStaleTables::new),
         beforeAnalysis("RefreshCachedSnapshots", it -> new RefreshCachedSnapshots(it, false)),
+        beforeAnalysis("ReadsInAnalysis", session -> observer(ReadsInAnalysis::note)),
         afterAnalysis("RefreshFileLists", RefreshFileLists::afterAnalysis),
         beforeExecution("RecordUserInTableFormats", RecordUserInTableFormats::new),
         beforeExecution("KeepOwnerOnReplace", KeepOwnerOnReplace::new),

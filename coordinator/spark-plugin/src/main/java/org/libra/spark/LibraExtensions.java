@@ -6,6 +6,8 @@ import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.authorization.owners.RecordUserInTableFormats;
 import org.libra.spark.authorization.policies.IsMember;
+import org.libra.spark.cache.listings.ListingHook;
+import org.libra.spark.cache.tables.ReadsInAnalysis;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkThreads;
 import org.libra.spark.scheduling.usage.OperationTracker;
@@ -86,6 +88,7 @@ final class LibraExtensions {
 
   private static void configure(SparkContext context) {
     TableSettings.configure(context, JobDirectoryCommitProtocol.class, StreamCommitProtocol.class);
+    ListingHook.install(context.conf(), ReadsInAnalysis::list);
     DeltaLogStore.install(context.conf(), DeltaCommits::beginLogFileWrite);
     context.hadoopConfiguration().setIfUnset(VECTORED_READS, "false");
     RecordUserInTableFormats.configureDeltaUserMetadata(context.conf());

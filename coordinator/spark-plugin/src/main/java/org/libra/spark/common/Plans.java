@@ -2,6 +2,8 @@ package org.libra.spark.common;
 
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
+import java.util.UUID;
 import java.util.function.BiConsumer;
 import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
@@ -14,6 +16,8 @@ import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.SubqueryAlias;
+import org.apache.spark.sql.catalyst.plans.logical.SubqueryAlias$;
 import org.apache.spark.sql.catalyst.plans.logical.Union;
 import org.apache.spark.sql.catalyst.plans.logical.WithCTE;
 import org.apache.spark.sql.classic.SparkSession;
@@ -73,6 +77,38 @@ public final class Plans {
       CollectionConverters.asJava(partition.files())
           .forEach(file -> action.accept(file.fileStatus(), partition.values()));
     }
+  }
+
+  /**
+   * Replaces leaves, also in subqueries. Spark's transformations ignore a replacement that equals
+   * the old node, and indexes with other files can be equal. So each leaf first gets an alias.
+   *
+   * @param replacements compares its keys by identity
+   */
+  public static LogicalPlan replaceLeaves(
+      LogicalPlan plan, Map<LogicalPlan, LogicalPlan> replacements) {
+    if (replacements.isEmpty()) {
+      return plan;
+    }
+    String marker = UUID.randomUUID().toString();
+    LogicalPlan replaced =
+        plan.transformUpWithSubqueries(
+                new PlanRewrite<LogicalPlan>(
+                    it ->
+                        replacements.containsKey(it)
+                            ? SubqueryAlias$.MODULE$.apply(marker, it)
+                            : it))
+            .transformUpWithSubqueries(
+                new PlanRewrite<LogicalPlan>(
+                    it ->
+                        it instanceof SubqueryAlias alias && alias.alias().equals(marker)
+                            ? replacements.get(alias.child())
+                            : it));
+    if (plan.analyzed()) {
+      // Otherwise Spark would analyze a cached plan again, as the user whose write refreshes it.
+      replaced.setAnalyzed();
+    }
+    return replaced;
   }
 
   /** Returns whether a command only stores its query, for later readers. */
@@ -149,6 +185,11 @@ public final class Plans {
       schema = schema.add(column, DataTypes.StringType);
     }
     return session.createDataFrame(rows, schema).queryExecution().analyzed();
+  }
+
+  /** Copies options into the immutable Scala map that Spark takes. */
+  public static scala.collection.immutable.Map<String, String> map(Map<String, String> options) {
+    return Map$.MODULE$.from(CollectionConverters.asScala(options));
   }
 
   /** Copies a list into the immutable Scala sequence that Spark's nodes take. */

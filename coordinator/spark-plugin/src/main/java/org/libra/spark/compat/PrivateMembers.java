@@ -26,7 +26,11 @@ import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
 import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.CachedData;
 import org.apache.spark.sql.execution.ColumnarRule;
+import org.apache.spark.sql.execution.datasources.FileStatusCache;
+import org.apache.spark.sql.execution.datasources.FileStatusCache$;
+import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
 import org.apache.spark.sql.execution.datasources.PartitioningAwareFileIndex;
+import org.apache.spark.sql.execution.datasources.SharedInMemoryCache;
 import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
 import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
 import org.apache.spark.sql.types.DataType;
@@ -230,6 +234,23 @@ public final class PrivateMembers {
     scala.collection.mutable.Buffer<Object> rules =
         Reflection.read(extensions, "resolutionRuleBuilders");
     rules.prepend(rules.remove(rules.size() - 1));
+  }
+
+  /** Replaces the object from which each new file index gets its cache. */
+  public static void setSharedStatusCache(SharedInMemoryCache cache) {
+    synchronized (FileStatusCache$.MODULE$) {
+      try {
+        Reflection.field(FileStatusCache$.class, "sharedCache")
+            .set(FileStatusCache$.MODULE$, cache);
+      } catch (ReflectiveOperationException error) {
+        throw Reflection.unknownVersion(FileStatusCache.class, error);
+      }
+    }
+  }
+
+  /** Returns the cache that an index asks before it lists a directory. */
+  public static FileStatusCache statusCacheOf(InMemoryFileIndex index) {
+    return Reflection.read(index, "fileStatusCache");
   }
 
   /** Returns the options with which an index selects its files. */

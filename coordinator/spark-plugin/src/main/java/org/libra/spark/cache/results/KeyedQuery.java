@@ -73,6 +73,10 @@ final class KeyedQuery {
   private volatile String key;
   private volatile Report report;
   private volatile boolean hasSessionChanged;
+
+  /** Keeps the listings of the first key in memory, so that the execution reads the same files. */
+  private volatile LogicalPlan planOfFirstKey;
+
   private volatile LogicalPlan analyzed;
   private volatile LogicalPlan normalized;
   private volatile LogicalPlan optimized;
@@ -156,6 +160,7 @@ final class KeyedQuery {
     } catch (NotCacheable refusal) {
       return refuse(refusal.getMessage(), query.analyzed());
     }
+    planOfFirstKey = plan;
     analyzed = query.analyzed();
     return analyzed;
   }

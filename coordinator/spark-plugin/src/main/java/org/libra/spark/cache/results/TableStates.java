@@ -1,5 +1,6 @@
 package org.libra.spark.cache.results;
 
+import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -18,6 +19,8 @@ import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.internal.SQLConf;
+import org.libra.spark.cache.tables.StatementFileIndex;
+import org.libra.spark.cache.tables.TableVersions;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
@@ -49,6 +52,7 @@ final class TableStates {
   private final SQLConf settings;
   private final LockRegistryClient registry;
   private final long since;
+  private final Map<Path, String> deltaVersions = new HashMap<>();
   private boolean hasTable;
   private boolean hasPartitionsInCatalog;
 
@@ -76,7 +80,7 @@ final class TableStates {
         throw NotCacheable.unknown(table.relation().getClass());
       }
       requireAdapter(table.catalogTable().map(CatalogAdapter::of));
-      addRelation(relation);
+      addRelation(relation, isListedNow(table));
       entryCheck.addTable(table.catalogTable());
       CollectionConverters.asJava(relation.location().rootPaths())
           .forEach(entryCheck::addDirectory);
@@ -99,22 +103,34 @@ final class TableStates {
     }
   }
 
-  private void addRelation(HadoopFsRelation relation) {
+  private static boolean isListedNow(LogicalRelation table) {
+    return !table.catalogTable().exists(TableVersions::mayCover);
+  }
+
+  private void addRelation(HadoopFsRelation relation, boolean isListedNow) {
     addOptions(CollectionConverters.asJava(relation.options()));
     digest.add(relation.bucketSpec(), relation.partitionSchema().catalogString());
-    String snapshot = TableFormats.deltaSnapshotVersion(relation.location());
+    String snapshot = deltaVersionOf(relation.location());
     if (snapshot.isEmpty()) {
-      addFileIndex(relation.fileFormat().getClass(), relation.location());
+      addFileIndex(relation.fileFormat().getClass(), relation.location(), isListedNow);
     } else {
       digest.add(relation.location().rootPaths(), snapshot);
       access.addDirectories(CollectionConverters.asJava(relation.location().rootPaths()));
     }
   }
 
+  /** Delta lists its log for each question, so ask once for all references to a table. */
+  private String deltaVersionOf(FileIndex index) {
+    return TableFormats.isLatestDeltaVersion(index)
+        ? deltaVersions.computeIfAbsent(
+            index.rootPaths().head(), it -> TableFormats.deltaSnapshotVersion(index))
+        : TableFormats.deltaSnapshotVersion(index);
+  }
+
   private void addRelation(DataSourceV2Relation relation) {
     addOptions(relation.options());
     if (relation.table() instanceof FileTable table) {
-      addFileIndex(table.getClass(), table.fileIndex());
+      addFileIndex(table.getClass(), table.fileIndex(), true);
       entryCheck.addTable(Option.empty());
       return;
     }
@@ -142,8 +158,9 @@ final class TableStates {
     digest.addSorted(options);
   }
 
-  private void addFileIndex(Class<?> format, FileIndex index) {
-    if (index.getClass() != CatalogFileIndex.class && index.getClass() != InMemoryFileIndex.class) {
+  private void addFileIndex(Class<?> format, FileIndex index, boolean isListedNow) {
+    if (index.getClass() != StatementFileIndex.class
+        && index.getClass() != InMemoryFileIndex.class) {
       throw NotCacheable.unknown(index.getClass());
     }
     if (!SparkClasses.isBuiltIn(format)) {
@@ -154,7 +171,7 @@ final class TableStates {
       digest.add(partitioned.table().identifier());
       hasPartitionsInCatalog = true;
     } else {
-      filesOf(index).forEach(digest::add);
+      filesOf(index, isListedNow).forEach(digest::add);
     }
     for (Path directory : CollectionConverters.asJava(index.rootPaths())) {
       digest.add(directory, registry == null ? "" : versionOf(directory));
@@ -170,12 +187,13 @@ final class TableStates {
     return version.registryId() + "-" + version.number();
   }
 
-  private Set<String> filesOf(FileIndex index) {
+  private Set<String> filesOf(FileIndex index, boolean isListedNow) {
+    Path table = index.rootPaths().headOption().getOrElse(() -> null);
     Set<String> files = new TreeSet<>();
     Plans.forEachFile(
         index,
         (file, partition) -> {
-          access.addFile(file.getPath());
+          access.addFile(table, file, isListedNow);
           files.add(
               List.of(file.getPath(), file.getLen(), file.getModificationTime(), partition)
                   .toString());
@@ -216,7 +234,8 @@ final class TableStates {
                 ? whole.filterPartitions(Plans.seq(List.of()))
                 : relation.location();
         CollectionConverters.asJava(index.rootPaths()).forEach(entryCheck::addPartition);
-        filesOf(index).forEach(file -> all.add(table.catalogTable().get().identifier() + file));
+        filesOf(index, isListedNow(table))
+            .forEach(file -> all.add(table.catalogTable().get().identifier() + file));
       }
     }
     Digest partitions = new Digest();

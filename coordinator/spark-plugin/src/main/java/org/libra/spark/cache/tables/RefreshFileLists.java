@@ -5,9 +5,11 @@ import java.io.IOException;
 import java.util.Arrays;
 import java.util.Collections;
 import java.util.HashSet;
+import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
@@ -26,10 +28,13 @@ import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
 import org.apache.spark.sql.types.NullType;
 import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.cache.listings.ListingHook;
+import org.libra.spark.cache.listings.StatementListings;
+import org.libra.spark.cache.listings.Validity;
 import org.libra.spark.cache.tables.TableVersions.Version;
 import org.libra.spark.catalog.TableEntries;
+import org.libra.spark.catalog.commands.FileInsert;
 import org.libra.spark.common.DriverContext;
-import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
@@ -45,13 +50,16 @@ import scala.Option;
  *
  * <p>A list is valid while the table's {@linkplain TableVersions version} is unchanged. If there is
  * no version, as for files read by path, the list is valid only for the request that made it.
+ *
+ * <p>All references to a table get the same files. For partitions in the catalog, they get one
+ * {@link StatementFileIndex}.
  */
 public final class RefreshFileLists implements PlanRule {
   /**
    * Maps each file list to the table version or request id for which the list is valid. The keys
    * are weak, and are compared by identity.
    */
-  private static final Map<FileIndex, String> LISTED_FOR = new MapMaker().weakKeys().makeMap();
+  private static final Map<FileIndex, Validity> LISTED_FOR = new MapMaker().weakKeys().makeMap();
 
   /**
    * The version that the table had when each FileIndex was created. If the table still has that
@@ -62,6 +70,13 @@ public final class RefreshFileLists implements PlanRule {
   /** The file lists that have been refreshed since their plan was made. */
   private static final Set<FileIndex> REFRESHED =
       Collections.newSetFromMap(new MapMaker().weakKeys().makeMap());
+
+  /**
+   * The index that has last replaced each of Spark's. With the result cache, Spark prepares one
+   * analyzed plan twice: for the key, and for the execution.
+   */
+  private static final Map<FileIndex, StatementFileIndex> REPLACED_BY =
+      new MapMaker().weakKeys().weakValues().makeMap();
 
   private final SparkSession session;
   private final boolean afterAnalysis;
@@ -109,57 +124,148 @@ public final class RefreshFileLists implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    return plan.transformDownWithSubqueries(
-        new PlanRewrite<>(afterAnalysis ? this::noteIfNew : this::refreshIfOld));
+    if (afterAnalysis) {
+      Plans.allNodes(plan).forEach(this::noteIfNew);
+      return plan;
+    }
+    try {
+      List<LogicalPlan> nodes = Plans.allNodes(plan);
+      nodes.forEach(this::bumpVersionOnRefreshTable);
+      // A micro-batch of a stream reads exactly the files that its source has chosen.
+      List<LogicalPlan> reads =
+          nodes.stream().filter(it -> listOf(it) != null && !it.isStreaming()).toList();
+      return withoutListingAfterInsert(Plans.replaceLeaves(plan, refreshAll(reads)));
+    } finally {
+      StatementListings.clear();
+    }
   }
 
-  private LogicalPlan noteIfNew(LogicalPlan node) {
+  private void noteIfNew(LogicalPlan node) {
     FileIndex list = listOf(node);
-    if (list == null || LISTED_FOR.containsKey(list)) {
-      return node;
+    if (list == null) {
+      return;
+    }
+    REPLACED_BY.remove(list);
+    if (LISTED_FOR.containsKey(list)) {
+      return;
     }
     Version version = TableVersions.of(node, session);
     // Tie the file list to the table's version only if that version existed before the analysis
     // began. A newer version may come from a write that ended after Spark listed the files.
-    if (version != null && InvalidateStaleTables.isOlderThanAnalysis(version)) {
+    boolean isOlder = version != null && InvalidateStaleTables.isOlderThanAnalysis(version);
+    if (isOlder) {
       FIRST_VERSION.put(list, version.name());
-      LISTED_FOR.putIfAbsent(list, version.name());
-    } else {
-      LISTED_FOR.putIfAbsent(list, request());
     }
-    return node;
+    Validity exact = ListingHook.validityOf(list);
+    LISTED_FOR.putIfAbsent(
+        list,
+        exact != null ? exact : validity(isOlder ? version : null, requestOr(Validity.unique())));
   }
 
-  private LogicalPlan refreshIfOld(LogicalPlan node) {
-    bumpVersionOnRefreshTable(node);
-    FileIndex list = listOf(node);
-    // A micro-batch of a stream reads exactly the files that its source has chosen.
-    if (list == null || node.isStreaming()) {
-      return node;
+  /** Refreshes the stale lists. Returns replacements for the nodes that need a new FileIndex. */
+  private Map<LogicalPlan, LogicalPlan> refreshAll(List<LogicalPlan> reads) {
+    Validity request = requestOr(Validity.unique());
+    Map<LogicalPlan, LogicalPlan> replacements = new IdentityHashMap<>();
+    for (List<LogicalPlan> references :
+        reads.stream().collect(Collectors.groupingBy(RefreshFileLists::sourceOf)).values()) {
+      Validity wanted = validity(TableVersions.of(references.get(0), session), request);
+      if (hasPartitionsInCatalog(references.get(0))) {
+        StatementFileIndex index = indexFor((LogicalRelation) references.get(0), request, wanted);
+        references.forEach(it -> replacements.put(it, withList((LogicalRelation) it, index)));
+        continue;
+      }
+      references.forEach(it -> refreshIfOld(it, wanted, replacements));
+      // Spark has listed for some references itself, and a write came between.
+      if (references.stream()
+          .anyMatch(it -> haveOtherFiles(listOf(it), listOf(references.get(0))))) {
+        Validity now = Validity.unique();
+        for (LogicalPlan reference : references) {
+          refresh(reference, now, session);
+          checkPartitionColumns(reference);
+        }
+      }
     }
-    Version version = TableVersions.of(node, session);
-    String wanted = version == null ? request() : version.name();
+    return replacements;
+  }
+
+  /** Returns a value that is equal for all references to one table or path. */
+  private static List<Object> sourceOf(LogicalPlan node) {
+    CatalogTable table = tableOf(node);
+    Object roots = listOf(node).rootPaths();
+    // A global temporary view lists with the settings of the session that has made it.
+    return table == null
+        ? List.of(roots)
+        : List.of(
+            roots,
+            table.identifier(),
+            table.tableType(),
+            table.partitionSchema(),
+            hasPartitionsInCatalog(node),
+            sessionOf((LogicalRelation) node));
+  }
+
+  private static SparkSession sessionOf(LogicalRelation table) {
+    return (SparkSession) ((HadoopFsRelation) table.relation()).sparkSession();
+  }
+
+  private static boolean hasPartitionsInCatalog(LogicalPlan node) {
+    FileIndex list = listOf(node);
+    return (list.getClass() == CatalogFileIndex.class || list instanceof StatementFileIndex)
+        && tableOf(node) != null
+        && list.partitionSchema().nonEmpty();
+  }
+
+  private static boolean haveOtherFiles(FileIndex one, FileIndex other) {
+    return one != other
+        && one instanceof InMemoryFileIndex first
+        && other instanceof InMemoryFileIndex second
+        && !first.leafFiles().equals(second.leafFiles());
+  }
+
+  private static StatementFileIndex indexFor(
+      LogicalRelation table, Validity request, Validity wanted) {
+    CatalogFileIndex old = (CatalogFileIndex) listOf(table);
+    StatementFileIndex index = REPLACED_BY.get(old);
+    if (index == null || !index.isFor(request, wanted)) {
+      index =
+          new StatementFileIndex(sessionOf(table), old.table(), old.sizeInBytes(), request, wanted);
+      REPLACED_BY.put(old, index);
+    }
+    return index;
+  }
+
+  private void refreshIfOld(
+      LogicalPlan node, Validity wanted, Map<LogicalPlan, LogicalPlan> replacements) {
+    FileIndex list = listOf(node);
     // Lock the file list, because concurrent statements of the session may share it.
     synchronized (list) {
-      // Skip the refresh if the files were already listed for this table version or this request.
-      // `wanted` is empty if neither is known, and then the list is always refreshed.
-      if (!wanted.equals(LISTED_FOR.get(list)) || wanted.isEmpty()) {
+      if (!wanted.equals(LISTED_FOR.get(list))) {
         FileIndex replacement = node instanceof LogicalRelation table ? newList(table) : null;
         if (replacement != null) {
           LISTED_FOR.put(replacement, wanted);
-          LogicalPlan replaced = withList((LogicalRelation) node, replacement);
-          checkPartitionColumns(replaced);
-          return replaced;
+          replacements.put(node, withList((LogicalRelation) node, replacement));
+          checkPartitionColumns(replacements.get(node));
+          return;
         }
-        if (refresh(node, session)) {
+        if (refresh(node, wanted, session)) {
           LISTED_FOR.put(list, wanted);
         }
       }
       if (REFRESHED.contains(list)) {
         checkPartitionColumns(node);
       }
-      return node;
     }
+  }
+
+  /**
+   * Spark lists the target of an INSERT again after the commit. A client's next read passes this
+   * rule anyway. Only a program can have a planned DataFrame that relies on that listing.
+   */
+  private static LogicalPlan withoutListingAfterInsert(LogicalPlan plan) {
+    FileInsert insert = FileInsert.of(plan);
+    return insert == null || DriverContext.clientOperationId().isEmpty() || CallStack.isInExplain()
+        ? plan
+        : insert.withoutRefresh();
   }
 
   /**
@@ -240,13 +346,17 @@ public final class RefreshFileLists implements PlanRule {
   }
 
   /**
-   * Returns a substitute version for unversioned tables, or "" if there is no request id. The value
-   * changes with each request. It also changes after each write, so that a SQL script sees its own
-   * writes.
+   * Returns a substitute version for unversioned tables, or {@code other} if there is no request
+   * id. The value changes with each request. It also changes after each write, so that a SQL script
+   * sees its own writes.
    */
-  private static String request() {
+  static Validity requestOr(Validity other) {
     String id = DriverContext.clientOperationId();
-    return id.isEmpty() ? "" : id + " " + TableVersions.changes();
+    return id.isEmpty() ? other : new Validity(id + " " + TableVersions.changes(), false);
+  }
+
+  static Validity validity(Version version, Validity request) {
+    return version == null ? request : new Validity(version.name(), true);
   }
 
   /**
@@ -254,7 +364,7 @@ public final class RefreshFileLists implements PlanRule {
    * keeps the old list and returns false. A read then fails as in plain Spark, instead of returning
    * no rows.
    */
-  static boolean refresh(LogicalPlan node, SparkSession session) {
+  static boolean refresh(LogicalPlan node, Validity validity, SparkSession session) {
     FileIndex list = listOf(node);
     if (list instanceof InMemoryFileIndex
         && list.rootPaths().size() == 1
@@ -263,7 +373,8 @@ public final class RefreshFileLists implements PlanRule {
       return false;
     }
     synchronized (list) {
-      list.refresh();
+      ListingHook.refresh(list, validity, session);
+      REPLACED_BY.remove(list);
       REFRESHED.add(list);
     }
     return true;

@@ -31,6 +31,7 @@ import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.policies.PolicyBarrier;
+import org.libra.spark.cache.listings.Validity;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.PlanRule;
@@ -184,11 +185,11 @@ public record RefreshStaleCacheEntries(SparkSession session) implements PlanRule
     for (LogicalPlan node : Plans.allNodes(plan)) {
       FileIndex list = RefreshFileLists.listOf(node);
       if (list != null) {
-        TableVersions.Version version = TableVersions.of(node, session);
+        TableVersions.Version version = TableVersions.ofAllFiles(node, session);
         if (version != null) {
           fingerprints.add(version.name());
         } else {
-          boolean exists = RefreshFileLists.refresh(node, session);
+          boolean exists = RefreshFileLists.refresh(node, Validity.unique(), session);
           fingerprints.add(exists ? String.valueOf(hash(list)) : GONE);
         }
       } else if (node instanceof LogicalRelation table

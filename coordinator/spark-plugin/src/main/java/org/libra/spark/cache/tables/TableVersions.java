@@ -5,10 +5,10 @@ import com.google.common.cache.CacheBuilder;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Set;
+import java.util.concurrent.Callable;
 import java.util.concurrent.atomic.AtomicLong;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.Path;
-import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
@@ -44,10 +44,8 @@ public final class TableVersions {
    * A version of a table.
    *
    * @param since the {@link System#nanoTime} at which this server first saw the version
-   * @param coversAllFiles false if a partition lies outside of the table's directory. A write to
-   *     such a partition does not change the version
    */
-  record Version(String name, long since, boolean coversAllFiles) {
+  record Version(String name, long since) {
     /**
      * Returns whether this server first saw the version before the given {@link System#nanoTime}.
      */
@@ -56,8 +54,12 @@ public final class TableVersions {
     }
   }
 
-  /** The latest version that this server has seen, by table directory. */
-  private static final Cache<Path, Version> SEEN =
+  /** Something that the catalog has said about a table's directory, while it had this version. */
+  private record Fact(String version, boolean holds) {}
+
+  private static final Cache<Path, Fact> HAS_ITS_TABLE =
+      CacheBuilder.newBuilder().maximumSize(MAX_TABLES).build();
+  private static final Cache<Path, Fact> HAS_ALL_PARTITIONS =
       CacheBuilder.newBuilder().maximumSize(MAX_TABLES).build();
 
   private static final AtomicLong CHANGES = new AtomicLong();
@@ -71,37 +73,95 @@ public final class TableVersions {
 
   /**
    * Returns the current version of the table that a plan node reads. Returns null if the table has
-   * no reliable version. The caller must then list the files.
+   * no reliable version. The caller must then list the files. The version does not cover partitions
+   * outside of the table's directory.
    */
   static Version of(LogicalPlan node, SparkSession session) {
     Path directory = directory(node);
-    LockRegistryClient registry = LockRegistries.OF_PROCESS.current();
-    if (directory == null || registry == null) {
+    if (directory == null) {
       return null;
     }
+    SessionCatalog catalog = session.sessionState().catalog();
+    // The table may have been replaced since the plan was made.
+    return onlyIf(
+        ofDirectory(directory),
+        directory,
+        HAS_ITS_TABLE,
+        () -> directory.equals(new Path(catalog.getTableMetadata(nameOf(node)).location())));
+  }
+
+  /** Like {@link #of}, but also null if a partition lies outside of the table's directory. */
+  static Version ofAllFiles(LogicalPlan node, SparkSession session) {
+    Path directory = directory(node);
+    if (directory == null) {
+      return null;
+    }
+    SessionCatalog catalog = session.sessionState().catalog();
+    return onlyIf(
+        of(node, session),
+        directory,
+        HAS_ALL_PARTITIONS,
+        () ->
+            catalog.getTableMetadata(nameOf(node)).partitionColumnNames().isEmpty()
+                || catalog
+                    .listPartitions(nameOf(node), Option.empty())
+                    .forall(
+                        it -> Directories.isSameOrAncestor(directory, new Path(it.location()))));
+  }
+
+  private static TableIdentifier nameOf(LogicalPlan node) {
+    return ((LogicalRelation) node).catalogTable().get().identifier();
+  }
+
+  /** Returns the version if a condition holds. Tests the condition once for each version. */
+  private static Version onlyIf(
+      Version version, Path directory, Cache<Path, Fact> facts, Callable<Boolean> condition) {
+    if (version == null) {
+      return null;
+    }
+    return orNull(
+        directory,
+        () -> {
+          Fact fact = facts.getIfPresent(directory);
+          if (fact == null || !fact.version().equals(version.name())) {
+            fact = new Fact(version.name(), condition.call());
+            facts.put(directory, fact);
+          }
+          return fact.holds() ? version : null;
+        });
+  }
+
+  /** Returns the current version of a managed table's directory, or null. */
+  static Version ofDirectory(Path directory) {
+    LockRegistryClient registry = LockRegistries.OF_PROCESS.current();
+    if (registry == null) {
+      return null;
+    }
+    return orNull(
+        directory,
+        () -> {
+          DirectoryVersions.Version it =
+              registry.versionOfListing(
+                  Directories.nameInRegistry(directory), DriverContext.operationStartNanos());
+          return it == null
+              ? null
+              : new Version(it.registryId() + "-" + it.number(), it.learnedAt());
+        });
+  }
+
+  /** Returns whether a statement may read this table with the listing of an earlier statement. */
+  public static boolean mayCover(CatalogTable table) {
+    return table.tableType() == CatalogTableType.MANAGED() && TableSettings.cachesFileLists();
+  }
+
+  private static Version orNull(Path directory, Callable<Version> lookup) {
     try {
-      DirectoryVersions.Version inRegistry =
-          registry.versionOfListing(
-              Directories.nameInRegistry(directory), DriverContext.operationStartNanos());
-      if (inRegistry == null) {
-        return null;
-      }
-      String name = inRegistry.registryId() + "-" + inRegistry.number();
-      Version version = SEEN.getIfPresent(directory);
-      if (version == null || !version.name().equals(name)) {
-        TableIdentifier table = ((LogicalRelation) node).catalogTable().get().identifier();
-        version =
-            new Version(name, inRegistry.learnedAt(), hasAllFilesIn(directory, table, session));
-        SEEN.put(directory, version);
-      }
-      return version.coversAllFiles() ? version : null;
+      return lookup.call();
     } catch (InterruptedException cancelled) {
       throw Errors.throwUnchecked(cancelled);
     } catch (Exception error) {
       LOG.debug(
-          "cannot get the version of {}; each statement lists its files" + " again",
-          directory,
-          error);
+          "cannot get the version of {}; each statement lists its files again", directory, error);
       return null;
     }
   }
@@ -111,10 +171,9 @@ public final class TableVersions {
    * table versions are turned off.
    */
   static Path directory(LogicalPlan node) {
-    if (!TableSettings.cachesFileLists()
-        || !(node instanceof LogicalRelation table
+    if (!(node instanceof LogicalRelation table
             && table.relation() instanceof HadoopFsRelation files)
-        || !table.catalogTable().exists(it -> it.tableType() == CatalogTableType.MANAGED())) {
+        || !table.catalogTable().exists(TableVersions::mayCover)) {
       return null;
     }
     FileIndex list = files.location();
@@ -131,21 +190,6 @@ public final class TableVersions {
       Errors.orThrow(() -> registry.refresh(DriverContext.operationStartNanos()));
     }
     return TableSettings.cachesFileLists();
-  }
-
-  static boolean hasAllFilesIn(Path directory, TableIdentifier table, SparkSession session)
-      throws AnalysisException {
-    SessionCatalog catalog = session.sessionState().catalog();
-    // Read the partitions from the catalog, because the table may have been replaced since the plan
-    // was made.
-    CatalogTable present = catalog.getTableMetadata(table);
-    return directory.equals(new Path(present.location()))
-        && (present.partitionColumnNames().isEmpty()
-            || catalog
-                .listPartitions(table, Option.empty())
-                .forall(
-                    partition ->
-                        Directories.isSameOrAncestor(directory, new Path(partition.location()))));
   }
 
   /**

@@ -6,10 +6,12 @@ import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
 import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
 import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
 import org.libra.spark.common.Plans;
+import org.libra.spark.compat.CaseClass;
 import scala.Option;
 import scala.collection.immutable.Map;
 
@@ -41,6 +43,13 @@ public record FileInsert(InsertIntoHadoopFsRelationCommand insert) {
     return insert.mode() == SaveMode.Append
         || (insert.mode() == SaveMode.Overwrite
             && (insert.staticPartitions().nonEmpty() || insert.dynamicPartitionOverwrite()));
+  }
+
+  /** Returns the command without the index that it would list again after its commit. */
+  public LogicalPlan withoutRefresh() {
+    return insert.fileIndex().exists(InMemoryFileIndex.class::isInstance)
+        ? CaseClass.copy(insert, "fileIndex", Option.empty())
+        : insert;
   }
 
   public boolean hasLogOfStream(SparkSession session) {

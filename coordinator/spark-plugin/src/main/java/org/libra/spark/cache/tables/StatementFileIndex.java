@@ -1,0 +1,202 @@
+package org.libra.spark.cache.tables;
+
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.CatalogTablePartition;
+import org.apache.spark.sql.catalyst.catalog.ExternalCatalogUtils;
+import org.apache.spark.sql.catalyst.expressions.And;
+import org.apache.spark.sql.catalyst.expressions.AttributeReference;
+import org.apache.spark.sql.catalyst.expressions.BoundReference;
+import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.InterpretedPredicate;
+import org.apache.spark.sql.catalyst.expressions.Literal;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.datasources.CatalogFileIndex;
+import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
+import org.apache.spark.sql.execution.datasources.NoopCache$;
+import org.apache.spark.sql.execution.datasources.PartitionPath;
+import org.apache.spark.sql.execution.datasources.PartitionSpec;
+import org.apache.spark.sql.internal.SQLConf;
+import org.apache.spark.sql.types.StructType;
+import org.libra.spark.cache.listings.DirectoryLister;
+import org.libra.spark.cache.listings.FileList;
+import org.libra.spark.cache.listings.ListingHook;
+import org.libra.spark.cache.listings.SharedListings;
+import org.libra.spark.cache.listings.Validity;
+import org.libra.spark.common.Errors;
+import org.libra.spark.common.Plans;
+import org.libra.spark.write.files.Directories;
+import scala.Option;
+import scala.collection.immutable.Seq;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * The state of a partitioned table, as all scans of one statement and its result key see it.
+ *
+ * <p>Spark's index asks the catalog again for each use. This one asks once for each filter, and not
+ * at all when it has all partitions. It lists each directory once.
+ *
+ * <p>Statements share listings, but no lists of partitions: an INSERT adds its partitions to the
+ * catalog after the table has got its new version.
+ */
+public final class StatementFileIndex extends CatalogFileIndex {
+  private static final Expression ALL = Literal.TrueLiteral();
+
+  private final SparkSession session;
+  private final Validity request;
+  private final Validity validity;
+
+  /** The partitions and files for each condition that was asked for. */
+  private final Map<Expression, InMemoryFileIndex> selections = new HashMap<>();
+
+  private final Map<Expression, Seq<Expression>> filtersOf = new HashMap<>();
+  private final Map<Path, FileList> files = new HashMap<>();
+
+  StatementFileIndex(
+      SparkSession session,
+      CatalogTable table,
+      long sizeInBytes,
+      Validity request,
+      Validity validity) {
+    super(session, table, sizeInBytes);
+    this.session = session;
+    this.request = request;
+    this.validity = validity;
+  }
+
+  boolean isFor(Validity otherRequest, Validity otherValidity) {
+    return request.equals(otherRequest) && validity.equals(otherValidity);
+  }
+
+  @Override
+  public synchronized void refresh() {
+    selections.clear();
+    filtersOf.clear();
+    files.clear();
+  }
+
+  @Override
+  public synchronized InMemoryFileIndex filterPartitions(Seq<Expression> filters) {
+    Expression condition = bind(filters);
+    if (!selections.containsKey(condition)) {
+      long began = System.nanoTime();
+      List<PartitionPath> selected = select(filters, condition);
+      List<Path> roots = selected.stream().map(PartitionPath::path).toList();
+      filtersOf.put(condition, filters);
+      selections.put(
+          condition,
+          new InMemoryFileIndex(
+              session,
+              Plans.seq(roots),
+              Plans.map(Map.of()),
+              Option.apply(partitionSchema()),
+              new ListingHook(NoopCache$.MODULE$, root -> list(roots)),
+              Option.apply(new PartitionSpec(partitionSchema(), Plans.seq(selected))),
+              Option.apply(System.nanoTime() - began)));
+    }
+    return selections.get(condition);
+  }
+
+  /** Returns a condition on a partition's values. It is equal for all references to the table. */
+  private Expression bind(Seq<Expression> filters) {
+    StructType columns = partitionSchema();
+    return Plans.rewriteParts(
+        CollectionConverters.asJava(filters).stream().reduce(And::new).orElse(ALL),
+        part ->
+            part instanceof AttributeReference it
+                ? new BoundReference(columns.fieldIndex(it.name()), it.dataType(), true)
+                : part);
+  }
+
+  private List<PartitionPath> select(Seq<Expression> filters, Expression condition) {
+    if (selections.containsKey(ALL)) {
+      try {
+        return matching(partitionsOf(ALL), condition);
+      } catch (Exception error) {
+        // A cast can fail for a partition that the catalog would not have returned.
+        return download(filters);
+      }
+    }
+    List<PartitionPath> selected = download(filters);
+    for (Expression earlier : selections.keySet()) {
+      selected = agreeWith(earlier, selected, condition);
+    }
+    return selected;
+  }
+
+  /** The catalog can change between two downloads. Where they overlap, the earlier one counts. */
+  private List<PartitionPath> agreeWith(
+      Expression earlier, List<PartitionPath> selected, Expression condition) {
+    List<PartitionPath> before;
+    Set<PartitionPath> now;
+    try {
+      before = matching(partitionsOf(earlier), condition);
+      now = new HashSet<>(matching(selected, earlier));
+    } catch (Exception error) {
+      // Spark would not have applied these conditions to these partitions.
+      return selected;
+    }
+    // A metastore may compare values in another way than Spark, so a difference proves no change.
+    return now.equals(new HashSet<>(before))
+            || download(filtersOf.get(earlier)).equals(partitionsOf(earlier))
+        ? selected
+        : Stream.concat(before.stream(), selected.stream().filter(it -> !now.contains(it)))
+            .toList();
+  }
+
+  private List<PartitionPath> partitionsOf(Expression condition) {
+    return CollectionConverters.asJava(selections.get(condition).partitionSpec().partitions());
+  }
+
+  private static List<PartitionPath> matching(
+      List<PartitionPath> partitions, Expression condition) {
+    InterpretedPredicate predicate = new InterpretedPredicate(condition);
+    return partitions.stream().filter(it -> predicate.eval(it.values())).toList();
+  }
+
+  private List<PartitionPath> download(Seq<Expression> filters) {
+    SQLConf settings = session.sessionState().conf();
+    StructType columns = partitionSchema();
+    List<PartitionPath> partitions = new ArrayList<>();
+    for (CatalogTablePartition partition :
+        CollectionConverters.asJava(
+            ExternalCatalogUtils.listPartitionsByFilter(
+                settings, session.sessionState().catalog(), table(), filters))) {
+      Path path = new Path(partition.location());
+      FileSystem fs = Errors.orThrow(() -> path.getFileSystem(hadoopConf()));
+      partitions.add(
+          new PartitionPath(
+              partition.toRow(columns, settings.sessionLocalTimeZone()),
+              path.makeQualified(fs.getUri(), fs.getWorkingDirectory())));
+    }
+    return partitions;
+  }
+
+  private ListingHook.Answer list(List<Path> roots) {
+    // Get the version only now, because a program can write between planning and running a query.
+    Path directory = validity.isVersion() ? rootPaths().head() : null;
+    TableVersions.Version version = directory == null ? null : TableVersions.ofDirectory(directory);
+    Map<Boolean, List<Path>> byHasVersion =
+        roots.stream()
+            .distinct()
+            .filter(it -> !files.containsKey(it))
+            .collect(
+                Collectors.partitioningBy(
+                    it -> version != null && Directories.isSameOrAncestor(directory, it)));
+    DirectoryLister lister = new DirectoryLister(session, hadoopConf(), Map.of());
+    files.putAll(lister.list(byHasVersion.get(false)));
+    if (version != null) {
+      files.putAll(SharedListings.list(lister, byHasVersion.get(true), version.name()));
+    }
+    return new ListingHook.Answer(files, request);
+  }
+}
