@@ -12,6 +12,7 @@ import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkThreads;
 import org.libra.spark.scheduling.usage.OperationTracker;
 import org.libra.spark.scheduling.usage.ProfileCollector;
+import org.libra.spark.session.SharedCode;
 import org.libra.spark.session.settings.HideCatalogSettings;
 import org.libra.spark.session.settings.RenamedSettings;
 import org.libra.spark.session.settings.SessionSettings;
@@ -56,6 +57,7 @@ final class LibraExtensions {
   private static void installForServer(SparkSessionExtensions extensions, SparkContext context) {
     configure(context);
     keepSentResponses(context.conf());
+    SharedCode.enlargeCache(context);
     SessionSettings.findExtensions(context);
     HideCatalogSettings.redactUrls(context.conf());
     OperationTracker.startListening(context);

@@ -75,7 +75,10 @@ final class ConnectServer implements AutoCloseable {
     }
 
     String upload(String name, String content, boolean inChunks) {
-      ByteString data = ByteString.copyFromUtf8(content);
+      return upload(name, ByteString.copyFromUtf8(content), inChunks);
+    }
+
+    String upload(String name, ByteString data, boolean inChunks) {
       CRC32 checksum = new CRC32();
       checksum.update(data.toByteArray());
       var chunk =
@@ -122,8 +125,8 @@ final class ConnectServer implements AutoCloseable {
     all.put("spark.connect.grpc.binding.address", "127.0.0.1");
     all.put("spark.connect.grpc.binding.port", "0");
     all.put("spark.connect.grpc.interceptor.classes", LibraInterceptor.class.getName());
-    all.put("spark.sql.codegen.wholeStage", "false");
-    all.put("spark.sql.codegen.factoryMode", "NO_CODEGEN");
+    all.putIfAbsent("spark.sql.codegen.wholeStage", "false");
+    all.putIfAbsent("spark.sql.codegen.factoryMode", "NO_CODEGEN");
     return all;
   }
 

@@ -11,12 +11,14 @@ import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.mapreduce.lib.output.FileOutputCommitter;
+import org.apache.spark.JobArtifactState;
 import org.apache.spark.SparkConf;
 import org.apache.spark.connect.proto.CommonInlineUserDefinedFunction;
 import org.apache.spark.connect.proto.CommonInlineUserDefinedTableFunction;
 import org.apache.spark.internal.config.ConfigReader;
 import org.apache.spark.sql.SparkSession;
 import org.apache.spark.sql.SparkSessionExtensions;
+import org.apache.spark.sql.artifact.ArtifactManager;
 import org.apache.spark.sql.catalyst.QualifiedTableName;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
@@ -66,6 +68,15 @@ public final class PrivateMembers {
   public static Buffer<Function1<SparkSession, ColumnarRule>> columnarRules(
       SparkSessionExtensions extensions) {
     return Reflection.read(extensions, "columnarRuleBuilders");
+  }
+
+  /** Replaces the state by which a session's jobs find their artifacts and class loader. */
+  public static void setJobState(ArtifactManager artifacts, JobArtifactState state) {
+    try {
+      Reflection.field(ArtifactManager.class, "state").set(artifacts, state);
+    } catch (ReflectiveOperationException error) {
+      throw Reflection.unknownVersion(ArtifactManager.class, error);
+    }
   }
 
   /** Returns the entries of Spark's cache. */

@@ -79,6 +79,7 @@ final class SessionState {
   synchronized List<RestoreFailure> restoreOnce(SessionMessages.RestoreRequest request) {
     if (notRestored == null) {
       notRestored = restore(request);
+      SharedCode.join(holder.session());
     }
     return notRestored;
   }

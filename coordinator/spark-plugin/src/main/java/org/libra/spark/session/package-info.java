@@ -1,2 +1,2 @@
-/** A session's state, and its restoration on another server. */
+/** A session's state, its restoration on another server, and the code that sessions share. */
 package org.libra.spark.session;
