@@ -21,6 +21,11 @@ class Step:
     paths: tuple = ()
 
     @property
+    def series(self):
+        """The calls among which this one has its number. File calls run in parallel, so each kind is counted by itself."""
+        return self.name if self.service == "files" else self.service
+
+    @property
     def is_change(self):
         """Whether a reader of the table could see the effect of this call. An empty directory has no rows."""
         if self.service == "metastore":
@@ -34,10 +39,11 @@ class Fault:
     """One call fails `before` its effect, `after` it, or is `refused`. After a lasting fault, so do all later ones."""
 
     service: str
-    # The number of the call among those to its service, or a condition on all steps up to this call.
+    # The number of the call in its series, or a condition on all steps up to this call.
     at: int | Callable[[list[Step]], bool]
     kind: str
     lasts: bool
+    series: str = "metastore"
 
 
 class Faults:
@@ -77,7 +83,7 @@ class Faults:
             is_hit = fault is not None and fault.service == step.service
             if is_hit and self.failed and fault.lasts:
                 return "before"
-            number = sum(it.service == step.service for it in self.steps)
+            number = sum(it.series == step.series for it in self.steps) if is_hit and step.series == fault.series else None
             self.steps.append(step)
             if is_hit and not self.failed and (fault.at(self.steps) if callable(fault.at) else number == fault.at):
                 self.failed = step

@@ -134,8 +134,8 @@ class Series:
         # For each round its faults, with a random rank.
         rounds = collections.defaultdict(dict)
         numbers = collections.Counter()
-        # A commit begins by looking for the marker in its job's directory.
-        is_commit = lambda step: step.name == "status" and step.paths[0].endswith("/_temporary/job")
+        # A commit begins by listing its job's directory.
+        is_commit = lambda step: step.name == "list" and re.search(r"/_temporary/\d+$", step.paths[0])
         commit = 0 if self.write.kept is None else next(n for n, step in enumerate(steps) if is_commit(step))
         for index, step in enumerate(steps):
             # Libra's health checks add calls to the metastore. With dice for each step, they change no other draw.
@@ -146,8 +146,8 @@ class Series:
             dice.shuffle(kinds)
             for turn, kind in enumerate(kinds):
                 is_early = step.is_change or (turn == 0 and (index >= commit or dice.random() < 0.15))
-                rounds[0 if is_early else turn + 1][Fault(step.service, numbers[step.service], *kind)] = dice.random()
-            numbers[step.service] += 1
+                rounds[0 if is_early else turn + 1][Fault(step.service, numbers[step.series], *kind, step.series)] = dice.random()
+            numbers[step.series] += 1
         for turn in sorted(rounds):
             self.untried += sorted(rounds[turn], key=rounds[turn].get)
         self.urgent = len(rounds[0])
@@ -202,7 +202,7 @@ def main():
             series.urgent -= 1
             end, _, failed, wrong = series.run(fault)
             if failed:
-                hit.add((series.name, fault.service, fault.at))
+                hit.add((series.name, fault.series, fault.at))
                 counts[f"faults of the {fault.service}, on {series.files.name}"] += 1
                 counts["faults that a write has survived" if end.has_succeeded else f"failures with `written: {end.written}`"] += 1
             line = f"{series.name}, {fault} at {failed}: {wrong or end.written}"

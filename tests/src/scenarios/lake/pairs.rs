@@ -141,8 +141,12 @@ async fn race(
     node: Option<u64>,
     server: Option<usize>,
 ) -> Result<()> {
-    let [first, second] =
-        [(); 2].map(|()| site.lake.store.proxy.hold(move |it| publishes(it, format)));
+    // A commit publishes its plain files in parallel, so only one file of each write is held.
+    let [first, second] = [(); 2].map(|()| {
+        site.lake.store.proxy.hold(move |it| {
+            publishes(it, format) && (format != "parquet" || it.contains("/part-00000"))
+        })
+    });
     let held = (first.await?, timeout(RACE_TIME, second).await);
     let leader = site.cluster.leader().await?;
     let node = node.map(|id| {

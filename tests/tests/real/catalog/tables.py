@@ -815,7 +815,7 @@ def a_commit_stops_when_it_has_lost_its_lock(it):
     server = f"sc://127.0.0.1:{server_of(it.ana)}"
     release = [os.environ["LIBRA_TEST_BIN"], "admin", "locks", "release", server, "--yes"]
     with ThreadPoolExecutor(3) as threads:
-        writes = {directory: threads.submit(overwrite, it.ana, range(60)) for directory, overwrite in slow_writers(it)}
+        writes = {directory: threads.submit(overwrite, it.ana, range(100)) for directory, overwrite in slow_writers(it)}
         wait_until("all commits begin", lambda: all(map(published, writes)))
         os.kill(process, signal.SIGSTOP)
         try:
@@ -824,7 +824,8 @@ def a_commit_stops_when_it_has_lost_its_lock(it):
             os.kill(process, signal.SIGCONT)
         for directory, write in writes.items():
             fails(write.result, "has lost its lock")
-            assert published(directory) < 60, f"the commit to {directory} has gone on"
+            # The 32 renames that are in flight still end.
+            assert published(directory) < 100, f"the commit to {directory} has gone on"
 
 
 # One by one, because the load of one case would keep the sessions of the next from a server.

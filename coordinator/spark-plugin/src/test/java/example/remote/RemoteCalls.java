@@ -18,6 +18,9 @@ public final class RemoteCalls {
   public static final Observer NO_OBSERVER = (call, target) -> {};
   public static volatile Observer observer = NO_OBSERVER;
 
+  /** Sees each file call after its effect. A failure here is a lost response. */
+  public static volatile Observer afterEffect = NO_OBSERVER;
+
   private static final Map<String, Integer> COUNTS = new TreeMap<>();
 
   private RemoteCalls() {}

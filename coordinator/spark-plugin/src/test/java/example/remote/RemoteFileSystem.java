@@ -39,7 +39,9 @@ public class RemoteFileSystem extends RawLocalFileSystem {
     RemoteCalls.record((isTask ? "task." : "file.") + name, path.toUri().getPath());
     IS_IN_CALL.set(true);
     try {
-      return call.get();
+      T result = call.get();
+      RemoteCalls.afterEffect.onCall((isTask ? "task." : "file.") + name, path.toUri().getPath());
+      return result;
     } finally {
       IS_IN_CALL.remove();
     }
@@ -162,7 +164,12 @@ public class RemoteFileSystem extends RawLocalFileSystem {
 
   @Override
   public boolean delete(Path path, boolean recursive) throws IOException {
-    return remote("delete", path, () -> super.delete(path, recursive));
+    // Like HDFS, this removes an empty directory in one step.
+    return remote(
+        "delete",
+        path,
+        () ->
+            recursive ? super.delete(path, true) : Files.deleteIfExists(pathToFile(path).toPath()));
   }
 
   @Override

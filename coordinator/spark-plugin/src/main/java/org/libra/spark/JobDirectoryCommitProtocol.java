@@ -3,9 +3,11 @@ package org.libra.spark;
 import static org.libra.spark.common.Errors.orThrow;
 
 import java.io.File;
+import java.io.FileNotFoundException;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.file.Files;
+import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -18,6 +20,9 @@ import org.apache.hadoop.mapreduce.JobContext;
 import org.apache.hadoop.mapreduce.OutputCommitter;
 import org.apache.hadoop.mapreduce.TaskAttemptContext;
 import org.apache.hadoop.mapreduce.lib.output.FileOutputCommitter;
+import org.apache.parquet.hadoop.ParquetOutputCommitter;
+import org.apache.parquet.hadoop.ParquetOutputFormat;
+import org.apache.parquet.hadoop.ParquetOutputFormat.JobSummaryLevel;
 import org.apache.spark.internal.io.FileCommitProtocol;
 import org.apache.spark.internal.io.FileCommitProtocol.TaskCommitMessage;
 import org.apache.spark.sql.SaveMode;
@@ -25,13 +30,17 @@ import org.apache.spark.sql.errors.QueryCompilationErrors;
 import org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol;
 import org.libra.spark.cache.tables.TableVersions;
 import org.libra.spark.common.Errors;
-import org.libra.spark.compat.PrivateMembers;
+import org.libra.spark.common.ParallelCalls;
+import org.libra.spark.common.Plans;
+import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.files.Committers;
 import org.libra.spark.write.files.Directories;
 import org.libra.spark.write.files.JobDirectory;
+import org.libra.spark.write.files.StagedFiles;
 import org.libra.spark.write.files.TableSettings;
 import org.libra.spark.write.files.UndoableFiles;
+import org.libra.spark.write.files.WrittenPartitions;
 import org.libra.spark.write.locks.ClusterLock;
 import org.libra.spark.write.locks.LockedCommand;
 import org.libra.spark.write.rules.PassSaveModeToCommit;
@@ -51,7 +60,8 @@ import scala.jdk.javaapi.CollectionConverters;
  *
  * <p>An OVERWRITE deletes the old files when it commits the new ones, not before it begins. So the
  * table stays unchanged if the query fails. A commit that fails is undone, see {@link
- * UndoableFiles}.
+ * UndoableFiles}. A commit locks only the partitions that it changes, and {@link StagedFiles} moves
+ * them in parallel.
  *
  * <p>All this applies only to the committers of Hadoop, Parquet and s3a. Other committers work as
  * in plain Spark, except that the table's directory is locked during the commit.
@@ -79,19 +89,17 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
    */
   private transient boolean hasCloudCommitter;
 
-  /**
-   * The lock on the table's directory. It is exclusive for a commit that deletes files. Null
-   * outside of a commit.
-   */
+  /** The lock on the changed directories. It is exclusive for a commit that deletes files. */
   private transient ClusterLock lock;
 
   /** The job's committer, if it is Hadoop's or Parquet's. */
   private transient FileOutputCommitter fileCommitter;
 
-  /** The file system of the table during the commit. Null at other times. */
-  private transient UndoableFiles commitFiles;
+  /** The statement of the job, or null. The threads of the commit check its locks. */
+  private final transient LockedCommand command = LockedCommand.current();
 
-  private transient boolean isCommitted;
+  /** Null if Spark loads and adds the partitions itself. */
+  private final transient WrittenPartitions partitions;
 
   /** Spark calls this constructor by reflection for each write job. */
   public JobDirectoryCommitProtocol(String jobId, String path, boolean dynamicPartitionOverwrite) {
@@ -99,6 +107,8 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
     this.jobId = jobId;
     table = path;
     replacesPartitions = dynamicPartitionOverwrite;
+    WrittenPartitions ofStatement = command == null ? null : command.writtenPartitions();
+    partitions = ofStatement != null && ofStatement.isWrittenBy(path) ? ofStatement : null;
   }
 
   /**
@@ -124,11 +134,19 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
     boolean isLink =
         "file".equals(fs.getUri().getScheme())
             && Files.isSymbolicLink(new File(path.toUri().getPath()).toPath());
-    if (isLink || !orThrow(() -> fs.getFileStatus(path)).isDirectory()) {
+    if (isLink || orThrow(() -> isFile(fs, path))) {
       return deleteNow(path, fs.getConf());
     }
     replaced.add(path);
     return true;
+  }
+
+  private static boolean isFile(FileSystem fs, Path path) throws IOException {
+    try {
+      return !fs.getFileStatus(path).isDirectory();
+    } catch (FileNotFoundException beingReplacedByAnotherJob) {
+      return false;
+    }
   }
 
   @Override
@@ -144,6 +162,11 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
       found = super.setupCommitter(context);
     }
     Configuration conf = context.getConfiguration();
+    if (partitions != null && !SparkClasses.FILE_COMMITTERS.contains(found.getClass().getName())) {
+      throw new IllegalStateException(
+          "nothing was written: the job has the unexpected committer "
+              + found.getClass().getName());
+    }
     if (!Committers.isKnownToHideUncommittedFiles(found.getClass().getName())) {
       // An unknown committer may let tasks write directly into the table. So delete the old files
       // now, as plain Spark does. A delete at commit time could remove the new files too.
@@ -208,28 +231,10 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
 
   @Override
   public void commitJob(JobContext job, Seq<TaskCommitMessage> tasks) {
-    Configuration conf = job.getConfiguration();
-    SaveMode mode = PassSaveModeToCommit.saveModeOf(conf);
-    boolean isExclusive =
-        mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions || hasCloudCommitter;
-    String name =
-        orThrow(() -> Directories.nameInRegistry(files(job).makeQualified(new Path(table))));
-    try {
-      lock = ClusterLock.take(name, isExclusive);
-    } catch (IOException error) {
-      throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
+    orThrow(() -> lockAndCommit(job, tasks));
+    if (directory == null) {
+      return;
     }
-    try {
-      if (directory == null) {
-        publish(job, tasks, undo -> super.commitJob(job, tasks));
-        return;
-      }
-      orThrow(() -> commitUnderLock(job, tasks, mode));
-    } finally {
-      lock.close();
-      lock = null;
-    }
-    LockedCommand command = LockedCommand.current();
     if (command != null && command.createsTableIn(new Path(table))) {
       // For CREATE TABLE AS, keep the job's temporary directory until the table is in the catalog.
       // After a crash, a retry finds that directory and knows that the table's files are leftovers
@@ -240,71 +245,176 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
     }
   }
 
-  private void commitUnderLock(JobContext job, Seq<TaskCommitMessage> tasks, SaveMode mode)
-      throws IOException {
-    directory.checkNotDeleted();
-    checkTable();
-    Path root = new Path(table);
+  private void lockAndCommit(JobContext job, Seq<TaskCommitMessage> tasks) throws IOException {
+    Configuration conf = job.getConfiguration();
+    FileSystem fs = files(job);
+    Path root = fs.makeQualified(new Path(table));
+    SaveMode mode = PassSaveModeToCommit.saveModeOf(conf);
+    StagedFiles staged = findStagedFiles(fs, root, conf, tasks);
+    if (mode == SaveMode.Overwrite) {
+      // Spark calls deleteWithJob() only for a directory that existed when the job began.
+      replaced.add(PassSaveModeToCommit.replacedDirectory(root, conf));
+    }
+    if (replacesPartitions) {
+      replaced.addAll(staged.customDirectories());
+    }
+    Set<Path> changed = new HashSet<>(replaced);
+    changed.addAll(staged.regularDirectories());
+    changed.addAll(staged.customDirectories());
     boolean needsNewDirectory = mode == SaveMode.ErrorIfExists || mode == SaveMode.Ignore;
-    if (needsNewDirectory && JobDirectory.hasCommittedFiles(files(job), root)) {
-      if (mode == SaveMode.Ignore) {
+    if (needsNewDirectory || fileCommitter == null || writesSummary(conf)) {
+      changed.add(root);
+    }
+    boolean isExclusive =
+        mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions || hasCloudCommitter;
+    takeLock(root, changed, isExclusive);
+    try {
+      if (directory == null) {
+        publish(root, changed, conf, undo -> super.commitJob(job, tasks));
         return;
       }
-      throw Errors.throwUnchecked(
-          (Exception) QueryCompilationErrors.outputPathAlreadyExistsError(root));
+      directory.checkNotDeleted();
+      checkTable();
+      if (needsNewDirectory && JobDirectory.hasCommittedFiles(fs, root)) {
+        if (mode == SaveMode.Ignore) {
+          return;
+        }
+        throw Errors.throwUnchecked(
+            (Exception) QueryCompilationErrors.outputPathAlreadyExistsError(new Path(table)));
+      }
+      UndoableFiles files =
+          new UndoableFiles(fs, root, jobId, isExclusive ? changed : Set.of(), this::beforeStep);
+      publish(
+          root,
+          changed,
+          conf,
+          undo -> {
+            orThrow(() -> commitOrUndo(job, root, staged, files, undo));
+            if (writesSummary(conf)) {
+              ParquetOutputCommitter.writeMetaDataFile(conf, root);
+            }
+            if (partitions != null) {
+              partitions.addMissing();
+            }
+          });
+    } finally {
+      if (command != null && command.isSingleInsertIntoPartitions()) {
+        // The metastore creates the directory of a partition that Spark adds. That must not happen
+        // while the next job replaces it.
+        command.runAfterStatement(lock::close);
+      } else {
+        lock.close();
+      }
     }
-    if (mode == SaveMode.Overwrite) {
-      // Add the overwritten directory here, because Spark calls deleteWithJob() only for a
-      // directory that
-      // existed when the job began.
-      replaced.add(PassSaveModeToCommit.replacedDirectory(root, job.getConfiguration()));
+  }
+
+  /** Finds what the tasks have written. This changes nothing visible, and needs no lock. */
+  @SuppressWarnings("unchecked")
+  private StagedFiles findStagedFiles(
+      FileSystem fs, Path root, Configuration conf, Seq<TaskCommitMessage> tasks)
+      throws IOException {
+    StagedFiles staged = new StagedFiles(fs, root, jobId);
+    // Only the tasks of a dynamic overwrite report their partitions.
+    Set<Path> reported = new HashSet<>();
+    for (TaskCommitMessage task : CollectionConverters.asJava(tasks)) {
+      var message = (Tuple2<Map<String, String>, scala.collection.Set<String>>) task.obj();
+      CollectionConverters.asJava(message._1()).forEach(staged::addCustomFile);
+      message._2().foreach(partition -> reported.add(new Path(root, partition)));
     }
-    publish(job, tasks, undo -> orThrow(() -> commitOrUndo(job, tasks, undo)));
+    int depth = partitions != null ? partitions.depth() : PassSaveModeToCommit.partitionDepth(conf);
+    if (replacesPartitions) {
+      depth = reported.stream().findAny().map(it -> it.depth() - root.depth()).orElse(1);
+    }
+    if (directory == null) {
+      return staged;
+    }
+    try {
+      if (fileCommitter != null) {
+        staged.listTasks(directory.path(), depth);
+      }
+      if (replacesPartitions) {
+        staged.gatherPartitions();
+        if (!staged.regularDirectories().equals(reported)) {
+          throw new IOException(
+              "nothing was written: the partitions in "
+                  + directory.path()
+                  + " are not those that the tasks have reported");
+        }
+      }
+      if (partitions != null) {
+        staged.relocate(partitions.load(staged.regularDirectories(), fs));
+      }
+      return staged;
+    } catch (IOException error) {
+      directory.checkNotDeleted();
+      throw error;
+    }
+  }
+
+  /** Spark drops the summary and the marker of a dynamic overwrite with its staging directory. */
+  private boolean writesSummary(Configuration conf) {
+    return fileCommitter instanceof ParquetOutputCommitter
+        && !replacesPartitions
+        && ParquetOutputFormat.getJobSummaryLevel(conf) != JobSummaryLevel.NONE;
+  }
+
+  private void takeLock(Path root, Set<Path> changed, boolean isExclusive) {
+    try {
+      List<String> names = new ArrayList<>();
+      for (Path path : changed) {
+        names.add(Directories.nameInRegistry(path));
+      }
+      lock = ClusterLock.takeDirectories(Directories.nameInRegistry(root), names, isExclusive);
+    } catch (IOException error) {
+      throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
+    }
+  }
+
+  private void deleteReplaced(Path root, Configuration conf, UndoableFiles files)
+      throws IOException {
+    List<Path> outermost =
+        replaced.stream().filter(it -> !Directories.isInAny(replaced, it.getParent())).toList();
+    List<Tuple2<FileSystem, Path>> old = new ArrayList<>();
+    ParallelCalls.map(
+            outermost,
+            path -> {
+              FileSystem fs = path.getFileSystem(conf);
+              return JobDirectory.committedPaths(fs, path, root).stream()
+                  .map(it -> new Tuple2<>(fs, it))
+                  .toList();
+            })
+        .forEach(old::addAll);
+    ParallelCalls.forEach(old, it -> files.delete(it._1(), it._2()));
   }
 
   /** Moves the files. After a failure that has left the table as it was, runs {@code onUndone}. */
-  private void commitOrUndo(JobContext job, Seq<TaskCommitMessage> tasks, Runnable onUndone)
+  private void commitOrUndo(
+      JobContext job, Path root, StagedFiles staged, UndoableFiles files, Runnable onUndone)
       throws IOException {
-    FileSystem fs = files(job);
-    Path root = fs.makeQualified(new Path(table));
-    Path oldFiles = new Path(root, JobDirectory.TEMPORARY_DIRECTORY + "/replaced-" + jobId);
-    List<Path> jobDirectories = List.of(directory.path(), fs.makeQualified(stagingDir()));
-    UndoableFiles files = new UndoableFiles(fs, root, jobDirectories, oldFiles, this::beforeStep);
-    commitFiles = files;
-    // An s3a committer, and a partition on another file system, bypass `files`.
-    boolean canUndo = true;
+    Configuration conf = job.getConfiguration();
     try {
-      for (Path path : replaced) {
-        FileSystem other = path.getFileSystem(job.getConfiguration());
-        boolean isSame = other.getUri().equals(fs.getUri());
-        canUndo &= isSame;
-        beforeStep();
-        JobDirectory.deleteCommittedFiles(isSame ? files : other, path, new Path(table));
-      }
-      // Create the partition directories first, because concurrent appends could race to create the
-      // same one. Overwrites and cloud committers skip this, because they hold an exclusive lock.
-      if (!hasCloudCommitter
-          && !replacesPartitions
-          && replaced.isEmpty()
-          && PassSaveModeToCommit.mayHavePartitions(job.getConfiguration())) {
-        files.expectOtherWriters();
-        directory.createPartitionDirectories(files);
+      deleteReplaced(root, conf, files);
+      if (replacesPartitions) {
+        staged.replacePartitions(files);
+      } else {
+        staged.addToTable(files);
       }
       if (fileCommitter == null) {
-        canUndo = false;
-      } else {
-        PrivateMembers.setOutputPath(fileCommitter, inCommit(fileCommitter.getOutputPath()));
+        // An s3a committer completes its uploads itself. The tasks' messages name only files that
+        // have moved already.
+        files.beginFinalChange();
+        super.commitJob(job, Plans.seq(List.of()));
+      } else if (!replacesPartitions
+          && conf.getBoolean(FileOutputCommitter.SUCCESSFUL_JOB_OUTPUT_DIR_MARKER, true)) {
+        files.markSuccess();
       }
-      super.commitJob(job, tasks);
-      LockedCommand command = LockedCommand.current();
       if (command != null) {
-        command.afterJobCommit(root, job.getConfiguration());
+        command.afterJobCommit(root, conf);
       }
       files.finish();
-      isCommitted = true;
     } catch (Exception error) {
       // Hive's writer commits into a hidden directory, and moves the files itself afterwards.
-      if ((canUndo && files.undo()) || table.contains("/.hive-staging_hive_")) {
+      if (files.undo() || table.contains("/.hive-staging_hive_")) {
         onUndone.run();
       } else if (files.replacedFiles() != null) {
         throw new IOException(
@@ -315,8 +425,6 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
             error);
       }
       throw error;
-    } finally {
-      commitFiles = null;
     }
   }
 
@@ -324,31 +432,14 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
    * Runs the step that changes the table, unless a lock is lost or the statement is cancelled. The
    * step gets the action that it must run if it has changed nothing after all.
    */
-  private void publish(JobContext job, Seq<TaskCommitMessage> tasks, Consumer<Runnable> step) {
+  private void publish(Path root, Set<Path> changed, Configuration conf, Consumer<Runnable> step) {
     awaitGrant(lock);
+    // A partition outside of the table's directory may belong to other tables too.
+    Set<Path> versioned = new HashSet<>(changed);
+    versioned.removeIf(path -> Directories.isSameOrAncestor(root, path));
+    versioned.add(root);
     TableVersions.runAndBumpVersions(
-        changedDirectories(tasks),
-        job.getConfiguration(),
-        () -> step.accept(WriteAttempts.beginCommit()));
-  }
-
-  /**
-   * Returns the table's directory, and the directories of written partitions that lie outside it.
-   * Such directories may belong to other tables too.
-   */
-  @SuppressWarnings("unchecked")
-  private Set<Path> changedDirectories(Seq<TaskCommitMessage> tasks) {
-    Path root = new Path(table);
-    Set<Path> directories = new HashSet<>(replaced);
-    for (TaskCommitMessage task : CollectionConverters.asJava(tasks)) {
-      Map<String, String> filesElsewhere = ((Tuple2<Map<String, String>, ?>) task.obj())._1();
-      CollectionConverters.asJava(filesElsewhere)
-          .values()
-          .forEach(file -> directories.add(new Path(file).getParent()));
-    }
-    directories.removeIf(directory -> Directories.isSameOrAncestor(root, directory));
-    directories.add(root);
-    return directories;
+        versioned, conf, () -> step.accept(WriteAttempts.beginCommit()));
   }
 
   private static void awaitGrant(ClusterLock... locks) {
@@ -359,10 +450,12 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
     }
   }
 
-  /** Throws if another statement has dropped or replaced the table before this job began. */
-  private static void checkTable() {
+  /**
+   * Throws if another statement has dropped or replaced the table before this job began. A table
+   * lock does not prevent that: DROP SCHEMA takes none.
+   */
+  private void checkTable() {
     try {
-      LockedCommand command = LockedCommand.current();
       if (command != null) {
         command.checkTablesStillMatchPlan();
       }
@@ -378,7 +471,6 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
   private void beforeStep() {
     try {
       lock.checkStillHeld();
-      LockedCommand command = LockedCommand.current();
       if (command != null) {
         command.checkLocksStillHeld();
       }
@@ -387,23 +479,6 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
           "the write has stopped, and may have changed some of the files: " + error.getMessage(),
           error);
     }
-  }
-
-  /** Returns an equal path whose file system is {@link #commitFiles} during the commit. */
-  @SuppressWarnings("serial")
-  private Path inCommit(Path path) {
-    return new Path(path.toUri()) {
-      @Override
-      public FileSystem getFileSystem(Configuration conf) throws IOException {
-        return commitFiles != null ? commitFiles : super.getFileSystem(conf);
-      }
-    };
-  }
-
-  /** Returns Spark's staging directory. Spark replaces partitions through its file system. */
-  @Override
-  public Path stagingDir() {
-    return commitFiles == null ? super.stagingDir() : inCommit(super.stagingDir());
   }
 
   @Override
@@ -431,12 +506,8 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
    */
   private void removeDirectories(JobContext job) {
     try {
-      // After a commit, Spark has already deleted the staging directory. That directory also
-      // contains the
-      // job directory of a dynamic partition overwrite or a cloud committer.
-      if (!isCommitted) {
-        files(job).delete(stagingDir(), true);
-      }
+      // This also contains the job directory of a dynamic overwrite or a cloud committer.
+      files(job).delete(stagingDir(), true);
       if (!replacesPartitions && !hasCloudCommitter) {
         directory.deleteOwnAndAbandonedDirectories();
       } else if (Directories.hasAtomicRename(files(job))) {

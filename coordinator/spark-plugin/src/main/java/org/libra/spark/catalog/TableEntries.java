@@ -10,6 +10,7 @@ import org.apache.spark.sql.catalyst.analysis.NoSuchNamespaceException;
 import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
+import org.apache.spark.sql.catalyst.util.CharVarcharUtils;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
@@ -17,6 +18,7 @@ import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.V1Table;
+import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.TableFormats;
 import scala.Option;
 
@@ -33,7 +35,7 @@ public final class TableEntries {
     SessionCatalog metastore = session.sessionState().catalog();
     try {
       if (CatalogAdapter.extendsMetastore(catalog) || name.database().isEmpty()) {
-        return metastore.tableExists(name) ? metastore.getTableMetadata(name) : null;
+        return loadInOneCall(metastore.qualifyIdentifier(name), metastore);
       }
       return catalog instanceof TableCatalog tables
           ? of(tables.loadTable(Identifier.of(new String[] {name.database().get()}, name.table())))
@@ -41,6 +43,16 @@ public final class TableEntries {
     } catch (NoSuchNamespaceException | NoSuchTableException missing) {
       return null;
     }
+  }
+
+  /** Like {@code getTableMetadata}, which makes three calls in Spark 4.1. */
+  private static CatalogTable loadInOneCall(TableIdentifier name, SessionCatalog metastore)
+      throws NoSuchNamespaceException {
+    CatalogTable raw = metastore.externalCatalog().getTable(name.database().get(), name.table());
+    return CaseClass.copy(
+        CaseClass.copy(raw, "identifier", metastore.qualifyIdentifier(raw.identifier())),
+        "schema",
+        CharVarcharUtils.replaceCharVarcharWithStringInSchema(raw.schema()));
   }
 
   /**

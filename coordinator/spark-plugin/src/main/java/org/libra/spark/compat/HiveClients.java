@@ -5,13 +5,17 @@ import java.lang.reflect.Field;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.function.BooleanSupplier;
 import javassist.util.proxy.ProxyFactory;
 import javassist.util.proxy.ProxyObject;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
 import org.apache.spark.sql.hive.HiveExternalCatalog;
 import org.apache.spark.sql.hive.client.HiveClient;
@@ -31,7 +35,9 @@ public final class HiveClients {
       "org.apache.hadoop.hive.ql.metadata.SessionHiveMetaStoreClient";
 
   /** Javassist defines a proxy class in the package of its superclass. */
-  static class ProxyBase {}
+  static class ProxyBase {
+    HiveClient original;
+  }
 
   private final HiveExternalCatalog catalog;
   private final HiveClient client;
@@ -41,7 +47,8 @@ public final class HiveClients {
 
   public HiveClients(ExternalCatalog hiveCatalog) throws ReflectiveOperationException {
     catalog = (HiveExternalCatalog) hiveCatalog;
-    client = catalog.client();
+    HiveClient present = catalog.client();
+    client = present instanceof ProxyBase proxy ? proxy.original : present;
     loader = (IsolatedClientLoader) field(client, "clientLoader").get(client);
   }
 
@@ -59,6 +66,7 @@ public final class HiveClients {
     proxy.setHandler(
         (self, method, inherited, arguments) ->
             handler.handle(method, arguments, () -> Reflection.invoke(method, client, arguments)));
+    ((ProxyBase) proxy).original = client;
     field(catalog, "client").set(catalog, proxy);
   }
 
@@ -100,6 +108,25 @@ public final class HiveClients {
           } catch (Exception unsupported) {
             return Optional.empty();
           }
+        });
+  }
+
+  /**
+   * Returns the locations of the partitions with names such as {@code a=1/b=2}, by their values.
+   * Spark's API would need one call for each, or a filter, which not all types support.
+   */
+  public Map<List<String>, Path> partitionLocations(CatalogTable table, List<String> names) {
+    return client.withHiveState(
+        () -> {
+          Object raw =
+              client.getRawHiveTable(table.database(), table.identifier().table()).rawTable();
+          Map<List<String>, Path> locations = new HashMap<>();
+          for (Object partition :
+              (List<?>) Reflection.call(loader.cachedHive(), "getPartitionsByNames", raw, names)) {
+            String location = Reflection.callGetterChain(partition, "getLocation");
+            locations.put(Reflection.callGetterChain(partition, "getValues"), new Path(location));
+          }
+          return locations;
         });
   }
 

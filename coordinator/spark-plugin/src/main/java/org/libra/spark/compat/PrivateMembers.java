@@ -9,8 +9,6 @@ import java.util.WeakHashMap;
 import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
-import org.apache.hadoop.fs.Path;
-import org.apache.hadoop.mapreduce.lib.output.FileOutputCommitter;
 import org.apache.spark.JobArtifactState;
 import org.apache.spark.SparkConf;
 import org.apache.spark.connect.proto.CommonInlineUserDefinedFunction;
@@ -132,18 +130,6 @@ public final class PrivateMembers {
       }
     } catch (ReflectiveOperationException error) {
       throw Reflection.unknownVersion(SessionCatalog.class, error);
-    }
-  }
-
-  /**
-   * Replaces a committer's output directory by an equal path. Hadoop then commits through the file
-   * system that this path returns.
-   */
-  public static void setOutputPath(FileOutputCommitter committer, Path directory) {
-    try {
-      Reflection.field(FileOutputCommitter.class, "outputPath").set(committer, directory);
-    } catch (ReflectiveOperationException error) {
-      throw Reflection.unknownVersion(FileOutputCommitter.class, error);
     }
   }
 

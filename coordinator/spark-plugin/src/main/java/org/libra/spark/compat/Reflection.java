@@ -34,14 +34,14 @@ public final class Reflection {
   }
 
   /** Calls the public method that takes these arguments. */
-  static void call(Object target, String name, Object... arguments) {
+  static Object call(Object target, String name, Object... arguments) {
     Method method =
         MethodUtils.getMatchingAccessibleMethod(
             target.getClass(), name, ClassUtils.toClass(arguments));
     if (method == null) {
       throw unknownVersion(target.getClass(), new NoSuchMethodException(name));
     }
-    invoke(method, target, arguments);
+    return invoke(method, target, arguments);
   }
 
   /** Creates an object of a class that the plug-in's own class loader may not see. */

@@ -3,6 +3,7 @@ package org.libra.spark.write.files;
 import java.io.IOException;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.stream.Stream;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.mapreduce.OutputCommitter;
@@ -11,6 +12,7 @@ import org.apache.hadoop.mapreduce.lib.output.FileOutputCommitter;
 import org.apache.hadoop.mapreduce.lib.output.FileOutputCommitterFactory;
 import org.apache.hadoop.mapreduce.lib.output.PathOutputCommitterFactory;
 import org.apache.parquet.hadoop.ParquetOutputCommitter;
+import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.compat.SparkClasses;
 
 /** Creates and classifies Hadoop's committers, which move the files of a job into the table. */
@@ -34,13 +36,46 @@ public final class Committers {
    * one.
    */
   public static void replaceManifestCommitter(Path table, Configuration job) {
+    if (isManifestFactory(factoryOf(table, job))) {
+      job.set(
+          PathOutputCommitterFactory.COMMITTER_FACTORY_CLASS,
+          FileOutputCommitterFactory.class.getName());
+    }
+  }
+
+  private static String factoryOf(Path table, Configuration job) {
     String key = PathOutputCommitterFactory.COMMITTER_FACTORY_CLASS;
     String ofScheme =
         PathOutputCommitterFactory.COMMITTER_FACTORY_SCHEME + "." + table.toUri().getScheme();
-    String factory = job.getTrimmed(job.getTrimmed(key, "").isEmpty() ? ofScheme : key, "");
-    if (factory.startsWith("org.apache.hadoop.") && factory.endsWith("ManifestCommitterFactory")) {
-      job.set(key, FileOutputCommitterFactory.class.getName());
+    return job.getTrimmed(job.getTrimmed(key, "").isEmpty() ? ofScheme : key, "");
+  }
+
+  private static boolean isManifestFactory(String name) {
+    return name.startsWith("org.apache.hadoop.") && name.endsWith("ManifestCommitterFactory");
+  }
+
+  /**
+   * Returns whether one of Spark's formats will get Hadoop's or Parquet's committer. False in
+   * doubt.
+   */
+  public static boolean willUseFileCommitter(Path table, Configuration job) throws IOException {
+    for (String key : Set.of(COMMITTER_CLASS_KEY, SQLConf.PARQUET_OUTPUT_COMMITTER_CLASS().key())) {
+      String name = job.get(key);
+      if (name != null
+          && !SparkClasses.FILE_COMMITTERS.contains(name)
+          && !(name.equals(BINDING) && TableSettings.usesCloudCommitters())) {
+        return false;
+      }
     }
+    String factory = factoryOf(table, job);
+    if (factory.equals(S3A_PACKAGE + "S3ACommitterFactory")) {
+      return Stream.of(job, table.getFileSystem(job).getConf())
+          .allMatch(it -> it.getTrimmed("fs.s3a.committer.name", "file").equals("file"));
+    }
+    return job.get("mapreduce.job.outputformat.class") == null
+        && (factory.isEmpty()
+            || isManifestFactory(factory)
+            || factory.equals(FileOutputCommitterFactory.class.getName()));
   }
 
   /**

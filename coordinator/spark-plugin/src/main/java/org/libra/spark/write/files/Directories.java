@@ -68,7 +68,12 @@ public final class Directories {
 
   /** Creates a directory and its parents. Retries, like {@link #createEmptyFile}. */
   public static void create(FileSystem fs, Path directory) throws IOException {
-    retry(() -> fs.mkdirs(directory));
+    retry(
+        () -> {
+          if (!fs.mkdirs(directory)) {
+            throw new IOException("Mkdirs failed to create " + directory);
+          }
+        });
   }
 
   /**
@@ -136,6 +141,11 @@ public final class Directories {
   public static boolean isSameOrAncestor(Path directory, Path path) {
     return path != null
         && (path.equals(directory) || isSameOrAncestor(directory, path.getParent()));
+  }
+
+  /** Returns whether the path is one of the directories, or lies somewhere below one. */
+  public static boolean isInAny(Set<Path> directories, Path path) {
+    return path != null && (directories.contains(path) || isInAny(directories, path.getParent()));
   }
 
   /**

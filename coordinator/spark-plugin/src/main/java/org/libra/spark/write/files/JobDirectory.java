@@ -1,8 +1,10 @@
 package org.libra.spark.write.files;
 
 import java.io.IOException;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.regex.Matcher;
@@ -72,8 +74,14 @@ public final class JobDirectory {
   }
 
   public void create() throws IOException {
+    createInTemporaryDirectory(fs, path, () -> Directories.createEmptyFile(fs, mark));
+  }
+
+  /** Runs the creation of the directory {@code path}, whose parent is {@code _temporary}. */
+  static void createInTemporaryDirectory(FileSystem fs, Path path, Directories.Attempt creation)
+      throws IOException {
     if (HadoopLogin.USER == null || !Directories.hasAtomicRename(fs)) {
-      Directories.createEmptyFile(fs, mark);
+      creation.run();
       return;
     }
     // Other users must be able to create their job directories in _temporary. When a file is
@@ -84,7 +92,7 @@ public final class JobDirectory {
     Directories.create(fs, path.getParent().getParent());
     Directories.retry(() -> fs.create(anchor).close());
     try {
-      Directories.createEmptyFile(fs, mark);
+      creation.run();
     } finally {
       fs.delete(anchor, false);
     }
@@ -103,39 +111,6 @@ public final class JobDirectory {
               + path.getParent().getParent()
               + " meanwhile");
     }
-  }
-
-  /**
-   * Creates the table's partition directories before the commit moves files into them. Otherwise
-   * two jobs could both rename a directory to the same new partition, and one directory would end
-   * up nested in the other.
-   *
-   * @param target the file system that creates the directories
-   */
-  public void createPartitionDirectories(FileSystem target) throws IOException {
-    Path table = path.getParent().getParent();
-    for (FileStatus task : fs.listStatus(path)) {
-      boolean isCommitted = task.isDirectory() && !task.getPath().getName().startsWith("_");
-      if (isCommitted && !copyDirectories(task.getPath(), table, target)) {
-        return;
-      }
-    }
-  }
-
-  /**
-   * Recreates the directory tree of {@code from} under {@code to}, without files. Returns false if
-   * {@code from} directly contains a file, which means that it has no partition directories.
-   */
-  private boolean copyDirectories(Path from, Path to, FileSystem target) throws IOException {
-    for (FileStatus entry : fs.listStatus(from)) {
-      if (!entry.isDirectory()) {
-        return false;
-      }
-      Path directory = Directories.child(to, entry.getPath().getName());
-      target.mkdirs(directory);
-      copyDirectories(entry.getPath(), directory, target);
-    }
-    return true;
   }
 
   /**
@@ -163,27 +138,28 @@ public final class JobDirectory {
   }
 
   /**
-   * Deletes the files of a table or partition, except those of unfinished jobs. A partition's
-   * directory is deleted too, unless it contains an unfinished job.
+   * Returns what to delete to empty a table or partition. The files of unfinished jobs stay. A
+   * partition without such files is returned as a whole.
    *
-   * @param table the table's root directory. If it lies inside {@code directory}, it is emptied but
-   *     kept
+   * @param table the table's root directory. It stays, also if it lies inside {@code directory}
    */
-  public static void deleteCommittedFiles(FileSystem fs, Path directory, Path table)
+  public static List<Path> committedPaths(FileSystem fs, Path directory, Path table)
       throws IOException {
     FileStatus[] entries = Directories.list(fs, directory);
     if (!Directories.isSameOrAncestor(directory, table)
         && Arrays.stream(entries).noneMatch(JobDirectory::isUnfinished)) {
-      fs.delete(directory, true);
-      return;
+      return List.of(directory);
     }
+    List<Path> paths = new ArrayList<>();
     for (FileStatus entry : entries) {
-      if (Directories.isSameOrAncestor(entry.getPath(), table)) {
-        deleteCommittedFiles(fs, entry.getPath(), table);
+      Path path = Directories.child(directory, entry.getPath().getName());
+      if (Directories.isSameOrAncestor(path, table)) {
+        paths.addAll(committedPaths(fs, path, table));
       } else if (!isUnfinished(entry)) {
-        fs.delete(entry.getPath(), true);
+        paths.add(path);
       }
     }
+    return paths;
   }
 
   /** Returns whether a job has committed files or partitions into the directory. */

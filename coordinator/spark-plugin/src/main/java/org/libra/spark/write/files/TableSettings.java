@@ -73,7 +73,7 @@ public final class TableSettings {
   }
 
   /** Returns the class name of the plug-in's commit protocol for writes. */
-  static String commitProtocol() {
+  public static String commitProtocol() {
     return commitProtocol;
   }
 

@@ -1,165 +1,166 @@
 package org.libra.spark.write.files;
 
 import java.io.File;
+import java.io.FileNotFoundException;
 import java.io.IOException;
-import java.io.OutputStream;
+import java.io.InterruptedIOException;
 import java.nio.file.AtomicMoveNotSupportedException;
 import java.nio.file.Files;
 import java.nio.file.StandardCopyOption;
-import java.util.ArrayDeque;
-import java.util.Deque;
+import java.util.Comparator;
 import java.util.List;
-import org.apache.hadoop.fs.FSDataOutputStream;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.stream.Collectors;
+import org.apache.commons.lang3.function.FailableBooleanSupplier;
+import org.apache.commons.lang3.function.FailableConsumer;
 import org.apache.hadoop.fs.FileSystem;
-import org.apache.hadoop.fs.FilterFileSystem;
 import org.apache.hadoop.fs.Path;
-import org.apache.hadoop.fs.permission.FsPermission;
 import org.apache.hadoop.security.AccessControlException;
-import org.apache.hadoop.util.Progressable;
+import org.libra.spark.common.ParallelCalls;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * The file system through which a job commits. It remembers each visible change, so that a failed
- * commit can leave the table as it was.
+ * Makes the visible changes of a commit, and remembers them, so that a failed commit can leave the
+ * table as it was. Several threads can change different paths at once.
  *
  * <p>A delete only moves the old files into a directory of the job. {@link #finish} deletes that
  * directory in one call, which HDFS allows or refuses as a whole. Object stores would have to copy
  * each file. So there, and outside of the table's directory, a delete is final.
  */
-public final class UndoableFiles extends FilterFileSystem {
+public final class UndoableFiles {
   private static final Logger LOG = LoggerFactory.getLogger(UndoableFiles.class);
 
-  private interface Undo {
-    void run() throws IOException;
-  }
+  /** A rename that is not confirmed has failed, and may still have had its effect. */
+  private record Rename(Path hidden, boolean isConfirmed) {}
 
-  /** Removes a new directory. An empty directory has no rows, so a failure does no harm. */
-  private interface EmptyDirectory extends Undo {}
-
+  private final FileSystem fs;
   private final Path table;
-  private final List<Path> jobDirectories;
   private final Path replacedFiles;
+  private final Set<Path> exclusive;
   private final Runnable checkLocks;
 
-  /** What takes each change back, the last change first. */
-  private final Deque<Undo> undos = new ArrayDeque<>();
+  // The changes, by their visible path. Each is recorded before it begins.
+  private final Map<Path, Rename> published = new ConcurrentHashMap<>();
+  private final Map<Path, Rename> movedAside = new ConcurrentHashMap<>();
+  private final Set<Path> newDirectories = ConcurrentHashMap.newKeySet();
+  private Set<Path> newMarkers = Set.of();
+
+  /** The number of changes that cannot be undone. */
+  private final AtomicInteger finalChanges = new AtomicInteger();
+
+  /** Whether a rename has timed out or was interrupted. It could take effect after the undo. */
+  private volatile boolean hasAbandonedCall;
 
   private int replacedCount;
-  private boolean isFinal;
-  private boolean isOnlyWriter = true;
 
   /**
    * Begins a commit. All paths must be qualified.
    *
-   * @param jobDirectories the directories that readers do not see, and that end with the job
-   * @param replacedFiles a new directory for the old files, on the table's file system
-   * @param checkLocks runs before each change, and throws if the job has lost a lock
+   * @param exclusive the directories that no other job commits to meanwhile
+   * @param checkLocks runs before each change, in any thread, and throws if the job has lost a lock
    */
   public UndoableFiles(
-      FileSystem fs,
-      Path table,
-      List<Path> jobDirectories,
-      Path replacedFiles,
-      Runnable checkLocks) {
-    super(fs);
+      FileSystem fs, Path table, String jobId, Set<Path> exclusive, Runnable checkLocks) {
+    this.fs = fs;
     this.table = table;
-    this.jobDirectories = jobDirectories;
-    this.replacedFiles = replacedFiles;
+    this.replacedFiles = new Path(table, JobDirectory.TEMPORARY_DIRECTORY + "/replaced-" + jobId);
+    this.exclusive = exclusive;
     this.checkLocks = checkLocks;
   }
 
-  /**
-   * Call this if other jobs can append to the table at the same time. An undo then deletes no
-   * directory that has files, because they could be another job's.
-   */
-  public void expectOtherWriters() {
-    isOnlyWriter = false;
+  /** Returns whether no other job commits to this path, or below it. */
+  boolean isExclusive(Path path) {
+    return Directories.isInAny(exclusive, path);
   }
 
-  private boolean isVisible(Path path) {
-    Path qualified = fs.makeQualified(path);
-    return jobDirectories.stream()
-        .noneMatch(directory -> Directories.isSameOrAncestor(directory, qualified));
-  }
-
-  @Override
-  public boolean rename(Path from, Path to) throws IOException {
-    checkLocks.run();
-    if (!isVisible(to)) {
-      return fs.rename(from, to);
+  /** Moves a staged file or directory to a path that does not exist. */
+  void publish(Path staged, Path target) throws IOException {
+    FailableBooleanSupplier<IOException> call = () -> fs.rename(staged, target);
+    // The undo of another job can remove a shared parent while it is empty.
+    if (!rename(published, target, staged, call)) {
+      String action = "rename " + staged + " to " + target;
+      require(!fs.exists(target), action);
+      require(fs.mkdirs(target.getParent()) && rename(published, target, staged, call), action);
     }
-    // A call that fails may have had its effect.
-    undos.push(
-        () -> {
-          if (fs.exists(to)) {
-            require(!fs.exists(from) && fs.delete(to, isOnlyWriter), "remove " + to);
-          }
-        });
-    boolean isRenamed;
+  }
+
+  private boolean rename(
+      Map<Path, Rename> log, Path visible, Path hidden, FailableBooleanSupplier<IOException> call)
+      throws IOException {
+    checkLocks.run();
+    log.put(visible, new Rename(hidden, false));
     try {
-      isRenamed = fs.rename(from, to);
+      boolean isRenamed = call.getAsBoolean();
+      log.put(visible, new Rename(hidden, isRenamed));
+      return isRenamed;
+    } catch (FileNotFoundException missing) {
+      return false;
     } catch (AccessControlException refused) {
-      undos.pop();
+      log.remove(visible);
       throw refused;
+    } catch (InterruptedIOException abandoned) {
+      hasAbandonedCall = true;
+      throw abandoned;
     }
-    if (isRenamed) {
-      undos.pop();
-      undos.push(() -> require(fs.delete(to, isOnlyWriter), "remove " + to));
-    }
-    return isRenamed;
   }
 
-  @Override
-  public boolean delete(Path path, boolean recursive) throws IOException {
+  /** Deletes a file or a whole directory of the file system {@code owner}, if it exists. */
+  public void delete(FileSystem owner, Path path) throws IOException {
+    if (Directories.hasAtomicRename(fs)
+        && Directories.isSameOrAncestor(table, path.getParent())
+        && moveAside(path)) {
+      return;
+    }
     checkLocks.run();
-    if (!isVisible(path)) {
-      return fs.delete(path, recursive);
-    }
-    if (Directories.hasAtomicRename(fs)) {
-      if (!fs.exists(path)) {
-        return false;
-      }
-      if (Directories.isSameOrAncestor(table, fs.makeQualified(path).getParent())
-          && moveAside(path)) {
-        return true;
-      }
-    }
-    boolean wasFinal = isFinal;
-    isFinal = true;
+    finalChanges.incrementAndGet();
     try {
-      return fs.delete(path, recursive);
+      if (!owner.delete(path, true)) {
+        require(!owner.exists(path), "delete " + path);
+        finalChanges.decrementAndGet();
+      }
     } catch (AccessControlException refused) {
-      isFinal = wasFinal;
+      finalChanges.decrementAndGet();
       throw refused;
     }
   }
 
   /** Returns false if the path is on another local disk. */
   private boolean moveAside(Path path) throws IOException {
-    if (replacedCount == 0) {
-      Directories.create(fs, replacedFiles);
+    // The custom location of one partition can be the default location of another.
+    if (movedAside.containsKey(path)) {
+      return true;
     }
-    Path aside = new Path(replacedFiles, String.valueOf(replacedCount++));
-    boolean isLocalDirectory = "file".equals(fs.getUri().getScheme()) && local(path).isDirectory();
-    undos.push(
-        () -> {
-          if (!fs.exists(path)) {
-            require(fs.rename(aside, path), "restore " + path);
-          }
-        });
-    if (!isLocalDirectory) {
-      require(fs.rename(path, aside), "replace " + path);
-    } else {
-      // If a local rename fails, Hadoop copies the directory and deletes as much of it as it can.
-      try {
-        Files.move(local(path).toPath(), local(aside).toPath(), StandardCopyOption.ATOMIC_MOVE);
-      } catch (AtomicMoveNotSupportedException otherDisk) {
-        return false;
+    Path aside = nextAside();
+    try {
+      if (!rename(movedAside, path, aside, () -> renameAtomically(path, aside))) {
+        require(!fs.exists(path), "replace " + path);
       }
+      return true;
+    } catch (AtomicMoveNotSupportedException otherDisk) {
+      movedAside.remove(path);
+      return false;
     }
-    undos.pop();
-    undos.push(() -> require(!fs.exists(path) && fs.rename(aside, path), "restore " + path));
+  }
+
+  private synchronized Path nextAside() throws IOException {
+    if (replacedCount == 0) {
+      JobDirectory.createInTemporaryDirectory(
+          fs, replacedFiles, () -> Directories.create(fs, replacedFiles));
+    }
+    return new Path(replacedFiles, String.valueOf(replacedCount++));
+  }
+
+  private boolean renameAtomically(Path from, Path to) throws IOException {
+    if (!"file".equals(fs.getUri().getScheme()) || !local(from).isDirectory()) {
+      return fs.rename(from, to);
+    }
+    // If a local rename fails, Hadoop copies the directory and deletes as much of it as it can.
+    Files.move(local(from).toPath(), local(to).toPath(), StandardCopyOption.ATOMIC_MOVE);
     return true;
   }
 
@@ -167,47 +168,40 @@ public final class UndoableFiles extends FilterFileSystem {
     return new File(path.toUri().getPath());
   }
 
-  @Override
-  public boolean mkdirs(Path directory) throws IOException {
-    if (Directories.hasAtomicRename(fs) && isVisible(directory)) {
-      noteMissing(directory);
+  /** Creates a directory that the caller has found missing. */
+  void createDirectory(Path directory) throws IOException {
+    checkLocks.run();
+    // An object store cannot check that a directory is empty and remove it in one step.
+    if (Directories.hasAtomicRename(fs) || isExclusive(directory)) {
+      newDirectories.add(directory);
     }
-    return fs.mkdirs(directory);
+    require(fs.mkdirs(directory), "create " + directory);
   }
 
-  private void noteMissing(Path directory) throws IOException {
-    if (directory != null && !fs.exists(directory)) {
-      noteMissing(directory.getParent());
-      undos.push((EmptyDirectory) () -> Directories.removeIfEmpty(fs, directory));
-    }
-  }
-
-  /** Hadoop calls this for the marker {@code _SUCCESS}. */
-  @Override
-  public FSDataOutputStream create(
-      Path file,
-      FsPermission permission,
-      boolean overwrite,
-      int bufferSize,
-      short replication,
-      long blockSize,
-      Progressable progress)
-      throws IOException {
-    boolean exists = Directories.hasAtomicRename(fs) && fs.exists(file);
+  /** Creates the marker {@code _SUCCESS}, or renews it. */
+  public void markSuccess() throws IOException {
+    checkLocks.run();
+    Path marker = new Path(table, JobDirectory.SUCCESS);
     if (!Directories.hasAtomicRename(fs)) {
-      isFinal |= isVisible(file);
-    } else if (isVisible(file) && !exists) {
-      undos.push(() -> require(fs.delete(file, false) || !fs.exists(file), "remove " + file));
+      finalChanges.incrementAndGet();
+    } else if (!fs.exists(marker)) {
+      newMarkers = Set.of(marker);
     }
     try {
-      return fs.create(file, permission, overwrite, bufferSize, replication, blockSize, progress);
-    } catch (AccessControlException refused) {
-      if (!exists || !file.getName().equals(JobDirectory.SUCCESS)) {
-        throw refused;
+      fs.create(marker).close();
+    } catch (IOException error) {
+      // Another job is creating the marker, or it belongs to another user. It is empty, so it can
+      // stay.
+      if (!fs.exists(marker)) {
+        throw error;
       }
-      // The marker belongs to the user of an earlier write. It is empty, so it can stay.
-      return new FSDataOutputStream(OutputStream.nullOutputStream(), null);
     }
+  }
+
+  /** Call this before a change that bypasses this class. */
+  public void beginFinalChange() {
+    checkLocks.run();
+    finalChanges.incrementAndGet();
   }
 
   /**
@@ -221,7 +215,7 @@ public final class UndoableFiles extends FilterFileSystem {
         require(fs.delete(replacedFiles, true), "delete " + replacedFiles);
       }
     } catch (IOException error) {
-      if (error instanceof AccessControlException refused && !isFinal) {
+      if (error instanceof AccessControlException refused && finalChanges.get() == 0) {
         throw refused;
       }
       // The table is complete, and a later write removes the directory.
@@ -229,30 +223,80 @@ public final class UndoableFiles extends FilterFileSystem {
     }
   }
 
-  /** Takes back as many changes as it can. Returns whether the table is as before the commit. */
+  /**
+   * Takes back as many changes as it can. No call may be in flight. Returns whether the table is as
+   * before the commit.
+   */
   public boolean undo() {
-    if (isFinal) {
+    if (finalChanges.get() > 0) {
       return false;
     }
-    boolean isUndone = true;
-    for (Undo undo : undos) {
-      try {
-        // Without its locks, the job could harm the files of another writer.
-        checkLocks.run();
-        undo.run();
-      } catch (IOException | RuntimeException error) {
-        LOG.warn("cannot undo a step of a commit to {}", table, error);
-        isUndone &= undo instanceof EmptyDirectory;
-      }
+    boolean wasInterrupted = Thread.interrupted();
+    Comparator<Integer> upwards = Comparator.reverseOrder();
+    boolean isUndone =
+        undoAll(
+            newMarkers,
+            upwards,
+            it -> require(fs.delete(it, false) || !fs.exists(it), "remove " + it));
+    isUndone &= undoAll(published.keySet(), upwards, this::unpublish);
+    // An empty directory has no rows, so a failure to remove it does no harm.
+    undoAll(newDirectories, upwards, it -> Directories.removeIfEmpty(fs, it));
+    isUndone &= undoAll(movedAside.keySet(), upwards.reversed(), this::restore);
+    if (replacedCount > 0) {
+      undoAll(Set.of(replacedFiles), upwards, it -> Directories.removeIfEmpty(fs, it));
     }
+    if (wasInterrupted) {
+      Thread.currentThread().interrupt();
+    }
+    return isUndone && !hasAbandonedCall;
+  }
+
+  private void unpublish(Path target) throws IOException {
+    Rename rename = published.get(target);
+    if (rename.isConfirmed() || fs.exists(target)) {
+      boolean isOurs = rename.isConfirmed() || !fs.exists(rename.hidden());
+      require(isOurs && fs.delete(target, true), "remove " + target);
+    }
+  }
+
+  private void restore(Path path) throws IOException {
+    Rename rename = movedAside.get(path);
+    if (rename.isConfirmed() || (!fs.exists(path) && fs.exists(rename.hidden()))) {
+      require(!fs.exists(path), "restore " + path);
+      // The undo of another job can remove a shared parent while it is empty.
+      require(
+          fs.rename(rename.hidden(), path)
+              || (fs.mkdirs(path.getParent()) && fs.rename(rename.hidden(), path)),
+          "restore " + path);
+    }
+  }
+
+  /** Paths of equal depth are independent. Goes on after a failure, and then returns false. */
+  private boolean undoAll(
+      Set<Path> paths, Comparator<Integer> depthOrder, FailableConsumer<Path, IOException> step) {
+    Map<Integer, List<Path>> byDepth = paths.stream().collect(Collectors.groupingBy(Path::depth));
+    AtomicBoolean isUndone = new AtomicBoolean(true);
     try {
-      if (replacedCount > 0) {
-        Directories.removeIfEmpty(fs, replacedFiles);
+      for (int depth : byDepth.keySet().stream().sorted(depthOrder).toList()) {
+        ParallelCalls.forEach(
+            byDepth.get(depth),
+            path -> {
+              // Without its locks, the job could harm the files of another writer.
+              checkLocks.run();
+              try {
+                step.accept(path);
+              } catch (IOException | RuntimeException error) {
+                if (isUndone.getAndSet(false)) {
+                  LOG.warn("cannot undo a step of a commit to {}", table, error);
+                }
+              }
+            });
       }
-    } catch (IOException error) {
-      LOG.warn("cannot remove an empty directory in {}", table, error);
+      return isUndone.get();
+    } catch (IOException | RuntimeException error) {
+      LOG.warn("the undo of a commit to {} has stopped", table, error);
+      return false;
     }
-    return isUndone;
   }
 
   /** Returns the directory with the files that the commit has replaced; null if there are none. */
@@ -260,7 +304,7 @@ public final class UndoableFiles extends FilterFileSystem {
     return replacedCount > 0 ? replacedFiles : null;
   }
 
-  private static void require(boolean hasSucceeded, String action) throws IOException {
+  static void require(boolean hasSucceeded, String action) throws IOException {
     if (!hasSucceeded) {
       throw new IOException("the file system refuses to " + action);
     }

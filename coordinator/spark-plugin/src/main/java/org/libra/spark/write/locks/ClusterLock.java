@@ -2,9 +2,11 @@ package org.libra.spark.write.locks;
 
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
+import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
-import java.util.Objects;
+import java.util.TreeSet;
+import java.util.function.IntFunction;
 import org.libra.spark.scheduling.usage.OperationTracker;
 import org.libra.spark.write.locks.registry.LockRegistries;
 import org.libra.spark.write.locks.registry.LockRegistryClient;
@@ -26,14 +28,58 @@ public final class ClusterLock implements AutoCloseable {
    */
   public static final int MAX_NAME_BYTES = 8 << 10;
 
-  private InProcessLocks.Handle inProcess;
-  private LockRegistryClient.Lock inRegistry;
+  /** The most directories that one commit locks. With more, it locks their parents. */
+  static final int MAX_DIRECTORIES = 32;
+
+  /** With so many locks in this process, a commit takes only one. A batch may report 1,000. */
+  private static final int MANY_LOCKS = 400;
+
+  private InProcessLocks.Request inProcess;
+  private List<LockRegistryClient.Lock> inRegistry = List.of();
 
   private ClusterLock() {}
 
-  /** Waits for a lock, or until the statement is cancelled. The same thread must close the lock. */
+  /** Waits for a lock, or until the statement is cancelled. */
   public static ClusterLock take(String name, boolean isExclusive) throws IOException {
-    return take(name, isExclusive, LockRegistries.OF_PROCESS.forWrite());
+    return take(limit -> List.of(name), isExclusive, LockRegistries.OF_PROCESS.forWrite());
+  }
+
+  /**
+   * Waits for a lock that covers these directories of a table. All are requested in one step, so
+   * two such locks cannot deadlock. Each name ends with a slash.
+   */
+  public static ClusterLock takeDirectories(
+      String table, Collection<String> directories, boolean isExclusive) throws IOException {
+    return take(
+        limit -> cover(table, directories, limit),
+        isExclusive,
+        LockRegistries.OF_PROCESS.forWrite());
+  }
+
+  /**
+   * Returns at most {@code limit} directories that contain the given ones, and not each other. The
+   * table's directory stands for those outside of it.
+   */
+  static List<String> cover(String table, Collection<String> directories, int limit) {
+    if (directories.isEmpty()
+        || directories.stream().anyMatch(it -> !it.startsWith(table) || isTooLong(it))) {
+      return List.of(table);
+    }
+    List<String> names = new ArrayList<>();
+    for (String name : new TreeSet<>(directories)) {
+      if (names.isEmpty() || !name.startsWith(names.get(names.size() - 1))) {
+        names.add(name);
+      }
+    }
+    if (names.size() <= limit) {
+      return names;
+    }
+    names.replaceAll(it -> it.substring(0, it.lastIndexOf('/', it.length() - 2) + 1));
+    return cover(table, names, limit);
+  }
+
+  private static boolean isTooLong(String name) {
+    return name.getBytes(StandardCharsets.UTF_8).length > MAX_NAME_BYTES;
   }
 
   /**
@@ -41,18 +87,24 @@ public final class ClusterLock implements AutoCloseable {
    * catalog.
    */
   static ClusterLock takeInProcess(String name, boolean isExclusive) throws IOException {
-    return take(name, isExclusive, null);
+    return take(limit -> List.of(name), isExclusive, null);
   }
 
-  private static ClusterLock take(String name, boolean isExclusive, LockRegistryClient registry)
+  private static ClusterLock take(
+      IntFunction<List<String>> namesUpTo, boolean isExclusive, LockRegistryClient registry)
       throws IOException {
-    if (registry != null && name.getBytes(StandardCharsets.UTF_8).length > MAX_NAME_BYTES) {
-      throw new IOException(
-          "cannot take the lock: its name is longer than " + MAX_NAME_BYTES + " bytes");
-    }
     ClusterLock lock = new ClusterLock();
+    List<String> names;
+    synchronized (IN_PROCESS) {
+      names = namesUpTo.apply(IN_PROCESS.size() < MANY_LOCKS ? MAX_DIRECTORIES : 1);
+      if (registry != null && names.stream().anyMatch(ClusterLock::isTooLong)) {
+        throw new IOException(
+            "cannot take the lock: its name is longer than " + MAX_NAME_BYTES + " bytes");
+      }
+      lock.inProcess = IN_PROCESS.request(names, isExclusive);
+    }
     try {
-      LockWaits.awaitCancellably(() -> lock.acquire(name, isExclusive, registry));
+      LockWaits.awaitCancellably(() -> lock.acquire(names, isExclusive, registry));
       return lock;
     } catch (Throwable error) {
       lock.close();
@@ -61,39 +113,37 @@ public final class ClusterLock implements AutoCloseable {
   }
 
   @SuppressWarnings("try")
-  private void acquire(String name, boolean isExclusive, LockRegistryClient registry)
+  private void acquire(List<String> names, boolean isExclusive, LockRegistryClient registry)
       throws IOException, InterruptedException {
-    InProcessLocks.Handle handle = IN_PROCESS.newHandle(name, isExclusive);
-    handle.take();
-    inProcess = handle;
+    inProcess.awaitAcquired();
     if (registry != null) {
-      inRegistry = registry.requestLock(name, isExclusive);
+      inRegistry = registry.requestLocks(names, isExclusive);
+    }
+    for (int i = 0; i < inRegistry.size(); i++) {
       try (OperationTracker.LockWaitScope wait =
-          OperationTracker.beginLockWait(name, inRegistry::waitsFor)) {
-        inRegistry.awaitAcquired();
+          OperationTracker.beginLockWait(names.get(i), inRegistry.get(i)::waitsFor)) {
+        inRegistry.get(i).awaitAcquired();
       }
     }
   }
 
   /** Returns the parts of these locks that are in the registry, to ask for a commit grant. */
   public static List<LockRegistryClient.Lock> inRegistry(Collection<ClusterLock> locks) {
-    return locks.stream().map(it -> it.inRegistry).filter(Objects::nonNull).toList();
+    return locks.stream().flatMap(it -> it.inRegistry.stream()).toList();
   }
 
   /** Throws if the lock is known to be lost. */
   public void checkStillHeld() throws IOException {
-    if (inRegistry != null) {
-      inRegistry.checkStillHeld();
+    for (LockRegistryClient.Lock lock : inRegistry) {
+      lock.checkStillHeld();
     }
   }
 
   @Override
   public void close() {
-    if (inRegistry != null) {
-      inRegistry.release();
+    if (!inRegistry.isEmpty()) {
+      inRegistry.get(0).client().release(inRegistry);
     }
-    if (inProcess != null) {
-      inProcess.release();
-    }
+    inProcess.release();
   }
 }

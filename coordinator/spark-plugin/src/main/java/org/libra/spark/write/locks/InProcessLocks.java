@@ -1,63 +1,75 @@
 package org.libra.spark.write.locks;
 
-import com.google.common.collect.MapMaker;
-import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.ConcurrentMap;
-import java.util.concurrent.locks.Lock;
-import java.util.concurrent.locks.ReentrantReadWriteLock;
+import java.util.List;
+import java.util.concurrent.CopyOnWriteArrayList;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.scheduling.usage.OperationTracker;
 
-/** The read-write locks of this server, by name. An unused lock takes no memory. */
-public final class InProcessLocks {
-  /** A read-write lock, and the ids of the operations that hold it. */
-  private static final class Table {
-    private final ReentrantReadWriteLock lock = new ReentrantReadWriteLock(true);
-    private final Set<String> holders = ConcurrentHashMap.newKeySet();
+/**
+ * The read-write locks of this server, with the rules of Libra's registry. Conflicting requests are
+ * served in order. A name that ends with a slash is a directory, and covers the directories below
+ * it.
+ */
+final class InProcessLocks {
+  /** Usage reports read it without this object's monitor. */
+  private final List<Request> queue = new CopyOnWriteArrayList<>();
+
+  /** Asks for all these names at once, without waiting. The caller must release the request. */
+  Request request(List<String> names, boolean isExclusive) {
+    Request request = new Request(names, isExclusive);
+    queue.add(request);
+    return request;
   }
 
-  private final ConcurrentMap<String, Table> tables = new MapMaker().weakValues().makeMap();
-
-  /**
-   * Returns a handle for taking the named lock, exclusively or shared. The lock is not taken yet.
-   */
-  public Handle newHandle(String name, boolean exclusive) {
-    return new Handle(name, tables.computeIfAbsent(name, it -> new Table()), exclusive);
+  /** Returns how many names are held or wanted. */
+  int size() {
+    return queue.stream().mapToInt(it -> it.names.size()).sum();
   }
 
-  /**
-   * A handle for one use of a lock. It holds a strong reference, so that the lock is not
-   * garbage-collected while in use.
-   */
-  public static final class Handle {
-    private final String name;
-    private final Table table;
-    private final boolean exclusive;
+  private static boolean overlap(String a, String b) {
+    return a.equals(b)
+        || (a.endsWith("/") && b.endsWith("/") && (a.startsWith(b) || b.startsWith(a)));
+  }
+
+  /** A place in the queue. */
+  final class Request {
+    private final List<String> names;
+    private final boolean isExclusive;
     private final String operation = DriverContext.operationId();
 
-    private Handle(String name, Table table, boolean exclusive) {
-      this.name = name;
-      this.table = table;
-      this.exclusive = exclusive;
+    private Request(List<String> names, boolean isExclusive) {
+      this.names = names;
+      this.isExclusive = isExclusive;
     }
 
-    private Lock lock() {
-      return exclusive ? table.lock.writeLock() : table.lock.readLock();
+    /** Returns the operations of the earlier requests that conflict with this one. */
+    List<String> waitsFor() {
+      return queue.stream()
+          .takeWhile(it -> it != this)
+          .filter(it -> isExclusive || it.isExclusive)
+          .filter(
+              it -> it.names.stream().anyMatch(a -> names.stream().anyMatch(b -> overlap(a, b))))
+          .map(it -> it.operation)
+          .toList();
     }
 
     @SuppressWarnings("try")
-    void take() throws InterruptedException {
+    void awaitAcquired() throws InterruptedException {
       try (OperationTracker.LockWaitScope wait =
-          OperationTracker.beginLockWait(name, () -> table.holders)) {
-        lock().lockInterruptibly();
+          OperationTracker.beginLockWait(names.get(0), this::waitsFor)) {
+        synchronized (InProcessLocks.this) {
+          while (!waitsFor().isEmpty()) {
+            InProcessLocks.this.wait();
+          }
+        }
       }
-      table.holders.add(operation);
     }
 
-    public void release() {
-      table.holders.remove(operation);
-      lock().unlock();
+    void release() {
+      synchronized (InProcessLocks.this) {
+        queue.remove(this);
+        InProcessLocks.this.notifyAll();
+      }
     }
   }
 }

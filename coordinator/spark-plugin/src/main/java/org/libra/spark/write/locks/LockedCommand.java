@@ -33,12 +33,14 @@ import org.apache.spark.sql.types.StructType;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.cache.tables.TableVersions;
 import org.libra.spark.catalog.TableEntries;
+import org.libra.spark.catalog.commands.FileInsert;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.files.HiveInsert;
 import org.libra.spark.write.files.JobDirectory;
+import org.libra.spark.write.files.WrittenPartitions;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
@@ -87,6 +89,8 @@ public final class LockedCommand implements Plans.Wrapper {
   /** Null unless the statement is a single INSERT with Hive's writer. */
   private HiveInsert hiveInsert;
 
+  private volatile WrittenPartitions writtenPartitions;
+
   private final List<ClusterLock> held = new CopyOnWriteArrayList<>();
 
   /**
@@ -113,6 +117,23 @@ public final class LockedCommand implements Plans.Wrapper {
 
   void writesWithHive(HiveInsert insert) {
     hiveInsert = Plans.commands(plan).size() == 1 ? insert : null;
+  }
+
+  /** Returns whether the statement is one INSERT of Spark's writer into a partitioned table. */
+  public boolean isSingleInsertIntoPartitions() {
+    List<LogicalPlan> commands = Plans.commands(plan);
+    FileInsert insert = commands.size() == 1 ? FileInsert.of(commands.get(0)) : null;
+    return insert != null && insert.table().exists(it -> it.partitionColumnNames().nonEmpty());
+  }
+
+  /** Makes the commit of the statement's INSERT responsible for its partitions. */
+  public void setWrittenPartitions(WrittenPartitions partitions) {
+    writtenPartitions = partitions;
+  }
+
+  /** Returns null if Spark loads and adds the partitions itself. */
+  public WrittenPartitions writtenPartitions() {
+    return writtenPartitions;
   }
 
   /** Call this when a job of the statement has moved its files into the given directory. */
@@ -345,13 +366,10 @@ public final class LockedCommand implements Plans.Wrapper {
   }
 
   private ClusterLock take(String table, boolean isExclusive) throws IOException {
-    if (!session.conf().get("spark.sql.catalogImplementation").equals("hive")) {
-      return ClusterLock.takeInProcess(table, isExclusive);
-    }
-    // The registry treats a lock name that ends with a slash as a directory. A partition value can
-    // end
-    // with a slash too, so append a dot in that case.
+    // A lock name that ends with a slash means a directory. A partition value can end with one too.
     String name = table.endsWith("/") ? table + "." : table;
-    return ClusterLock.take(name, isExclusive);
+    return session.conf().get("spark.sql.catalogImplementation").equals("hive")
+        ? ClusterLock.take(name, isExclusive)
+        : ClusterLock.takeInProcess(name, isExclusive);
   }
 }

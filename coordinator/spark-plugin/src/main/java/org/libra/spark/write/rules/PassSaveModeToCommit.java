@@ -6,18 +6,25 @@ import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.SaveMode;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalogUtils;
 import org.apache.spark.sql.catalyst.expressions.Attribute;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
+import org.libra.spark.cache.results.UnknownExtensions;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
+import org.libra.spark.compat.CaseClass;
+import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.write.files.Committers;
 import org.libra.spark.write.files.Directories;
 import org.libra.spark.write.files.IgnoreCommitProtocolSetting;
 import org.libra.spark.write.files.JobDirectory;
 import org.libra.spark.write.files.TableSettings;
+import org.libra.spark.write.files.WrittenPartitions;
 import org.libra.spark.write.locks.AddTableLocks;
 import org.libra.spark.write.locks.LockedCommand;
 import scala.Option;
@@ -30,6 +37,9 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>Spark applies the mode before the job begins, depending on whether the directory exists at
  * that time. So two concurrent writes into a new directory would both add their files, whatever
  * their mode. The commit applies the mode again, under its lock.
+ *
+ * <p>Where it can, this rule also leaves the partitions to the commit: see {@link
+ * WrittenPartitions}.
  */
 public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
   /**
@@ -43,7 +53,11 @@ public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
    */
   private static final String PARTITION_OPTION = "libra.static-partitions";
 
-  private static final String HAS_PARTITIONS_OPTION = "libra.has-partitions";
+  private static final String DEPTH_OPTION = "libra.partition-depth";
+
+  /** Matches the extensions that never replace the writer of plain files. */
+  private static final String EXTENSIONS_WITH_SPARKS_WRITER =
+      "(org[.]libra|io[.]delta|org[.]apache[.]iceberg)[.].*";
 
   /**
    * Returns the save mode to apply at commit if the directory has files. Dynamic partition
@@ -53,9 +67,9 @@ public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
     return job.getEnum(OPTION, SaveMode.Append);
   }
 
-  /** Returns false if the job is known to write no partition directories. */
-  public static boolean mayHavePartitions(Configuration job) {
-    return job.getBoolean(HAS_PARTITIONS_OPTION, true);
+  /** Returns the number of a job's partition columns; 0 if it is not known. */
+  public static int partitionDepth(Configuration job) {
+    return job.getInt(DEPTH_OPTION, 0);
   }
 
   /**
@@ -104,13 +118,60 @@ public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
         (Map<String, String>)
             options
                 .updated(PARTITION_OPTION, partitions.toString())
-                .updated(
-                    HAS_PARTITIONS_OPTION, String.valueOf(write.partitionColumns().nonEmpty())),
+                .updated(DEPTH_OPTION, String.valueOf(write.partitionColumns().size())),
         write.query(),
         isBlockedByUnfinishedJobs(write) ? SaveMode.Append : write.mode(),
-        write.catalogTable(),
+        write.catalogTable().map(table -> leavePartitionsToCommit(write, table)),
         write.fileIndex(),
         write.outputColumnNames());
+  }
+
+  /**
+   * Returns the table that Spark gets. Spark neither loads nor adds partitions that the catalog
+   * does not track.
+   */
+  private CatalogTable leavePartitionsToCommit(
+      InsertIntoHadoopFsRelationCommand write, CatalogTable table) {
+    LockedCommand command = LockedCommand.current();
+    // A static overwrite loads only the partitions that it replaces.
+    boolean loadsOtherPartitions =
+        (write.mode() == SaveMode.Append || write.dynamicPartitionOverwrite())
+            && !write.ifPartitionNotExists()
+            && write.staticPartitions().size() < write.partitionColumns().size()
+            && table.tracksPartitionsInCatalog()
+            && session.sessionState().conf().manageFilesourcePartitions()
+            && session
+                .sharedState()
+                .externalCatalog()
+                .unwrapped()
+                .getClass()
+                .getName()
+                .equals(SparkClasses.HIVE_CATALOG);
+    if (!loadsOtherPartitions
+        || command == null
+        || !command.isSingleInsertIntoPartitions()
+        || !willStageFiles(write)) {
+      return table;
+    }
+    command.setWrittenPartitions(new WrittenPartitions(session, table, write.outputPath()));
+    return CaseClass.copy(table, "tracksPartitionsInCatalog", false);
+  }
+
+  /**
+   * Returns whether the plug-in will move each file of the write, and so can still choose its
+   * place.
+   */
+  private boolean willStageFiles(InsertIntoHadoopFsRelationCommand write) {
+    Configuration job = session.sessionState().newHadoopConfWithOptions(write.options());
+    return SparkClasses.isBuiltIn(write.fileFormat().getClass())
+        && session
+            .sessionState()
+            .conf()
+            .fileCommitProtocolClass()
+            .equals(TableSettings.commitProtocol())
+        && UnknownExtensions.installed(session.sparkContext().conf()).stream()
+            .allMatch(it -> it.matches(EXTENSIONS_WITH_SPARKS_WRITER))
+        && Errors.orThrow(() -> Committers.willUseFileCommitter(write.outputPath(), job));
   }
 
   private SaveMode modeAtCommit(InsertIntoHadoopFsRelationCommand write) {

@@ -112,9 +112,16 @@ public final class VerifyExecutedWrites {
   }
 
   private static void beginUnguardedWrite(LogicalPlan command) {
+    LockedCommand locked = LockedCommand.current();
+    if (locked != null && locked.writtenPartitions() != null) {
+      // Nobody would add the new partitions to the catalog.
+      throw Errors.raise(
+          "UNSUPPORTED_FEATURE",
+          "0A000",
+          "An undeclared extension has replaced Spark's writer. Name it in spark.sql.extensions.");
+    }
     Errors.orThrow(() -> LockedCommand.awaitGrant());
     WriteAttempts.beginChange();
-    LockedCommand locked = LockedCommand.current();
     FileInsert insert = FileInsert.of(command);
     if (locked != null && insert != null) {
       locked.changesFromNowOn(insert.directory());

@@ -9,6 +9,7 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Set;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
@@ -95,9 +96,9 @@ class JobDirectoryTest {
     fs.create(path("part-0.parquet")).close();
     fs.create(path("day=1/part-0.parquet")).close();
     Path directory = fs.makeQualified(new Path(table.toString()));
-    JobDirectory.deleteCommittedFiles(fs, directory, directory);
-    job.checkNotDeleted();
-    assertEquals(1, fs.listStatus(new Path(table.toString())).length);
+    assertEquals(
+        Set.of(new Path(directory, "part-0.parquet"), new Path(directory, "day=1")),
+        Set.copyOf(JobDirectory.committedPaths(fs, directory, directory)));
   }
 
   @Test
@@ -105,10 +106,10 @@ class JobDirectoryTest {
     JobDirectory job = new JobDirectory(path("orders/_temporary/1"), conf);
     job.create();
     fs.create(path("part-0.parquet")).close();
-    JobDirectory.deleteCommittedFiles(
-        fs, fs.makeQualified(new Path(table.toString())), fs.makeQualified(path("orders")));
-    job.checkNotDeleted();
-    assertFalse(fs.exists(path("part-0.parquet")));
+    Path parent = fs.makeQualified(new Path(table.toString()));
+    assertEquals(
+        List.of(new Path(parent, "part-0.parquet")),
+        JobDirectory.committedPaths(fs, parent, new Path(parent, "orders")));
   }
 
   @Test

@@ -3,57 +3,47 @@ package org.libra.spark.write.locks;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
-import java.util.concurrent.ExecutionException;
-import java.util.concurrent.ExecutorService;
-import java.util.concurrent.Executors;
-import java.util.concurrent.Future;
-import org.junit.jupiter.api.AfterEach;
+import java.util.List;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 @Timeout(60)
 class InProcessLocksTest {
   private final InProcessLocks locks = new InProcessLocks();
-  private final ExecutorService statement = Executors.newSingleThreadExecutor();
 
-  @AfterEach
-  void stopStatement() {
-    statement.shutdownNow();
+  private InProcessLocks.Request request(String modeAndNames) {
+    List<String> words = List.of(modeAndNames.split(" "));
+    return locks.request(words.subList(1, words.size()), words.get(0).equals("exclusive"));
   }
 
-  /** Takes and releases a lock in another thread. */
-  private Future<?> use(String table, boolean isExclusive) {
-    return statement.submit(
-        () -> {
-          InProcessLocks.Handle handle = locks.newHandle(table, isExclusive);
-          handle.take();
-          handle.release();
-          return null;
-        });
-  }
-
-  @Test
-  void nonConflictingLocksDoNotBlockEachOther() throws Exception {
-    InProcessLocks.Handle exclusive = locks.newHandle("orders", true);
-    exclusive.take();
-    use("customers", true).get();
-    exclusive.release();
-    use("orders", true).get();
-
-    InProcessLocks.Handle shared = locks.newHandle("orders", false);
-    shared.take();
-    use("orders", false).get();
-    shared.release();
+  @ParameterizedTest
+  @CsvSource({
+    "exclusive orders, exclusive customers, 0",
+    "shared orders, shared orders, 0",
+    "shared orders, exclusive orders, 1",
+    "shared orders, exclusive orders/a=1, 0",
+    "exclusive t/a=1/, exclusive t/a=10/, 0",
+    "exclusive t/a=1/, shared t/, 1",
+    "exclusive t/, shared t/a=1/b=1/, 1",
+    "exclusive t/a=1/ t/a=2/, shared t/a=3/ t/a=2/, 1"
+  })
+  void aRequestWaitsOnlyForAnEarlierOneThatConflicts(String first, String second, int ahead)
+      throws Exception {
+    InProcessLocks.Request earlier = request(first);
+    InProcessLocks.Request later = request(second);
+    earlier.awaitAcquired();
+    assertEquals(ahead, later.waitsFor().size());
+    earlier.release();
+    later.awaitAcquired();
   }
 
   @Test
-  void aThreadWaitingForALockCanBeInterrupted() throws Exception {
-    InProcessLocks.Handle exclusive = locks.newHandle("orders", true);
-    exclusive.take();
-    Future<?> waits = use("orders", false);
-    statement.shutdownNow();
-    ExecutionException failure = assertThrows(ExecutionException.class, waits::get);
-    assertEquals(InterruptedException.class, failure.getCause().getClass());
-    exclusive.release();
+  void aThreadWaitingForALockCanBeInterrupted() {
+    request("exclusive orders");
+    InProcessLocks.Request waiting = request("shared orders");
+    Thread.currentThread().interrupt();
+    assertThrows(InterruptedException.class, waiting::awaitAcquired);
   }
 }

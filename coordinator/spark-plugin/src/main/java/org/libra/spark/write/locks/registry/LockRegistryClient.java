@@ -182,6 +182,19 @@ public final class LockRegistryClient {
   }
 
   /**
+   * Asks for several locks in one report, so that no other request gets between them in the queue.
+   */
+  public synchronized List<Lock> requestLocks(List<String> names, boolean isExclusive) {
+    return names.stream().map(name -> requestLock(name, isExclusive)).toList();
+  }
+
+  /** Releases several locks in one report. */
+  public synchronized void release(List<Lock> released) {
+    released.forEach(locks::remove);
+    released.get(0).release();
+  }
+
+  /**
    * Tells the registry that files in these directories are about to change, so that readers stop
    * using their cached file lists. The returned lock blocks no other lock. While it is held, {@link
    * #versionOf} returns null for the directories. Releasing it gives them a new version.
