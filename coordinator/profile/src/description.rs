@@ -210,6 +210,13 @@ mod tests {
     }
 
     #[test]
+    fn the_order_by_of_an_insert_is_shown() {
+        let sort = ("Sort", " [id#1L ASC NULLS FIRST], true, 0");
+        let shown = shown(&[("WriteFiles", ""), sort]);
+        assert_eq!(shown.last().unwrap(), "sorting by `id`");
+    }
+
+    #[test]
     fn a_value_in_the_filter_of_a_scan_is_not_taken_for_a_column() {
         let scan = "CometIcebergNativeScan /v1.json, IcebergScan(table=d.t, filters=p = '[x]')";
         assert_eq!(super::columns(scan), None);

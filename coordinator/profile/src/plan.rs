@@ -227,11 +227,13 @@ impl Plan {
     }
 
     fn sorts_for_another(&self, sort: &Operator) -> bool {
+        if sort.name == "Sort" {
+            return sort.description.contains(SORTS_FOR_ANOTHER);
+        }
         let above = |below: &&Operator| self.operators().find(|it| it.inputs.contains(&below.id));
         let names = std::iter::successors(above(&sort), above).map(Operator::spark_name);
         let consumer = names.take(2).find(|name| *name != "ColumnarToRow");
-        sort.description.contains(SORTS_FOR_ANOTHER)
-            || consumer.is_some_and(|name| NEED_SORTED_ROWS.contains(&name))
+        consumer.is_some_and(|name| NEED_SORTED_ROWS.contains(&name))
     }
 
     /// The name of the table from which all rows of an operator come. `None` if there are several tables, or none.

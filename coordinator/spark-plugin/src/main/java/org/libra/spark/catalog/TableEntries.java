@@ -35,7 +35,9 @@ public final class TableEntries {
     SessionCatalog metastore = session.sessionState().catalog();
     try {
       if (CatalogAdapter.extendsMetastore(catalog) || name.database().isEmpty()) {
-        return loadInOneCall(metastore.qualifyIdentifier(name), metastore);
+        CatalogTable raw = loadRaw(name, metastore);
+        return CaseClass.copy(
+            raw, "schema", CharVarcharUtils.replaceCharVarcharWithStringInSchema(raw.schema()));
       }
       return catalog instanceof TableCatalog tables
           ? of(tables.loadTable(Identifier.of(new String[] {name.database().get()}, name.table())))
@@ -45,14 +47,17 @@ public final class TableEntries {
     }
   }
 
-  /** Like {@code getTableMetadata}, which makes three calls in Spark 4.1. */
-  private static CatalogTable loadInOneCall(TableIdentifier name, SessionCatalog metastore)
-      throws NoSuchNamespaceException {
-    CatalogTable raw = metastore.externalCatalog().getTable(name.database().get(), name.table());
-    return CaseClass.copy(
-        CaseClass.copy(raw, "identifier", metastore.qualifyIdentifier(raw.identifier())),
-        "schema",
-        CharVarcharUtils.replaceCharVarcharWithStringInSchema(raw.schema()));
+  /** Like {@code getTableRawMetadata}, which makes three calls in Spark 4.1. */
+  public static CatalogTable loadRaw(TableIdentifier table, SessionCatalog metastore)
+      throws NoSuchNamespaceException, NoSuchTableException {
+    TableIdentifier name = metastore.qualifyIdentifier(table);
+    return withFullName(
+        metastore.externalCatalog().getTable(name.database().get(), name.table()), metastore);
+  }
+
+  /** Adds the catalog to the name in a record of the metastore. */
+  public static CatalogTable withFullName(CatalogTable record, SessionCatalog metastore) {
+    return CaseClass.copy(record, "identifier", metastore.qualifyIdentifier(record.identifier()));
   }
 
   /**

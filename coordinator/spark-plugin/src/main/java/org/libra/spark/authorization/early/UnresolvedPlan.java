@@ -116,7 +116,6 @@ final class UnresolvedPlan {
   }
 
   private static Privilege privilegeOnTarget(LogicalPlan node, Privilege ofParent) {
-
     if (node.nodeName().equals("RestoreTableStatement")) {
       return Privilege.OWN;
     }
@@ -125,7 +124,6 @@ final class UnresolvedPlan {
   }
 
   private void addNode(LogicalPlan node, Privilege privilege) {
-
     PathPrivileges paths = needs.paths();
     if (node instanceof UnresolvedDataSource read) {
       paths.addRead(

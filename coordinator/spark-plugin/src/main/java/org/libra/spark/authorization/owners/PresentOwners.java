@@ -22,7 +22,6 @@ import scala.jdk.javaapi.CollectionConverters;
  * views, in its relation cache, and for DataFrames. An earlier owner must not read on through them.
  */
 public final class PresentOwners {
-
   /** The last answers for the streaming query that this thread checks; else null. */
   private static final ThreadLocal<Map<Object, String>> LAST_ANSWERS = new ThreadLocal<>();
 
@@ -60,7 +59,6 @@ public final class PresentOwners {
     if (planned.kind() != Securable.Kind.TABLE || planned.owner().isEmpty()) {
       return planned.owner();
     }
-
     Identifier name = Catalogs.identifier(planned.name());
     return askOr(
         planned,

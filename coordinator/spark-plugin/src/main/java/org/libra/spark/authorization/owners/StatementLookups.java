@@ -22,6 +22,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SQLExecution;
 import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.commands.CommandEffects;
 import org.libra.spark.catalog.commands.CommandTable;
 import org.libra.spark.common.BoundedMaps;
@@ -29,7 +30,6 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.ParallelCalls;
 import org.libra.spark.common.PlanRule;
-import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.SparkThreads;
 
@@ -195,13 +195,10 @@ public final class StatementLookups {
   public static CatalogTable record(TableIdentifier table, SparkSession session) {
     SessionCatalog catalog = session.sessionState().catalog();
     TableIdentifier name = catalog.qualifyIdentifier(table);
-    String schema = name.database().get();
-    // Spark 4.1's SessionCatalog would make three calls.
-    CatalogTable record =
-        current().answers.get(new MetastoreName(schema, name.table())) instanceof CatalogTable known
-            ? known
-            : catalog.externalCatalog().getTable(schema, name.table());
-    return CaseClass.copy(record, "identifier", catalog.qualifyIdentifier(record.identifier()));
+    MetastoreName key = new MetastoreName(name.database().get(), name.table());
+    return current().answers.get(key) instanceof CatalogTable known
+        ? TableEntries.withFullName(known, catalog)
+        : Errors.orThrow(() -> TableEntries.loadRaw(name, catalog));
   }
 
   /** Keeps the records that a session loads, so that the checks need not load them again. */

@@ -25,6 +25,9 @@ final class KeySettings {
           "spark[.](app[.](id|name|startTime|submitTime|attempt[.]id|initial[.].*)"
               + "|driver[.](host|port|bindAddress|appUIAddress)|ui[.](port|proxyBase)"
               + "|connect[.](grpc[.]binding[.].*|authenticate[.]token)"
+              // The plug-in derives these from the usable heap, which varies with the collector.
+              + "|connect[.]execute[.]reattachable[.]observerRetryBufferSize"
+              + "|sql[.]codegen[.]cache[.]maxEntries"
               + "|kubernetes[.](driver[.](pod[.]name|label[.].*)|executor[.]podNamePrefix)"
               + "|databricks[.]delta[.]lastCommitVersionInSession"
               + "|.*Env[.]SPARK_LIBRA_SECRET"

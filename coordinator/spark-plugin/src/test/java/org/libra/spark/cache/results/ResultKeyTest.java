@@ -144,6 +144,15 @@ class ResultKeyTest {
     assertEquals(Map.of(), KeySettings.ofServer(conf));
   }
 
+  @Test
+  void theCacheKeyIgnoresTheSettingsThatFollowFromTheHeap() {
+    SparkConf conf =
+        new SparkConf(false)
+            .set("spark.sql.codegen.cache.maxEntries", "494")
+            .set("spark.connect.execute.reattachable.observerRetryBufferSize", "30m");
+    assertEquals(Map.of(), KeySettings.ofServer(conf));
+  }
+
   private static List<String> examples() {
     List<String> examples = new ArrayList<>();
     for (FunctionIdentifier name :
