@@ -82,6 +82,9 @@ class Faults:
             fault = self.fault
             is_hit = fault is not None and fault.service == step.service
             if is_hit and self.failed and fault.lasts:
+                # Another thread of the commit does not know of the fault yet, and cannot learn that its rename had no effect.
+                if step.name == "rename":
+                    self.steps.append(step)
                 return "before"
             number = sum(it.series == step.series for it in self.steps) if is_hit and step.series == fault.series else None
             self.steps.append(step)

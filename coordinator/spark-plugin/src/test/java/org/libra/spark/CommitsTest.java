@@ -3,6 +3,8 @@ package org.libra.spark;
 import static java.util.concurrent.TimeUnit.SECONDS;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotSame;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.libra.spark.common.Errors.orThrow;
 
@@ -16,6 +18,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.FutureTask;
@@ -203,6 +206,65 @@ class CommitsTest {
         .externalCatalog()
         .listPartitionNames("default", table, scala.Option.empty())
         .mkString(" ");
+  }
+
+  @Test
+  void onlyLibrasSideOfTheComparisonsUsesAJobDirectory() {
+    onBoth("CREATE TABLE @_sides (id INT) USING csv");
+    Set<String> outputs = ConcurrentHashMap.newKeySet();
+    RemoteCalls.observer =
+        (call, target) -> {
+          if (call.equals("task.create")) {
+            outputs.add(
+                target.replaceAll(".*/(\\w+)_sides/.*", "$1 ")
+                    + (target.contains("/_temporary/0/") ? "shared" : "own"));
+          }
+        };
+    onBoth("INSERT INTO @_sides VALUES (1)");
+    assertEquals(Set.of("plain shared", "ours own"), outputs);
+  }
+
+  @Test
+  void anEmptyStaticValueIsRefusedAsInPlainSpark() {
+    run(admin, "CREATE TABLE blank (id INT, a STRING, b INT) USING csv PARTITIONED BY (a, b)");
+    String insert = "INSERT INTO blank PARTITION (a = '', b) VALUES (1, 1)";
+    String plain = assertThrows(Exception.class, () -> warehouse.plain.sql(insert)).getMessage();
+    for (String answer : List.of(plain, admin.sql(insert))) {
+      assertTrue(answer.contains("empty partition column value"), answer);
+    }
+  }
+
+  @Test
+  void aCommitThatOutlivesItsInterruptedStatementReleasesItsLock() throws Exception {
+    String location = "webhdfs://store" + root + "/outlived";
+    run(
+        admin,
+        "CREATE TABLE outlived (id LONG, p LONG) USING csv PARTITIONED BY (p) LOCATION '"
+            + location
+            + "'");
+    CompletableFuture<Thread> committing = new CompletableFuture<>();
+    CountDownLatch resume = new CountDownLatch(1);
+    RemoteCalls.observer =
+        (call, target) -> {
+          if (publishes(call, target) && committing.complete(Thread.currentThread())) {
+            await(resume);
+          }
+        };
+    // After a shuffle, Spark commits in another thread.
+    String insert = "INSERT INTO outlived SELECT /*+ REPARTITION(2) */ id, id FROM range(1)";
+    Background statement =
+        new Background(() -> warehouse.server.spark.session("admin").attempt(insert));
+    Thread commit = committing.get(120, SECONDS);
+    assertNotSame(statement.thread, commit);
+    statement.thread.interrupt();
+    assertTrue(statement.get().startsWith("ERROR"));
+    resume.countDown();
+    while (Arrays.toString(commit.getStackTrace()).contains("InsertIntoHadoopFsRelation")) {
+      commit.join(5);
+    }
+    Background next = new Background(new StagedJob(location, "next", "dynamic", "p=0")::commit);
+    assertFalse(next.waitsIn("awaitAcquired"));
+    assertEquals("yes", next.get());
   }
 
   @Test

@@ -102,6 +102,9 @@ public final class LockedCommand implements Plans.Wrapper {
   /** The actions to run after the statement ends. The last one added runs first. */
   private final Deque<Runnable> atEnd = new ConcurrentLinkedDeque<>();
 
+  /** Guarded by {@link #atEnd}. */
+  private boolean hasEnded;
+
   LockedCommand(SparkSession session, LogicalPlan plan) {
     this.session = session;
     this.plan = plan;
@@ -257,10 +260,17 @@ public final class LockedCommand implements Plans.Wrapper {
 
   /**
    * Runs an action when the statement has ended, before its locks are released. The action must not
-   * fail.
+   * fail. It runs at once if the statement has already ended: Spark's commit thread outlives an
+   * interrupted statement.
    */
   public void runAfterStatement(Runnable action) {
-    atEnd.push(action);
+    synchronized (atEnd) {
+      if (!hasEnded) {
+        atEnd.push(action);
+        return;
+      }
+    }
+    action.run();
   }
 
   @Override
@@ -289,6 +299,9 @@ public final class LockedCommand implements Plans.Wrapper {
     } finally {
       session.sparkContext().setLocalProperty(PROPERTY, null);
       RUNNING.remove(key);
+      synchronized (atEnd) {
+        hasEnded = true;
+      }
       while (!atEnd.isEmpty()) {
         atEnd.pop().run();
       }

@@ -147,7 +147,10 @@ public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
                 .getClass()
                 .getName()
                 .equals(SparkClasses.HIVE_CATALOG);
+    // Only Spark's look-up of the partitions refuses an empty value.
+    boolean hasEmptyValue = write.staticPartitions().values().exists(""::equals);
     if (!loadsOtherPartitions
+        || hasEmptyValue
         || command == null
         || !command.isSingleInsertIntoPartitions()
         || !willStageFiles(write)) {
