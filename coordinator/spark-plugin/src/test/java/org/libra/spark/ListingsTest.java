@@ -197,6 +197,45 @@ class ListingsTest {
   }
 
   @Test
+  void aWildcardGetsNoListingThatWasMadeWithTheCredentialsOfATable() {
+    addFile("guarded/0");
+    warehouse.plain.sql(
+        "CREATE TABLE guarded (id INT) USING csv OPTIONS ('fs.webhdfs.token' 'x') LOCATION '%s'"
+            .formatted(pathOf("guarded")));
+    String wildcard = "(SELECT 1 AS id FROM text.`" + pathOf("guarde") + "?`)";
+    assertEquals(2, listingsOf("guarded", sumOf("guarded", wildcard)));
+  }
+
+  @ParameterizedTest
+  @CsvSource({"2, false", "2, true", "9, true"})
+  void aRevokedPermissionOnAPartitionDirectoryPreventsACacheHit(int size, boolean knowsWriters) {
+    String t = partitioned(size);
+    Runnable test =
+        () -> {
+          String key = cached(admin, sumOf(t)).report().key();
+          assertTrue(cached(admin, sumOf(t), key).report().isSkipped());
+          // The file that stands for the table cannot be in both directories.
+          for (String closed : List.of(t + "/p=0", t + "/p=1")) {
+            RemoteCalls.observer =
+                (call, target) -> {
+                  if (target.contains(closed)) {
+                    throw new IOException("permission denied");
+                  }
+                };
+            String error =
+                assertThrows(RuntimeException.class, () -> cached(admin, sumOf(t), key)).toString();
+            assertTrue(
+                error.contains(knowsWriters ? "FAILED_READ_FILE" : "permission denied"), error);
+          }
+        };
+    if (knowsWriters) {
+      KnownWriters.during(test);
+    } else {
+      test.run();
+    }
+  }
+
+  @Test
   void aRefreshNeverGivesAnIndexAnOlderListing() {
     SparkSession session = warehouse.plain;
     Validity old = new Validity("old", true);

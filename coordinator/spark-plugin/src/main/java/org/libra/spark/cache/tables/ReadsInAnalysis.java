@@ -87,10 +87,9 @@ public final class ReadsInAnalysis {
     Set<Map<String, String>> possibleOptions = new HashSet<>();
     boolean isReadByPath = false;
     for (Read read : reads) {
-      boolean matches = read.path() != null && isSpellingOf(read.path(), root);
-      isReadByPath |= matches;
+      isReadByPath |= read.path() != null && isSpellingOf(read.path(), root);
       // Any other read could reach the directory too, for example through a wildcard.
-      if (matches || !read.options().isEmpty()) {
+      if (read.path() != null || !read.options().isEmpty()) {
         possibleOptions.add(read.options());
       }
     }
