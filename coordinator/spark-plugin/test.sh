@@ -32,8 +32,20 @@ case "${1:-}" in
     ;;
   *) build_home="${SPARK_HOME:?set SPARK_HOME to the Spark that the plug-in is tested with, or name a version}" ;;
 esac
-selected=
+# An embedded metastore keeps its database in thread-local variables. So each class with one needs its own JVM.
+with_metastore="$(cd "$here/src/test/java/org/libra/spark" && grep -l 'new RemoteWarehouse(' -- *Test.java |
+  xargs grep -L @NeedsLake | sed 's/[.]java$//')"
+selected='' alone=''
+if [ $# -eq 0 ]; then
+  selected="--select-package org.libra.spark"
+  for name in $with_metastore; do selected="$selected --exclude-classname org.libra.spark.$name"; done
+  [ -n "$lake" ] || alone="$with_metastore"
+fi
 for name in "$@"; do
+  if echo "$with_metastore" | grep -qxF "$name"; then
+    alone="$alone $name"
+    continue
+  fi
   case "$name" in
     *Test\#*) selected="$selected --select-class org.libra.spark.${name%#*} --include-methodname=.+#${name#*#}" ;;
     *Test) selected="$selected --select-class org.libra.spark.$name" ;;
@@ -60,8 +72,13 @@ unset AWS_SECRET_ACCESS_KEY
 opened="$(printf -- '--add-opens=java.base/%s=ALL-UNNAMED ' java.lang java.lang.invoke java.net java.nio java.util sun.nio.ch)"
 # Spark outgrows the initial heap, and the small code cache that a JVM has without the optimizing compiler.
 memory="-Xms1g -XX:MetaspaceSize=256m -XX:ReservedCodeCacheSize=240m"
+run_junit() {
+  # shellcheck disable=SC2086  # several options
+  "${bin}java" -XX:TieredStopAtLevel=1 -XX:+UseSerialGC $memory $opened -Dlibra.examples="$here/../../proto/plugin" \
+    -cp "$here/src/test/resources:$class_path$lake" org.junit.platform.console.ConsoleLauncher \
+    execute "$@" $tags --fail-if-no-tests --details summary --disable-banner
+}
 # shellcheck disable=SC2086  # several options
-"${bin}java" -XX:TieredStopAtLevel=1 -XX:+UseSerialGC $memory $opened -Dlibra.examples="$here/../../proto/plugin" \
-  -cp "$here/src/test/resources:$class_path$lake" org.junit.platform.console.ConsoleLauncher \
-  execute ${selected:---select-package org.libra.spark} $tags --fail-if-no-tests --details summary --disable-banner
+[ -z "$selected" ] || run_junit $selected
+for name in $alone; do run_junit --select-class "org.libra.spark.$name"; done
 [ -n "${LIBRA_TEST_LAKE:-}" ] || echo "Not checked without tests/lake.sh: the commands of Delta Lake and Iceberg, in CommandTableTest"
