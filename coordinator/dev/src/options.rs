@@ -66,7 +66,7 @@ impl Options {
         self.table_format.is_some() || self.warehouse.is_some() || self.comet
     }
 
-    /// The newest Spark that runs the table format and Comet, as PyPI names it.
+    /// The newest PySpark version that supports the selected table format and Comet.
     pub(crate) fn spark_version(&self) -> &'static str {
         match (self.table_format, self.comet) {
             (None, false) => "4.3.0",

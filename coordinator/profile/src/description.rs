@@ -9,7 +9,7 @@ use libra_proto::secrets;
 const AGGREGATE_MODES: [&str; 4] = ["Partial", "PartialMerge", "Final", "Complete"];
 const MAX_CONDITION_CHARS: usize = 500;
 
-/// The name of the operator of Spark that does the same work.
+/// The name of the equivalent Spark operator.
 pub(super) fn spark_name(name: &str) -> &str {
     let name = name.trim_end_matches("(skew=true)");
     let Some(name) = name.strip_prefix("Comet") else {

@@ -93,7 +93,7 @@ const NEED_SORTED_ROWS: [&str; 5] = [
 const MAX_KEY_CHARS: usize = 60;
 
 impl Operator {
-    /// The name of the operator of Spark that does the same work.
+    /// The name of the equivalent Spark operator.
     pub(super) fn spark_name(&self) -> &str {
         description::spark_name(&self.name)
     }

@@ -91,7 +91,7 @@ public final class DirectoryLister {
             : FileInputFormat.getInputPathFilter(new JobConf(hadoop));
   }
 
-  /** Returns whether later statements may use the listings. A filter can depend on anything. */
+  /** Returns whether listings may be cached. A path filter may select other files next time. */
   boolean allowsCaching() {
     return filter == null
         && settings.filesourcePartitionFileCacheSize() > 0
@@ -243,7 +243,7 @@ public final class DirectoryLister {
     return entries;
   }
 
-  /** Parquet's summary files are listed for the inference of schemas. Scans skip them. */
+  /** Parquet's summary files are listed for schema inference. Scans skip them. */
   private static boolean isVisible(String name) {
     return name.startsWith("_metadata")
         || name.startsWith("_common_metadata")

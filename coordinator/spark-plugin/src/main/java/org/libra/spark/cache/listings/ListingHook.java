@@ -26,7 +26,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * roots for which it gets no answer.
  */
 public final class ListingHook extends FileStatusCache {
-  /** The files below some roots. */
+  /** The listings of root directories, and how long they are valid. */
   public record Answer(Map<Path, FileList> files, Validity validity) {}
 
   /** Gets the root that an index asks for. Returns null, or an answer that may have more roots. */

@@ -59,7 +59,7 @@ public final class ProfileCollector extends SparkListener {
   /** Comet lists up to 25 columns before the keys or the condition of an operator. */
   private static final int MAX_DESCRIPTION = 2_000;
 
-  /** The names of the metric with an operator's rows. Comet's joins have the second one. */
+  /** The metrics that count an operator's output rows. Comet's joins use the second one. */
   private static final Set<String> ROWS =
       Set.of("number of output rows", "Number of rows produced");
 
