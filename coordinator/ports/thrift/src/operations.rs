@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use libra_api::SubmitRequest;
+use libra_middleware::with_leader_wait;
 use libra_proto::registry::StatementState;
 use libra_proto::sql::quoted;
 use libra_proto::types::{ErrorClass, JobId};
 use libra_service::{ErrorCode, SHOW_METADATA, ServiceError, StatementSnapshot};
 use serde_json::json;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -77,7 +79,8 @@ pub(crate) async fn execute(call: &Call<'_>) -> Result<Fields, Failure> {
             .map(|it| it as f64),
         ..SubmitRequest::sql(command.unwrap_or_else(|| text.to_owned()))
     };
-    let statement = session.submit(call, request, &overlay).await?;
+    let number = session.call_number(call);
+    let statement = session.submit(call, number, request, &overlay).await?;
     if call
         .request
         .field(TExecuteStatementReq::RUN_ASYNC)
@@ -133,8 +136,12 @@ pub(crate) async fn list(call: &Call<'_>, kind: i32, what: &str) -> Result<Field
         description: Some(format!("Thrift: a client lists {what}")),
         ..SubmitRequest::sql(format!("{SHOW_METADATA}{listing}"))
     };
-    let job = session.submit(call, request, &[]).await?.job();
-    match until_succeeded(call.services, job).await {
+    // Without its number, a repeated call gets a new statement, and not the cancelled one.
+    let job = session.submit(call, 0, request, &[]).await?.job();
+    let answered = cancel_unless_answered(call, &session, job);
+    let outcome = until_succeeded(call.services, job).await;
+    let _ = answered.send(());
+    match outcome {
         Ok(_) => Ok(with_handle(&session, job, kind)),
         Err(Failure::Statement(record))
             if record
@@ -148,6 +155,21 @@ pub(crate) async fn list(call: &Call<'_>, kind: i32, what: &str) -> Result<Field
         }
         Err(failure) => Err(failure),
     }
+}
+
+/// Cancels a statement if the returned sender is dropped unused. A client that stops waiting has no handle to do so.
+fn cancel_unless_answered(call: &Call<'_>, session: &Session, job: JobId) -> oneshot::Sender<()> {
+    let (services, caller) = (call.services.clone(), session.caller.clone());
+    let (sender, answered) = oneshot::channel();
+    tokio::spawn(async move {
+        if answered.await.is_err() {
+            let caller = with_leader_wait(caller);
+            if let Err(error) = services.statements.cancel(&caller, job, None).await {
+                tracing::warn!(job_id = %job, %error, "cannot cancel the listing of a disconnected client");
+            }
+        }
+    });
+    sender
 }
 
 pub(crate) async fn status(call: &Call<'_>) -> Result<Fields, Failure> {

@@ -95,10 +95,11 @@ impl Session {
         if is_counted { call.sequence } else { 0 }
     }
 
-    /// Submits a statement. `overlay` has the settings that count only for it.
+    /// Submits a statement, once for each [call number](Self::call_number). `overlay` has the settings that count only for it.
     pub(crate) async fn submit(
         &self,
         call: &Call<'_>,
+        call_number: i32,
         mut request: SubmitRequest,
         overlay: &[(&str, &str)],
     ) -> Result<StatementSnapshot, ServiceError> {
@@ -117,7 +118,7 @@ impl Session {
             overlay,
             has_pool,
         )?;
-        let (idempotency_key, body_hash) = match self.call_number(call) {
+        let (idempotency_key, body_hash) = match call_number {
             0 => Default::default(),
             number => {
                 let hash = body_hash(&request.code.as_str().into());
@@ -283,7 +284,7 @@ async fn use_schema(
         let request = SubmitRequest::sql(format!("USE {}", name.join(".")));
         until_succeeded(
             call.services,
-            session.submit(call, request, &[]).await?.job(),
+            session.submit(call, 0, request, &[]).await?.job(),
         )
         .await?;
     }

@@ -90,18 +90,21 @@ def a_hit_needs_no_spark_and_outlasts_writes_of_other_tables():
 
 @attack(applies=not IS_LAKE)
 def attack_1_a_query_between_the_commit_and_the_new_partitions():
-    place = directory(new_name())
-    counter, writer = Counter("partitioned", place), Session("admin")
-    # A query of all partitions would see them change while it runs, and leave no cache entry.
-    queries = [f"SELECT count(*) FROM {counter.name} WHERE p = {p}" for p in range(1, 100, 20)]
-    alice.hit(queries[0])
-    writer.sql("SET spark.sql.addPartitionInBatch.size = 1")
-    write = writer.submit(f"INSERT INTO {counter.name} SELECT 1, id FROM range(1, 100, 1, 1)")
-    wait_until("the first new partition", lambda: len(admin.sql(f"SHOW PARTITIONS {counter.name}")) > 1)
-    assert 0 in [alice.value(sql) for sql in queries], "the write was too fast"
-    writer.rows_of(write)
-    for sql in queries:
-        alice.gets(sql, 1)
+    # Spark adds the partitions of a static OVERWRITE after the commit, so only the end of the statement invalidates the entries.
+    # The plug-in adds those of an append within the commit, while no query of the table is cached.
+    for verb in ("OVERWRITE", "INTO"):
+        place = directory(new_name())
+        counter, writer = Counter("partitioned", place), Session("admin")
+        # A query of all partitions would see them change while it runs, and leave no cache entry.
+        queries = [f"SELECT count(*) FROM {counter.name} WHERE p = {p}" for p in range(1, 100, 20)]
+        alice.hit(queries[0])
+        writer.sql("SET spark.sql.addPartitionInBatch.size = 1")
+        write = writer.submit(f"INSERT {verb} {counter.name} SELECT 1, id FROM range(1, 100, 1, 1)")
+        wait_until("the first new partition", lambda: len(admin.sql(f"SHOW PARTITIONS {counter.name}")) > 1)
+        assert 0 in [alice.value(sql) for sql in queries], "the write was too fast"
+        writer.rows_of(write)
+        for sql in queries:
+            alice.gets(sql, 1)
 
 
 @attack(applies=IS_LAKE)

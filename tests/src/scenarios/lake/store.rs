@@ -57,7 +57,7 @@ pub(super) async fn requests(site: &Site, report: &mut Report) -> Result<()> {
     }
     let doctor = site.admin("doctor").await?.out;
     ensure!(
-        doctor.contains("the files one by one") && !doctor.contains("does not hold"),
+        doctor.contains("Parquet, is not atomic") && !doctor.contains("does not hold"),
         "{doctor}"
     );
     Ok(())
@@ -219,12 +219,15 @@ pub(super) async fn committers(site: &Site, report: &mut Report) -> Result<()> {
         "{doctor}"
     );
 
-    let factory =
-        "org.apache.hadoop.mapreduce.lib.output.committer.manifest.ManifestCommitterFactory";
-    ben.run(&format!(
-        "SET mapreduce.outputcommitter.factory.class={factory}"
-    ))
-    .await?;
+    // The plug-in replaces the manifest committer's own factory. Through this one, it is an unknown committer.
+    let package = "org.apache.hadoop.mapreduce.lib.output";
+    for (key, class) in [
+        ("factory.class", "NamedCommitterFactory"),
+        ("named.classname", "committer.manifest.ManifestCommitter"),
+    ] {
+        let sql = format!("SET mapreduce.outputcommitter.{key}={package}.{class}");
+        ben.run(&sql).await?;
+    }
     let directory = tempfile::tempdir()?;
     ben.create(
         "manifest",

@@ -2,7 +2,7 @@
 
 import time
 
-from libra_kit.checks import equal, eventually, fails, run_cases, wait_until
+from libra_kit.checks import equal, eventually, fails, long_only, run_cases, wait_until
 from libra_kit.clients import DENIED, fetch_json
 from libra_kit.users import api, shell
 
@@ -105,6 +105,7 @@ def doctor():
     return " ".join(shell("libra admin doctor || true").split())
 
 
+@long_only
 def a_task_that_ignores_its_cancellation_keeps_its_slot_and_its_executor():
     def executors(field):
         return [it[field] for it in fetch_json("GET", f"{SPARK}/allexecutors") if it["id"] != "driver"]

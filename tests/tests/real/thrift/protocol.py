@@ -202,6 +202,20 @@ def the_query_of_a_client_that_has_left_is_cancelled():
     eventually(lambda: statement_of(cursor)["state"], "cancelled", "the state", seconds=120)
 
 
+def a_metadata_call_whose_client_stops_waiting_is_cancelled():
+    def states():
+        return [it["state"] for it in call("admin", "GET", "statements?pool=lists")["statements"]]
+
+    shell("libra admin pools set lists")
+    connection = http("bob", configuration={"libra.pool": "lists"})._connection
+    shell("libra admin pools pause lists")
+    connection._transport.setTimeout(1_000)
+    fails(lambda: connection.client.GetTables(ttypes.TGetTablesReq(connection.sessionHandle)), "timed out")
+    eventually(lambda: states().count("queued"), 1, "the waiting call")
+    connection._transport.close()
+    eventually(lambda: states().count("cancelled"), 1, "the cancelled call")
+
+
 def a_repeated_call_has_one_effect():
     cursor, table = http("alice"), f"t{uuid.uuid4().hex}"
     client = cursor._connection.client
@@ -244,6 +258,7 @@ with ThreadPoolExecutor(3) as threads:
         a_queued_statement_is_polled_to_its_end,
         get_tables_accepts_thrift_server_name_patterns,
         statements_stop,
+        a_metadata_call_whose_client_stops_waiting_is_cancelled,
         a_repeated_call_has_one_effect,
         a_result_over_the_row_limit_is_never_silently_truncated,
     ]

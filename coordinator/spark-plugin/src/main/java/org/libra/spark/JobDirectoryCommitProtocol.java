@@ -393,6 +393,7 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
       throws IOException {
     Configuration conf = job.getConfiguration();
     try {
+      staged.checkTargets();
       deleteReplaced(root, conf, files);
       if (replacesPartitions) {
         staged.replacePartitions(files);

@@ -303,6 +303,7 @@ class CommitsTest {
         List<Calls> calls = onBoth("INSERT " + verb + " @_days VALUES (1, 1)");
         assertEquals(size, loaded.getCount() - before, "only plain Spark loads all");
         assertEquals(1, calls.get(1).count("catalog.get_partitions_by_names"), calls.toString());
+        System.err.println("CALLS " + verb + calls);
       }
     }
     assertTrue(
@@ -334,13 +335,16 @@ class CommitsTest {
       Path table = tableWith(numbered("p=%d/old", size).split(" "));
       StagedJob job =
           new StagedJob(scheme + "://store" + table, "job", mode, numbered("p=%d", size));
+      boolean isFirstAlone = scheme.equals("oss") && mode.equals("dynamic");
       Map<String, CountDownLatch> barriers = new ConcurrentHashMap<>();
       RemoteCalls.observer =
           (call, target) -> {
-            if (target.matches(".*/(p=|replaced-job/).*")) {
+            if (target.matches(".*/(p=|replaced-job/).*")
+                && !(isFirstAlone && target.contains("p=0"))) {
               meet(
                   barriers.computeIfAbsent(
-                      call + target.replaceAll("\\d", ""), it -> new CountDownLatch(size)));
+                      call + target.replaceAll("\\d", ""),
+                      it -> new CountDownLatch(isFirstAlone ? size - 1 : size)));
             }
           };
       counts.add(Calls.of(() -> assertEquals("yes", job.commit())).count("file."));
@@ -372,6 +376,36 @@ class CommitsTest {
       assertEquals(List.of(Path.of(partition, "0-job").toString()), dataFiles(table));
     }
     assertEquals(5 * calls, counts.get(1) - counts.get(0));
+  }
+
+  @Test
+  void anObjectStoreThatRefusesAllCopiesLosesOnlyOnePartition() throws Exception {
+    Path table = tableWith(numbered("p=%d/old", 8).split(" "));
+    StagedJob job = new StagedJob("oss://store" + table, "job", "dynamic", numbered("p=%d", 8));
+    RemoteCalls.observer =
+        (call, target) -> {
+          if (call.equals("file.rename") && target.contains("p=")) {
+            throw new IOException("quota exceeded");
+          }
+        };
+    assertEquals("unknown", job.commit());
+    assertEquals(7, dataFiles(table).size());
+  }
+
+  @Test
+  void anOverwriteOfTwoPartitionsWithOneLocationFailsBeforeItDeletes() throws Exception {
+    Path shared = tableWith("old");
+    run(admin, "CREATE TABLE twins (id LONG, p LONG) USING csv PARTITIONED BY (p)");
+    for (int p : List.of(0, 1)) {
+      run(
+          admin,
+          "ALTER TABLE twins ADD PARTITION (p = %d) LOCATION 'webhdfs://store%s'"
+              .formatted(p, shared));
+    }
+    run(admin, MODE + "dynamic");
+    String answer = admin.sql("INSERT OVERWRITE twins SELECT id, id FROM range(0, 2, 1, 1)");
+    assertTrue(answer.contains("rename two files"), answer);
+    assertEquals(List.of("old"), dataFiles(shared));
   }
 
   /** Names each call so that the order of parallel calls does not matter. */

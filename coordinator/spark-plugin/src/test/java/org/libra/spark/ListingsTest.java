@@ -135,6 +135,21 @@ class ListingsTest {
   }
 
   @Test
+  void aWriteOfAnotherRequestCausesNoSecondListing() {
+    String t = flat(2);
+    String insert = "INSERT INTO " + flat(1) + " VALUES (1)";
+    AtomicInteger listings = new AtomicInteger();
+    RemoteCalls.observer =
+        (call, target) -> {
+          if (call.equals("file.list") && target.endsWith(t) && listings.incrementAndGet() == 1) {
+            run(admin, insert);
+          }
+        };
+    assertEquals("2", run(warehouse.server.client("bob"), sumOf(t)).value());
+    assertEquals(1, listings.get());
+  }
+
+  @Test
   void aScriptSeesItsOwnWrites() {
     String t = flat(1);
     String parts = partitioned(1);

@@ -47,6 +47,11 @@ public final class TableFormats {
     return object.getClass().getName().startsWith(ICEBERG);
   }
 
+  /** Lets Delta's catalog load the table of a record, without a call to the metastore. */
+  public static Table loadDeltaTable(CatalogPlugin catalog, Identifier name, CatalogTable record) {
+    return (Table) Reflection.call(catalog, "loadCatalogTable", name, record);
+  }
+
   /**
    * The catalog entry and the directory of a Delta table.
    *

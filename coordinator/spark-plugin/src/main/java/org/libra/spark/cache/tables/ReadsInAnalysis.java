@@ -109,7 +109,7 @@ public final class ReadsInAnalysis {
     Validity validity =
         RefreshFileLists.validity(
             mayHaveVersion ? TableVersions.ofDirectory(root) : null,
-            RefreshFileLists.requestOr(withoutRequest));
+            TableVersions.ofRequestOr(withoutRequest));
     Map<String, String> options = possibleOptions.iterator().next();
     SparkSession session = SparkSession.active();
     var lister =

@@ -159,12 +159,14 @@ public final class RefreshFileLists implements PlanRule {
     Validity exact = ListingHook.validityOf(list);
     LISTED_FOR.putIfAbsent(
         list,
-        exact != null ? exact : validity(isOlder ? version : null, requestOr(Validity.unique())));
+        exact != null
+            ? exact
+            : validity(isOlder ? version : null, TableVersions.ofRequestOr(Validity.unique())));
   }
 
   /** Refreshes the stale lists. Returns replacements for the nodes that need a new FileIndex. */
   private Map<LogicalPlan, LogicalPlan> refreshAll(List<LogicalPlan> reads) {
-    Validity request = requestOr(Validity.unique());
+    Validity request = TableVersions.ofRequestOr(Validity.unique());
     Map<LogicalPlan, LogicalPlan> replacements = new IdentityHashMap<>();
     for (List<LogicalPlan> references :
         reads.stream().collect(Collectors.groupingBy(RefreshFileLists::sourceOf)).values()) {
@@ -343,16 +345,6 @@ public final class RefreshFileLists implements PlanRule {
     var resolver = session.sessionState().conf().resolver();
     return Arrays.stream(schema.fields())
         .filter(it -> (Boolean) resolver.apply(it.name(), column.name()));
-  }
-
-  /**
-   * Returns a substitute version for unversioned tables, or {@code other} if there is no request
-   * id. The value changes with each request. It also changes after each write, so that a SQL script
-   * sees its own writes.
-   */
-  static Validity requestOr(Validity other) {
-    String id = DriverContext.clientOperationId();
-    return id.isEmpty() ? other : new Validity(id + " " + TableVersions.changes(), false);
   }
 
   static Validity validity(Version version, Validity request) {

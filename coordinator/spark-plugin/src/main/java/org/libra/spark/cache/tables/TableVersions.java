@@ -4,9 +4,9 @@ import com.google.common.cache.Cache;
 import com.google.common.cache.CacheBuilder;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.Callable;
-import java.util.concurrent.atomic.AtomicLong;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.TableIdentifier;
@@ -20,6 +20,8 @@ import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.libra.spark.cache.listings.Validity;
+import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.write.files.Directories;
@@ -62,13 +64,19 @@ public final class TableVersions {
   private static final Cache<Path, Fact> HAS_ALL_PARTITIONS =
       CacheBuilder.newBuilder().maximumSize(MAX_TABLES).build();
 
-  private static final AtomicLong CHANGES = new AtomicLong();
+  /** By operation id. An entry that is removed or evicted comes back with a new value. */
+  private static final Map<String, Validity> UNTIL_OWN_WRITE = BoundedMaps.withMaxSize(10_000);
 
   private TableVersions() {}
 
-  /** Returns the number of writes that this server has finished, on any table. */
-  static long changes() {
-    return CHANGES.get();
+  /**
+   * Returns a substitute version for unversioned tables, or {@code other} if there is no request
+   * id. The value changes with each request. It also changes after each write of that request, so
+   * that a SQL script sees its own writes.
+   */
+  static Validity ofRequestOr(Validity other) {
+    String id = DriverContext.clientOperationId();
+    return id.isEmpty() ? other : UNTIL_OWN_WRITE.computeIfAbsent(id, it -> Validity.unique());
   }
 
   /**
@@ -208,10 +216,14 @@ public final class TableVersions {
 
   /** The first half of {@link #runAndBumpVersions}. Returns the action to run after the change. */
   public static Runnable beginChange(Set<Path> directories, Configuration conf) {
+    String id = DriverContext.clientOperationId();
+    // A write without an id may belong to any request.
+    Runnable forgetListings =
+        id.isEmpty() ? UNTIL_OWN_WRITE::clear : () -> UNTIL_OWN_WRITE.remove(id);
     LockRegistryClient registry =
         directories.isEmpty() ? null : Errors.orThrow(() -> LockRegistries.OF_PROCESS.forWrite());
     if (registry == null) {
-      return CHANGES::incrementAndGet;
+      return forgetListings;
     }
     List<String> names = new ArrayList<>();
     for (Path directory : directories) {
@@ -228,7 +240,7 @@ public final class TableVersions {
     Runnable end =
         () -> {
           announced.release();
-          CHANGES.incrementAndGet();
+          forgetListings.run();
         };
     try {
       LockWaits.awaitCancellably(announced::awaitAcquired);

@@ -6,6 +6,7 @@ import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
@@ -33,7 +34,9 @@ import org.libra.spark.authorization.owners.StatementLookups;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.NameRules;
+import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.common.Errors;
+import org.libra.spark.compat.TableFormats;
 import org.libra.spark.protocol.Listing;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -97,6 +100,9 @@ final class CatalogSearch {
   private final SparkSession session;
   private final SessionCatalog sessionCatalog;
   private final Listing listing;
+
+  /** The metastore's records of the listed tables of Delta Lake. */
+  private final Map<Relation, CatalogTable> deltaRecords = new HashMap<>();
 
   /** The schemas of Spark's own catalog; null until they are needed. */
   private List<String> ownSchemas;
@@ -290,11 +296,10 @@ final class CatalogSearch {
         ofIceberg.add(i);
       } else if (adapter != CatalogAdapter.JDBC) {
         // A JDBC table has no comment. Other catalogs may run a query, which needs this thread.
-        found.set(i, load(it.schema(), it.name()));
+        found.set(i, load(it));
       }
     }
-    StatementLookups.inParallel(
-        ofIceberg, i -> found.set(i, load(found.get(i).schema(), found.get(i).name())));
+    StatementLookups.inParallel(ofIceberg, i -> found.set(i, load(found.get(i))));
     return found;
   }
 
@@ -310,8 +315,14 @@ final class CatalogSearch {
     }
     // The metastore lacks the entries that a replacement of Spark's catalog keeps elsewhere.
     Map<String, Relation> entries = new HashMap<>();
-    ListedOwners.records(schema.name(), names.stream().map(Relation::name).toList(), session)
-        .forEach(it -> entries.put(it.identifier().table(), relation(schema, it)));
+    for (CatalogTable record :
+        ListedOwners.records(schema.name(), names.stream().map(Relation::name).toList(), session)) {
+      Relation relation = relation(schema, record);
+      entries.put(relation.name(), relation);
+      if (record.provider().exists("delta"::equalsIgnoreCase)) {
+        deltaRecords.put(relation, record);
+      }
+    }
     return names.stream().map(it -> entries.getOrDefault(it.name(), it)).toList();
   }
 
@@ -347,7 +358,7 @@ final class CatalogSearch {
     String name = relation.schema().inSql() + "." + QuotingUtils.quoteIdentifier(relation.name());
     return relation.isView()
         ? details(name, () -> session.table(name).schema()).orElseGet(StructType::new)
-        : load(relation.schema(), relation.name()).columns();
+        : load(relation).columns();
   }
 
   /** One table that is broken, or has just been dropped, must not hide all others. */
@@ -361,18 +372,29 @@ final class CatalogSearch {
     }
   }
 
-  private Relation load(Schema schema, String name) {
-    TableCatalog catalog = (TableCatalog) Catalogs.get(schema.catalog(), session);
-    Optional<Table> table =
-        details(name, () -> catalog.loadTable(Identifier.of(schema.namespace(), name)));
-    return new Relation(
-        schema,
-        name,
-        false,
-        table.map(it -> it.properties().get(TableCatalog.PROP_COMMENT)).orElse(""),
-        table
-            .map(it -> CatalogV2Util.v2ColumnsToStructType(it.columns()))
-            .orElseGet(StructType::new));
+  /** Adds comment and columns. Delta reads its log only when it is asked for them. */
+  private Relation load(Relation listed) {
+    Callable<Relation> withDetails =
+        () -> {
+          Table table = tableOf(listed);
+          return new Relation(
+              listed.schema(),
+              listed.name(),
+              false,
+              Objects.toString(table.properties().get(TableCatalog.PROP_COMMENT), ""),
+              CatalogV2Util.v2ColumnsToStructType(table.columns()));
+        };
+    return details(listed.name(), withDetails).orElse(listed);
+  }
+
+  private Table tableOf(Relation listed) throws AnalysisException {
+    TableCatalog catalog = (TableCatalog) Catalogs.get(listed.schema().catalog(), session);
+    Identifier name = Identifier.of(listed.schema().namespace(), listed.name());
+    CatalogTable record = deltaRecords.get(listed);
+    return record != null && CatalogAdapter.of(catalog) == CatalogAdapter.DELTA
+        ? TableFormats.loadDeltaTable(
+            catalog, name, TableEntries.withFullName(record, sessionCatalog))
+        : catalog.loadTable(name);
   }
 
   private static Relation relation(Schema schema, CatalogTable table) {

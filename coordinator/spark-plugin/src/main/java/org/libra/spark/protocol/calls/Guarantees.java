@@ -325,7 +325,7 @@ final class Guarantees {
     }
     add(
         "limited",
-        "a commit to a file-based table, such as Parquet, moves the files one by one. A concurrent"
+        "a commit to a file-based table, such as Parquet, is not atomic. A concurrent"
             + " query can miss rows. On an object store, such a commit can take minutes",
         "use Delta Lake or Iceberg for tables that are read while they are written"
             + " (deploy/docs/lake.md)",

@@ -122,22 +122,35 @@ public final class StagedFiles {
    */
   public void replacePartitions(UndoableFiles files) throws IOException {
     createParents(regular.stream().map(Move::target).toList(), files);
+    // An object store cannot undo a delete. If it refuses all copies, only the first partition
+    // loses its rows, as in plain Spark.
+    int alone = Directories.hasAtomicRename(fs) ? 0 : Math.min(1, regular.size());
+    replace(regular.subList(0, alone), files);
+    replace(regular.subList(alone, regular.size()), files);
+    addCustomFiles(files);
+  }
+
+  private void replace(List<Move> partitions, UndoableFiles files) throws IOException {
     // One step for each partition, so that a crash leaves only a few partitions without rows.
     ParallelCalls.forEach(
-        regular,
+        partitions,
         move -> {
           files.delete(fs, move.target());
           files.publish(move.source(), move.target());
         });
-    addCustomFiles(files);
   }
 
-  private void addCustomFiles(UndoableFiles files) throws IOException {
-    // A task gives its files the same name in each partition, and two partitions can share a
-    // location.
+  /**
+   * Throws if two files have one target. A task gives its files the same name in each partition,
+   * and two partitions can share a location.
+   */
+  public void checkTargets() throws IOException {
     for (List<Move> moves : byTarget(custom)) {
       UndoableFiles.require(moves.size() == 1, "rename two files to " + moves.get(0).target());
     }
+  }
+
+  private void addCustomFiles(UndoableFiles files) throws IOException {
     createParents(custom.stream().map(Move::target).toList(), files);
     merge(custom, files);
   }

@@ -77,7 +77,7 @@ public final class RefuseIncompleteCommits implements PlanRule {
 
   private static boolean isAffected(LogicalPlan read, AbandonedCommit commit) throws IOException {
     CatalogTable table = RefreshFileLists.tableOf(read);
-    // A statement adds its partitions to the catalog after it has released the directory.
+    // A statement can add its partitions to the catalog after it has released the directory.
     if (table != null
         && commit.names().contains(("spark_catalog." + nameOf(table)).toLowerCase(Locale.ROOT))) {
       return true;
