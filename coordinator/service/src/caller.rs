@@ -15,6 +15,7 @@ use std::time::Duration;
 use libra_proto::registry::{
     BatchRecord, CredentialUse, ExternalGroups, Mode, SessionRecord, StatementRecord,
 };
+use libra_proto::secrets::REDACTED;
 use libra_proto::types::UserName;
 use libra_raft::registry::is_shared_default;
 use tokio::time::Instant;
@@ -261,12 +262,27 @@ impl Caller {
     /// When the caller may not see the statement. It is the same error as for a statement that does not exist.
     pub(crate) fn shown(
         &self,
-        found: StatementSnapshot,
+        mut found: StatementSnapshot,
     ) -> Result<StatementSnapshot, ServiceError> {
         if self.sees(&found.record.user) && self.reaches(&found.record) {
+            self.hide_causes([&mut found]);
             Ok(found)
         } else {
             Err(ServiceError::unknown_statement(found.job(), None).hidden())
+        }
+    }
+
+    /// Leaves only the classes of causes, unless the caller may read the result. A cause can quote a whole record.
+    pub fn hide_causes<'a>(&self, statements: impl IntoIterator<Item = &'a mut StatementSnapshot>) {
+        for StatementSnapshot { record, .. } in statements {
+            if record.error.iter().any(|it| !it.causes.is_empty())
+                && !self.owns(&record.user)
+                && let Some(error) = &mut Arc::make_mut(record).error
+            {
+                for cause in &mut error.causes {
+                    REDACTED.clone_into(&mut cause.message);
+                }
+            }
         }
     }
 

@@ -1,7 +1,7 @@
 //! The pages of the console, as a browser gets them without JavaScript.
 
 use http::Method;
-use libra_proto::registry::{Finish, StatementState, Written};
+use libra_proto::registry::{ErrorCause, Finish, StatementState, Written};
 use libra_proto::types::ErrorClass;
 
 use tokio::time::Duration;
@@ -510,4 +510,31 @@ async fn the_overview_stays_consistent_while_statements_are_submitted() {
         () = work => {}
         () = look => {}
     }
+}
+
+#[tokio::test]
+async fn a_viewer_gets_only_the_classes_of_causes() {
+    let node = TestNode::with_users().await;
+    let ann = &node.user("ann").await;
+    let viewer = &node.user_with_role("eve", "viewer").await;
+    ann.submit("SELECT 1").await;
+    let mut outcome = Finish::default();
+    let error = outcome.error.insert(ErrorClass::ResultLost.error("failed"));
+    error.causes.push(ErrorCause {
+        r#type: "BadRecordException".to_owned(),
+        message: "a hidden row".to_owned(),
+    });
+    node.end(1, StatementState::Failed, outcome).await;
+    for (user, sees_message) in [(viewer, false), (ann, true), (&node.client, true)] {
+        for answer in [
+            page(user, "/statements/job-1").await,
+            user.get("/api/v1/statements").await,
+            user.get("/api/v1/statements/job-1").await,
+            user.get("/api/v1/statements/job-1/events").await,
+        ] {
+            answer.assert_contains("BadRecordException");
+            assert_eq!(answer.text().contains("a hidden row"), sees_message);
+        }
+    }
+    node.stop().await;
 }

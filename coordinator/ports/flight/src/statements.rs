@@ -226,7 +226,9 @@ impl Call {
         if statement.is_readable() {
             return Ok(statement);
         }
-        self.services.statements.until_readable(job, until).await
+        let mut statement = self.services.statements.until_readable(job, until).await?;
+        caller.hide_causes([&mut statement]);
+        Ok(statement)
     }
 
     /// Waits until the caller can read the result of a statement. If the caller disconnects first, the statement is

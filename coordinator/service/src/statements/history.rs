@@ -48,7 +48,9 @@ impl StatementService {
         });
         let search = search_of(caller, filter, after, Some(boundary), limit, now_ms);
         let older = self.core.registry.history.search(search).await?;
-        Ok(recent.merge(self.past_page(older), limit))
+        let mut page = recent.merge(self.past_page(older), limit);
+        caller.hide_causes(&mut page.statements);
+        Ok(page)
     }
 
     /// Returns the statements that match the filter and ran longest: at most `limit`, the longest first. Stops at a time
@@ -80,6 +82,7 @@ impl StatementService {
         found.extend(recent.into_iter().filter(|it| Some(it.job()) >= page.next));
         found.sort_by_key(|it| std::cmp::Reverse((run_time_ms(&it.record, now_ms), it.job())));
         found.truncate(limit);
+        caller.hide_causes(found);
         Ok(page)
     }
 

@@ -3,6 +3,7 @@
 pub(crate) mod agents;
 pub(crate) mod dbt;
 pub(crate) mod history;
+pub(crate) mod log;
 pub(crate) mod operations;
 pub(crate) mod profile;
 pub(crate) mod read_limits;
@@ -71,7 +72,7 @@ impl StatementService {
         let found = self.until_ended(job, session, until).await?;
         if found.has_ended() {
             // The state is final, so there is no need to ask the leader.
-            return Ok(found);
+            return caller.shown(found);
         }
         self.statement(&self.core.with_new_deadline(caller), job, session)
             .await

@@ -259,11 +259,12 @@ impl EventStream {
             return Some(());
         }
         let caller = services.core.caller(Instant::now()).with_stale_reads(true);
-        let snapshot = services
+        let mut snapshot = services
             .statements
             .statement(&caller, self.job, None)
             .await
             .ok()?;
+        self.reader.hide_causes([&mut snapshot]);
         let events = self.events_until(&snapshot);
         let view = present::statement(&self.reader, &snapshot).ok()?;
         for (name, position) in events {
