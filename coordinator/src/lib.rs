@@ -19,6 +19,7 @@
 pub mod adapters;
 mod bootstrap;
 pub mod cli;
+mod data_directory;
 mod diagnostics;
 mod event_log;
 #[cfg(feature = "fuzzing")]

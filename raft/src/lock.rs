@@ -32,16 +32,8 @@ impl DirLock {
             .truncate(false)
             .open(&path)
             .map_err(|e| io("open", e))?;
-        match file.try_lock() {
-            Ok(()) => {}
-            Err(TryLockError::WouldBlock) => {
-                return Err(StartError::InUse {
-                    path: data_dir.to_owned(),
-                    holder: holder(&mut file),
-                });
-            }
-            Err(TryLockError::Error(source)) => return Err(io("lock", source)),
-        }
+        file.try_lock()
+            .map_err(|error| not_locked(data_dir, &mut file, error))?;
         let pid = format!("{}\n", std::process::id());
         file.set_len(0)
             .and_then(|()| file.rewind())
@@ -50,6 +42,27 @@ impl DirLock {
         Ok(Self {
             _file: Arc::new(file),
         })
+    }
+
+    /// Keeps nodes out of a data directory, without writing to it.
+    pub(crate) fn for_reading(data_dir: &Path) -> Result<Self, StartError> {
+        let path = data_dir.join(FILE);
+        let mut file = File::open(&path).map_err(|e| StartError::io("open", &path, e))?;
+        file.try_lock_shared()
+            .map_err(|error| not_locked(data_dir, &mut file, error))?;
+        Ok(Self {
+            _file: Arc::new(file),
+        })
+    }
+}
+
+fn not_locked(data_dir: &Path, file: &mut File, error: TryLockError) -> StartError {
+    match error {
+        TryLockError::WouldBlock => StartError::InUse {
+            path: data_dir.to_owned(),
+            holder: holder(file),
+        },
+        TryLockError::Error(source) => StartError::io("lock", &data_dir.join(FILE), source),
     }
 }
 

@@ -224,6 +224,7 @@ stage_simulation() {
 stage_stub() {
   select_tests "$STUB" --test stub
   if is_due ' lineage::'; then need_lineage_schemas; fi
+  if is_due ' haproxy::'; then need_program usr/sbin/haproxy haproxy; fi
   if is_due ' nginx::'; then need_nginx; fi
   if is_due ' security::'; then
     need_ldap

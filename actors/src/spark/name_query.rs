@@ -12,7 +12,11 @@ pub const SHOW_METADATA: &str = "SHOW JDBC METADATA ";
 pub enum NameQuery {
     /// The tables and views of the current schema, and temporary views.
     Tables,
-    /// The columns of a table. The table's name has no catalog and no schema.
+    /// The schemas of the current catalog.
+    Schemas,
+    /// The tables and views of a schema, whose name is written as in SQL. Spark adds the temporary views, without a detail.
+    TablesOf(String),
+    /// The columns of a table, whose name is written as in SQL.
     Columns(String),
     /// The contents of the object at this path, which starts with the catalog. A catalog contains schemas, a schema
     /// contains tables and views, and a table contains columns. An empty path lists the catalogs. The schema is one
@@ -21,14 +25,14 @@ pub enum NameQuery {
 }
 
 impl NameQuery {
-    /// The statement for the plug-in. `None` for columns.
+    /// The statement for the plug-in. `None` if Spark's own statement is used.
     pub fn to_listing(&self) -> Option<String> {
         let listing = match self {
             Self::Tables => json!({"what": "current-names"}),
             Self::In(path) if path.len() <= 2 => {
                 json!({"what": "names", "catalog": path.first(), "schema": path.get(1)})
             }
-            Self::In(_) | Self::Columns(_) => return None,
+            Self::In(_) | Self::Schemas | Self::TablesOf(_) | Self::Columns(_) => return None,
         };
         Some(format!("{SHOW_METADATA}{listing}"))
     }
@@ -47,7 +51,9 @@ impl NameQuery {
     pub fn to_sql(&self) -> (String, [usize; 2]) {
         match self {
             Self::Tables => ("SHOW TABLES".to_owned(), [1, 0]),
-            Self::Columns(table) => (format!("DESCRIBE TABLE {}", quoted(table)), [0, 1]),
+            Self::Schemas => ("SHOW SCHEMAS".to_owned(), [0, 1]),
+            Self::TablesOf(schema) => (format!("SHOW TABLES IN {}", quoted_name(schema)), [1, 0]),
+            Self::Columns(table) => (format!("DESCRIBE TABLE {}", quoted_name(table)), [0, 1]),
             Self::In(path) => match path.len() {
                 0 => ("SHOW CATALOGS".to_owned(), [0, 1]),
                 1 => (format!("SHOW SCHEMAS IN {}", dotted(path)), [0, 1]),

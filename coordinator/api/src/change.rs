@@ -143,7 +143,9 @@ impl<'de, M: FieldTable> Visitor<'de> for BodyVisitor<M> {
             })?;
             let is_required = self.is_put && field.if_missing == IfMissing::Refuse;
             let value = match field.kind {
-                Kind::Whole { .. } | Kind::Limit { .. } => next::<Whole, _>(&mut body, is_required),
+                Kind::Whole { .. } | Kind::Limit { .. } | Kind::ByteLimit { .. } => {
+                    next::<Whole, _>(&mut body, is_required)
+                }
                 Kind::Delay | Kind::Duration | Kind::DurationOrZero => {
                     next::<f64, _>(&mut body, is_required)
                 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use chrono::Utc;
 use clap::{Args, Subcommand, ValueEnum};
 use libra_api::{ALLOWED_TIMES, Timestamp, parse_time};
+use libra_proto::types::JobId;
 use serde_json::Value;
 
 use super::admin::AdminArguments;
@@ -30,7 +31,9 @@ pub enum ClientCommand {
     Batches(Box<BatchesArguments>),
     /// Shows pools, sessions and running statements live; press q to quit.
     Top(TopArguments),
-    /// Shows what statements have consumed in Spark, by user, pool or tag.
+    /// Shows why a statement is slow, and how to make it faster.
+    Profile(ProfileArguments),
+    /// Shows what statements have consumed in Spark, by user, group, pool or tag.
     Usage(UsageArguments),
     /// Checks the health of a coordinator: exit code 0 if it is healthy, 1 if not.
     Health(HealthArguments),
@@ -142,6 +145,20 @@ pub struct TopArguments {
 }
 
 #[derive(Debug, Args)]
+pub struct ProfileArguments {
+    /// The id of the statement, such as job-17.
+    pub(super) job: JobId,
+    /// The output format. JSON and YAML also have the plan and the stages.
+    #[arg(long, short, value_enum, default_value = "table")]
+    pub(super) output: OutputFormat,
+    /// The REST address of any coordinator.
+    #[arg(long, env = "LIBRA_URL", default_value = "http://127.0.0.1:8080")]
+    pub(super) url: RestUrl,
+    #[command(flatten)]
+    pub(super) token: TokenArguments,
+}
+
+#[derive(Debug, Args)]
 pub struct UsageArguments {
     /// Groups the usage by this attribute.
     #[arg(long, value_enum, default_value = "user")]
@@ -165,6 +182,8 @@ pub struct UsageArguments {
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum UsageBy {
     User,
+    /// A user counts for each group that they are in now.
+    Group,
     Pool,
     /// A statement counts for each of its tags.
     Tag,

@@ -1,5 +1,5 @@
-//! The commands of `libra` that call a coordinator: `sql`, `submit`, `batches`, `top`, `usage` and `health` over REST,
-//! `admin` over gRPC.
+//! The commands of `libra` that call a coordinator: `sql`, `submit`, `batches`, `top`, `profile`, `usage` and `health`
+//! over REST, `admin` over gRPC.
 //!
 //! **Invariant:** the server uses none of these commands. They are a crate of their own, compiled for a small binary.
 
@@ -10,6 +10,7 @@ mod calls;
 mod credential;
 mod health;
 mod output;
+mod profile;
 mod report;
 mod rest;
 pub mod shutdown;
@@ -23,6 +24,7 @@ mod usage;
 
 use std::io::{self, Write as _};
 
+pub use admin::BackUpDirectory;
 pub use arguments::{ClientCommand, escape_sql_comments};
 pub use report::Failure;
 
@@ -35,14 +37,15 @@ pub const EXIT_USAGE: u8 = 2;
 ///
 /// # Errors
 /// When the command fails. The error contains a message and an exit code.
-pub async fn run(command: ClientCommand) -> Result<(), Failure> {
+pub async fn run(command: ClientCommand, back_up: BackUpDirectory) -> Result<(), Failure> {
     match command {
         ClientCommand::Sql(arguments) => Box::pin(sql::sql(*arguments)).await,
         ClientCommand::Submit(arguments) => Box::pin(batches::submit(*arguments)).await,
         ClientCommand::Batches(arguments) => Box::pin(batches::batches(*arguments)).await,
         ClientCommand::Top(arguments) => Box::pin(top::top(arguments)).await,
+        ClientCommand::Profile(arguments) => Box::pin(profile::profile(arguments)).await,
         ClientCommand::Usage(arguments) => Box::pin(usage::usage(arguments)).await,
-        ClientCommand::Admin(arguments) => Box::pin(admin::admin(*arguments)).await,
+        ClientCommand::Admin(arguments) => Box::pin(admin::admin(*arguments, back_up)).await,
         ClientCommand::Health(arguments) => Box::pin(health::health(arguments)).await,
         ClientCommand::Login(arguments) => Box::pin(token::login(arguments)).await,
     }

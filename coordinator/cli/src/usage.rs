@@ -1,4 +1,4 @@
-//! `libra usage`: shows what statements have consumed in Spark, by user, pool or tag.
+//! `libra usage`: shows what statements have consumed in Spark, by user, group, pool or tag.
 
 use std::time::Duration;
 
@@ -27,6 +27,7 @@ pub(super) async fn usage(arguments: UsageArguments) -> Result<(), Failure> {
     let base = arguments.url.base(&credential.certificates);
     let by = match arguments.by {
         UsageBy::User => "user",
+        UsageBy::Group => "group",
         UsageBy::Pool => "pool",
         UsageBy::Tag => "tag",
     };
@@ -53,6 +54,7 @@ fn row(by: UsageBy, sum: &UsageSum) -> Fields {
     let usage = &sum.usage;
     let title = match by {
         UsageBy::User => "USER",
+        UsageBy::Group => "GROUP",
         UsageBy::Pool => "POOL",
         UsageBy::Tag => "TAG",
     };

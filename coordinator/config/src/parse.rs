@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use libra_proto::registry::SchedulingMode;
+use libra_proto::types::parse_bytes;
 
 /// Describes the allowed values. Every parser returns this as its error.
 pub(super) type Allowed = String;
@@ -64,22 +65,7 @@ fn decimal(text: &str) -> Option<&str> {
 
 /// Parses a number of bytes from `min` to `max`: plain, or with one of the units B, KiB, MiB, GiB, TiB.
 pub(super) fn bytes(text: &str, min: u64, max: u64) -> Result<u64, Allowed> {
-    let end = text
-        .find(|c: char| !c.is_ascii_digit())
-        .unwrap_or(text.len());
-    let (digits, unit) = text.split_at(end);
-    let shift = match unit.trim_start().to_ascii_lowercase().as_str() {
-        "" | "b" => Some(0),
-        "kib" => Some(10),
-        "mib" => Some(20),
-        "gib" => Some(30),
-        "tib" => Some(40),
-        _ => None,
-    };
-    decimal(digits)
-        .and_then(|digits| digits.parse::<u64>().ok())
-        .zip(shift)
-        .and_then(|(n, shift)| n.checked_mul(1 << shift))
+    parse_bytes(text)
         .filter(|n| (min..=max).contains(n))
         .ok_or_else(|| {
             format!(
@@ -293,6 +279,7 @@ mod tests {
             ("256KiB", 256 << 10),
             ("4 MiB", 4 << 20),
             ("1gib", 1 << 30),
+            ("1.5 GiB", 3 << 29),
             ("2TiB", 2 << 40),
         ] {
             assert_eq!(read(text), Ok(n), "{text}");
@@ -301,7 +288,9 @@ mod tests {
             "",
             "0",
             "-1",
-            "1.5GiB",
+            "1.5",
+            "1.GiB",
+            "1.2.3GiB",
             "1GB",
             "1KB",
             "GiB",

@@ -65,6 +65,7 @@ pub use batches::command::{batch_application_id, batch_submit};
 pub use batches::{BatchFilter, BatchSubmission, FileStream, LogStream, NewFile, SubmittedBatch};
 pub use caller::{Caller, Identity, Role};
 pub use client_kind::client_of_statement;
+pub use cluster::backup::{BackupError, back_up_stopped_node};
 pub use cluster::diagnostics::{Diagnostics, DiagnosticsChanges};
 pub use cluster::events::EventReader;
 pub use cluster::health::kerberos::KerberosProbe;
@@ -287,17 +288,6 @@ impl Core {
     /// May be dropped at any time.
     pub async fn drained(&self) {
         self.draining.cancelled().await;
-    }
-
-    fn refuse_while_draining(&self) -> Result<(), ServiceError> {
-        if self.draining.is_cancelled() {
-            Err(ServiceError::new(
-                ErrorCode::Draining,
-                "this node is shutting down",
-            ))
-        } else {
-            Ok(())
-        }
     }
 }
 

@@ -26,7 +26,7 @@ use clap::{CommandFactory as _, Parser as _};
 use libra_cli::{EXIT_FAILED, EXIT_USAGE, Failure};
 use tokio::runtime::Builder;
 
-use crate::watchdog;
+use crate::{data_directory, watchdog};
 
 /// The definitions of all commands and options. `deploy/docs/cli.md` is generated from them.
 pub fn command() -> clap::Command {
@@ -75,7 +75,9 @@ async fn run(command: Command) -> Result<(), Failure> {
         Command::Serve(arguments) => Box::pin(serve::serve(arguments)).await,
         // `main` runs this command itself, because the command needs no runtime.
         Command::Dev { .. } => Ok(()),
-        Command::Client(command) => Box::pin(libra_cli::run(command)).await,
+        Command::Client(command) => {
+            Box::pin(libra_cli::run(command, data_directory::back_up)).await
+        }
         Command::Completions(arguments) => completions::completions(arguments.shell),
     }
 }

@@ -16,7 +16,7 @@ use crate::leases::NodeLeases;
 
 /// Returns the directory in which the registry is stored.
 pub(super) fn raft_dir(config: &Config) -> PathBuf {
-    config.node.data_dir.join("raft")
+    config.node.data_dir.join(crate::data_directory::RAFT)
 }
 
 pub(super) fn raft(config: &Config, advertise: String) -> libra_raft::Options {

@@ -66,7 +66,7 @@ impl Parts {
         let results = options::results(config, store_uuid.clone());
         let results = ResultStore::open_on(results, environment.threads()).await;
         let results = results.map_err(RunError::Results)?;
-        let history = config.node.data_dir.join("history.sqlite");
+        let history = config.node.data_dir.join(crate::data_directory::HISTORY);
         let history = History::open_on(history, environment.threads()).await?;
         let registry = RaftRegistry::new(raft.clone(), node, history.clone());
         let mut probes = Probes::start(

@@ -1,10 +1,14 @@
 //! `/privileges`, as the contract has it.
 
 use http::Method;
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::{ChangeGrants, Grant, GrantChange, PutToken, TokenRecord};
+use libra_proto::types::Naming;
+use libra_service::GrantFilter;
 use serde_json::{Value, json};
 
 use crate::rest::client::{Client, request};
-use crate::rest::node::{TestNode, guarded};
+use crate::rest::node::{TestNode, guarded, operator};
 
 const PRIVILEGES: &str = "/api/v1/privileges";
 
@@ -98,4 +102,57 @@ async fn a_user_can_grant_privileges_only_on_owned_objects() {
     assert_eq!(listed(&bob, "").await, [of_bob]);
     assert_eq!(listed(&ann, "").await, ["OWN ice.sales user:ann", of_bob]);
     assert_eq!(listed(&admin, "").await.len(), 3);
+}
+
+#[tokio::test]
+async fn bootstrap_is_no_reader_once_its_token_is_replaced() {
+    let node = TestNode::with(guarded()).await;
+    let token = TokenRecord {
+        id: "bootstrap".to_owned(),
+        hash: vec![1; 32],
+        user: "bootstrap".to_owned(),
+        role: "admin".to_owned(),
+        ..TokenRecord::default()
+    };
+    let put = PutToken {
+        token: Some(token),
+        first_admin: true,
+    };
+    node.propose(Kind::PutToken(put)).await;
+    let (privileges, operator) = (&node.service.privileges, operator());
+    let readers = async || {
+        let table = privileges
+            .privileges_on_object(&operator, "sales.orders")
+            .await;
+        Vec::from_iter(table.unwrap().readers.into_iter().map(|(name, _)| name))
+    };
+    assert_eq!(readers().await, ["bootstrap"]);
+    node.user_with_role("root", "admin").await;
+    assert_eq!(readers().await, ["root"]);
+}
+
+#[tokio::test]
+async fn no_grant_is_proposed_for_a_disabled_user() {
+    let node = TestNode::with_users().await;
+    for user in ["ann", "bob"] {
+        node.user(user).await;
+        let report = ChangeGrants {
+            grants: vec![Grant::parse("SELECT", "sales.orders", user, Naming::Sql).unwrap()],
+            change: GrantChange::Report.into(),
+        };
+        node.propose(Kind::ChangeGrants(report)).await;
+    }
+    let (service, operator) = (&node.service, operator());
+    service
+        .users
+        .disable_user(&operator, "ann", false)
+        .await
+        .unwrap();
+    let filter = GrantFilter {
+        missing: true,
+        ..GrantFilter::default()
+    };
+    let missing = service.privileges.grants(&operator, filter).await.unwrap();
+    let users = missing.into_iter().map(|it| it.view(Naming::Sql).to);
+    assert_eq!(Vec::from_iter(users), ["bob"]);
 }

@@ -2,6 +2,8 @@
 
 use serde_json::{Number, Value};
 
+use crate::types::parse_bytes;
+
 pub(super) const MAX_DELAY_SECONDS: f64 = 1e6;
 pub(super) const MIN_DURATION: f64 = 0.001;
 pub(super) const MAX_DURATION: f64 = 1e5;
@@ -17,6 +19,10 @@ pub enum Kind {
     },
     /// A whole number from 1, or no limit.
     Limit {
+        max: u64,
+    },
+    /// The same in bytes. As text, it may have a unit.
+    ByteLimit {
         max: u64,
     },
     /// Seconds from 0, or never.
@@ -41,6 +47,7 @@ impl Kind {
     pub fn parse(self, text: &str) -> Value {
         let value = match self {
             Self::Whole { .. } | Self::Limit { .. } => text.parse().ok().map(Value::Number),
+            Self::ByteLimit { .. } => parse_bytes(text).map(Value::from),
             Self::Delay | Self::Duration | Self::DurationOrZero => text
                 .parse()
                 .ok()
@@ -70,7 +77,7 @@ impl Kind {
         let is_number = |min, max| value.as_f64().is_some_and(|it| (min..=max).contains(&it));
         match self {
             Self::Whole { min, max } => is_whole(min, max),
-            Self::Limit { max } => is_whole(1, max),
+            Self::Limit { max } | Self::ByteLimit { max } => is_whole(1, max),
             Self::Delay => is_number(0.0, MAX_DELAY_SECONDS),
             Self::Duration => is_number(MIN_DURATION, MAX_DURATION),
             Self::DurationOrZero => *value == 0.0 || Self::Duration.allows(value),
@@ -89,6 +96,9 @@ impl Kind {
         match self {
             Self::Whole { min, max } => format!("a whole number from {min} to {max}"),
             Self::Limit { max } => Self::Whole { min: 1, max }.allowed(),
+            Self::ByteLimit { max } => {
+                format!("1 to {max} bytes; outside JSON also in KiB, MiB, GiB or TiB")
+            }
             Self::Delay => format!("a number of seconds from 0 to {MAX_DELAY_SECONDS}"),
             Self::Duration => format!("a number from {MIN_DURATION} to {MAX_DURATION}"),
             Self::DurationOrZero => format!("0 for no limit, or {}", Self::Duration.allowed()),
@@ -105,7 +115,7 @@ impl Kind {
     /// What it means that a field has no value. `None` if it always has one.
     pub fn without_value(self) -> Option<&'static str> {
         match self {
-            Self::Limit { .. } => Some("no limit"),
+            Self::Limit { .. } | Self::ByteLimit { .. } => Some("no limit"),
             Self::Delay => Some("never"),
             Self::Names => Some("none"),
             _ => None,

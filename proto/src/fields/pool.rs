@@ -68,7 +68,7 @@ impl FieldTable for PoolRecord {
             name: "maxReadBytes",
             label: "Most bytes read",
             help: "A statement that reads more fails. Needs Libra's plug-in in Spark",
-            kind: Kind::Limit { max: MAX_BYTES },
+            kind: Kind::ByteLimit { max: MAX_BYTES },
             if_missing: Reset,
             get: |pool| limit(pool.max_read_bytes),
             set: |pool, value| pool.max_read_bytes = typed(value),

@@ -73,7 +73,7 @@ fn property<M>(field: &Field<M>, note: &str, is_nullable: bool) -> Schema {
     let string = ObjectBuilder::new().schema_type(Type::String);
     let schema = match field.kind {
         Kind::Whole { min, max } => whole(min, max),
-        Kind::Limit { max } => whole(1, max),
+        Kind::Limit { max } | Kind::ByteLimit { max } => whole(1, max),
         Kind::Delay => number(0.0, MAX_DELAY_SECONDS),
         Kind::Duration => number(MIN_DURATION, MAX_DURATION),
         Kind::DurationOrZero => number(0.0, MAX_DURATION),

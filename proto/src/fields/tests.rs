@@ -9,7 +9,7 @@ use crate::registry::{PoolRecord, ServerGroupSettings};
 fn extremes(kind: Kind) -> Vec<Value> {
     match kind {
         Kind::Whole { min, max } => vec![json!(min), json!(max)],
-        Kind::Limit { max } => vec![json!(1), json!(max)],
+        Kind::Limit { max } | Kind::ByteLimit { max } => vec![json!(1), json!(max)],
         Kind::Delay => vec![json!(0.0), json!(1.001), json!(1e6)],
         Kind::Duration => vec![json!(0.001), json!(1e5)],
         Kind::DurationOrZero => vec![json!(0.0), json!(0.001), json!(1e5)],
@@ -49,6 +49,10 @@ fn each_field_round_trips_without_changing_other_fields() {
 fn a_value_is_rejected_if_its_type_or_range_is_wrong() {
     for (kind, texts) in [
         (Kind::Limit { max: 20 }, ["0", "21", "2.0", "010"]),
+        (
+            Kind::ByteLimit { max: 1 << 40 },
+            ["0GiB", "2TiB", "1GB", "1.5"],
+        ),
         (Kind::Delay, ["-1", "NaN", "inf", "1000001"]),
         (Kind::DurationOrZero, ["-1", "0.0001", "100001", "x"]),
         (Kind::Names, ["a\tb", "[1]", "[\"\"]", "[null]"]),
@@ -62,4 +66,12 @@ fn a_value_is_rejected_if_its_type_or_range_is_wrong() {
 #[test]
 fn a_json_list_can_have_a_name_with_a_comma() {
     assert_eq!(Kind::Names.parse(r#"["cn=a,dc=b"]"#), json!(["cn=a,dc=b"]));
+}
+
+#[test]
+fn a_limit_in_bytes_can_have_a_unit() {
+    let field = PoolRecord::field("maxReadBytes").unwrap();
+    for text in ["10GiB", "10.0 GiB", "10737418240"] {
+        assert_eq!(field.kind.parse(text), json!(10_u64 << 30), "{text}");
+    }
 }

@@ -3,6 +3,7 @@
 mod address;
 mod agents;
 mod attempts;
+mod causes;
 mod change;
 mod coordinator_cache;
 mod demand;
@@ -16,6 +17,7 @@ mod levels;
 mod limits;
 mod lineage;
 mod locks;
+mod plugin;
 mod policies;
 mod pool_terms;
 mod reservations;
@@ -23,6 +25,7 @@ mod result_cache;
 mod servers;
 mod session_state;
 mod setting;
+mod size;
 mod streams;
 mod totals;
 mod transitions;
@@ -31,6 +34,7 @@ mod users;
 mod written;
 
 pub use address::{Address, InvalidAddress, client_network, comparable_address, is_host_name};
+pub use causes::with_causes;
 pub use change::Change;
 pub use demand::{EntryState, PoolDemand, QueueEntry, QueueId, ServerDemand};
 pub use error_class::ErrorClass;
@@ -49,6 +53,7 @@ pub use levels::*;
 pub use limits::{MAX_STATEMENT_BYTES, admin_reserve, user_share};
 pub use lineage::{LineageRun, PARENT_TAG, ParentRun};
 pub use locks::{AbandonedCommit, LOCK_TIMEOUT, LockAnswer, LockReport, QueuedLock};
+pub use plugin::{PLUGIN_PROTOCOL, PREVIOUS_PLUGIN_PROTOCOL, PluginFeature};
 pub use policies::RANGER_DECIDES;
 pub use reservations::{fit_reservations, free_for_pool};
 pub use result_cache::CacheRequest;
@@ -57,9 +62,6 @@ pub use servers::{
     session_of_server, stored_group, suspended_server_name,
 };
 pub use session_state::{CACHE_OBJECT, LOST_OBJECT, MAX_SESSION_STATE_BYTES, UPLOAD_OBJECT};
+pub use size::parse_bytes;
 pub use upload::UploadReference;
 pub use users::sorted_names;
-
-/// The version of the protocol between coordinators and Libra's plug-in in Spark (`proto/plugin`). Both sides must have
-/// the same one.
-pub const PLUGIN_PROTOCOL: u32 = 8;

@@ -23,14 +23,18 @@ pub(super) fn check_dir(options: &Options, log_dir: &Path) -> Result<Marker, Sta
         if is_new {
             return Marker::create(dir, &options.cluster_name, options.node_id);
         }
-        return Err(StartError::Guard {
-            path: dir.join("marker"),
-            found: "missing".to_owned(),
-            expected: "a marker file for the existing log",
-        });
+        return Err(no_marker(dir));
     };
     check_owner(&marker, options)?;
     Ok(marker)
+}
+
+pub(super) fn no_marker(dir: &Path) -> StartError {
+    StartError::Guard {
+        path: dir.join("marker"),
+        found: "missing".to_owned(),
+        expected: "a marker file for the existing log",
+    }
 }
 
 fn check_owner(marker: &Marker, options: &Options) -> Result<(), StartError> {

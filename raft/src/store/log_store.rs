@@ -320,6 +320,24 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 }
 
+/// Calls `take` for each stored entry from the index `first` on, in order.
+pub(super) fn for_each_entry(
+    backend: &dyn StorageBackend,
+    first: u64,
+    mut take: impl FnMut(Entry) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut assembler = Assembler::default();
+    scan(
+        backend,
+        &entry_key(first, 0),
+        &entries_end(),
+        |key, value| {
+            let complete = assembler.push(key, value).map_err(damaged)?;
+            complete.map_or(Ok(()), |(entry, _)| take(entry))
+        },
+    )
+}
+
 fn damaged(reason: impl ToString) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
 }

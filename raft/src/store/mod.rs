@@ -21,6 +21,7 @@ pub(crate) mod snapshot_file;
 pub(crate) mod space;
 pub(crate) mod state_machine;
 pub(crate) mod stats;
+mod stopped;
 mod sync_times;
 pub(crate) mod version;
 
@@ -36,6 +37,7 @@ use crate::type_config::TypeConfig;
 
 pub use crate::lock::DirLock;
 pub(crate) use open::{Store, open, open_on};
+pub use stopped::StoppedNode;
 pub use sync_times::{NewestSyncs, SyncTimes};
 
 /// openraft, with the types and the state machine of this crate.

@@ -43,13 +43,7 @@ pub(crate) fn open(options: &Options) -> Result<(Store, StateMachine), StartErro
     let log_dir = options.data_dir.join("log");
     let marker = guards::check_dir(options, &log_dir)?;
     guards::check_database(&marker, &log_dir)?;
-    let backend = SledBackend::open(&log_dir).map_err(|error| match error {
-        OpenError::Damaged(found) => StartError::Damaged {
-            path: log_dir.clone(),
-            found,
-        },
-        OpenError::Io(error) => damaged_or_io(&log_dir, error),
-    })?;
+    let backend = SledBackend::open(&log_dir).map_err(|error| not_opened(&log_dir, error))?;
     assemble(options, lock, marker, Arc::new(backend))
 }
 
@@ -159,7 +153,17 @@ fn run_tasks(
     ])
 }
 
-fn damaged_or_io(path: &Path, error: io::Error) -> StartError {
+pub(super) fn not_opened(log_dir: &Path, error: OpenError) -> StartError {
+    match error {
+        OpenError::Damaged(found) => StartError::Damaged {
+            path: log_dir.to_owned(),
+            found,
+        },
+        OpenError::Io(error) => damaged_or_io(log_dir, error),
+    }
+}
+
+pub(super) fn damaged_or_io(path: &Path, error: io::Error) -> StartError {
     match error.kind() {
         io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => StartError::Damaged {
             path: path.to_owned(),

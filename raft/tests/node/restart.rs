@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use libra_raft::store::StoppedNode;
 use libra_raft::{Node, Role, SnapshotPolicy, StartError};
 
 use crate::support::{
@@ -159,4 +160,24 @@ async fn a_snapshot_is_taken_when_the_log_reaches_its_byte_limit() {
             .await
             .is_some()
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reading_a_stopped_node_gives_its_last_change_and_leaves_its_log_untouched() {
+    let [dir, scratch] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let count = with_two_snapshots(dir.path()).await;
+    let node = start(dir.path()).await;
+    propose_all(&node.handle(), count..count + 3).await;
+    let expected: Vec<_> = node.handle().view(|it| it.snapshot().collect());
+    let refused = StoppedNode::read(dir.path(), scratch.path()).unwrap_err();
+    assert!(matches!(refused, StartError::InUse { .. }), "{refused}");
+    node.shutdown().await.unwrap();
+
+    let log = || fs::read(dir.path().join("log/db")).unwrap();
+    let before = log();
+    let stopped = StoppedNode::read(dir.path(), scratch.path()).unwrap();
+    assert_eq!(stopped.registry.snapshot().collect::<Vec<_>>(), expected);
+    assert!(log() == before);
+    let refused = Node::start(options(dir.path())).await.unwrap_err();
+    assert!(matches!(refused, StartError::InUse { .. }), "{refused}");
 }

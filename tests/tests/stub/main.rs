@@ -8,6 +8,7 @@ mod cluster;
 mod dev;
 mod failover;
 mod flood;
+mod haproxy;
 mod lineage;
 mod livy;
 mod nginx;

@@ -135,7 +135,10 @@ async fn servers_can_be_added_and_removed_at_runtime() -> Result<()> {
     admin(&coordinator, &remove, 1).await?;
     admin(&coordinator, &format!("{remove} --force"), 0).await?;
     assert_eq!(api.session("a").await?.state, SessionState::Failed);
-    Ok(())
+    let difference = format!("only the file has {first}; only the cluster has {second}");
+    Admin::of(&coordinator)
+        .until_prints("doctor -o json", &difference)
+        .await
 }
 
 #[tokio::test]
@@ -474,5 +477,44 @@ async fn a_waiting_session_moves_only_to_a_server_with_the_same_catalog() -> Res
     assert_eq!(api.ended(&job, TIME_LIMIT).await?.state, State::Succeeded);
     assert_eq!(api.session("waiter").await?.server, equal);
     assert_eq!(api.session("holder").await?.server, full);
+    Ok(())
+}
+
+#[tokio::test]
+async fn sessions_that_open_together_all_leave_out_a_refused_default() -> Result<()> {
+    let stub = StubSpark::start(Settings::default()).await?;
+    let libra = Libra::on(&stub.connection_string())
+        .set("libra.session.mode", "ISOLATED")
+        .set("spark.config.spark.executor.memory", "1g")
+        .start()
+        .await?;
+    // No session gets an answer before all have begun to open.
+    stub.net().set_mode(Mode::BlackHole);
+    stub.faults().add(Fault {
+        delay_ms: 50,
+        ..Fault::losing(Method::Config, Lose::Nothing, u32::MAX)
+    });
+    let mut jobs = Vec::new();
+    for session in ["a", "b", "c", "d"] {
+        jobs.push(
+            libra
+                .api
+                .submit(session, &Submit::sql("SELECT 1"))
+                .await?
+                .job_id,
+        );
+    }
+    stub.net().set_mode(Mode::Open);
+    for job in jobs {
+        let ended = libra.api.ended(&job, TIME_LIMIT).await?;
+        assert_eq!(ended.state, State::Succeeded, "{:?}", ended.error);
+    }
+    assert_eq!(
+        libra
+            .log()?
+            .matches("cannot set this spark.config key")
+            .count(),
+        1
+    );
     Ok(())
 }

@@ -3,8 +3,10 @@
 //! **Invariant:** a backup file is either complete and durable, or it does not exist: the data is written to a
 //! temporary file, which is checked, synced, and only then renamed.
 
-use std::fs::File;
+use std::error::Error;
+use std::fs::{File, Permissions};
 use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -19,6 +21,7 @@ use libra_proto::backup::{BackupReader, BackupSummary, MalformedBackup};
 use libra_proto::json::rfc3339;
 use serde::Serialize;
 use tempfile::NamedTempFile;
+use tokio::task::block_in_place;
 use tokio::time::timeout;
 use tokio_util::io::ReaderStream;
 use tonic::Streaming;
@@ -35,6 +38,18 @@ const RESTORE_ACTION: &str = "restore the backup";
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(600);
 /// Number of bytes of a backup file that are read and sent at once.
 const CHUNK_BYTES: usize = 256 << 10;
+const TEMPORARY_PREFIX: &str = ".libra-backup-";
+const POSSIBLY_BEHIND: &str = "This backup is possibly behind: it was read from a stopped node, and lacks the changes \
+    that only other nodes have stored.";
+
+/// Writes a backup of a stopped node's data directory to a file, and blocks meanwhile. `scratch` is an empty directory.
+/// The program supplies this function, because only the server's crates can read a node's files.
+pub type BackUpDirectory = fn(
+    data_dir: &Path,
+    scratch: &Path,
+    request: BackupRequest,
+    file: &File,
+) -> Result<BackupDone, Box<dyn Error + Send + Sync>>;
 
 #[derive(Debug, Args)]
 pub(super) struct BackupArguments {
@@ -46,6 +61,9 @@ pub(super) struct BackupArguments {
     /// Leaves the tokens out. Otherwise the file has their hashes, users and groups, but no secrets.
     #[arg(long)]
     without_tokens: bool,
+    /// Reads the data directory of a stopped coordinator, and calls no cluster. The backup is marked as possibly behind.
+    #[arg(long, value_name = "DIRECTORY")]
+    pub(super) data_dir: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -71,33 +89,76 @@ pub(super) async fn backup(
     sink: &Sink,
     arguments: BackupArguments,
 ) -> Result<(), AdminError> {
-    let BackupArguments {
-        file: path,
-        force,
-        without_tokens,
-    } = arguments;
-    // Checked first, because a backup of a large registry takes a while.
-    if !force && path.exists() {
-        return Err(AdminError::Exists { path });
-    }
-    let mut temporary = temporary_file_for(&path)?;
+    let mut temporary = arguments.temporary_file()?;
     let open = async |admin: &mut Stub, request| admin.backup(request).await;
     let stream = client
-        .open(BACKUP_ACTION, BackupRequest { without_tokens }, open)
+        .open(BACKUP_ACTION, arguments.request(), open)
         .await?;
-    let done = receive(client, stream, &mut temporary, &path).await?;
-    let summary = check(temporary.path(), &path)?;
-    if (summary.bytes, summary.trailer.records) != (done.bytes, done.records) {
-        let what = format!(
-            "received {} bytes and {} records, but expected {} and {}",
-            summary.bytes, summary.trailer.records, done.bytes, done.records
-        );
-        return Err(AdminError::Damaged { path, what });
+    let done = receive(client, stream, &mut temporary, &arguments.file).await?;
+    sink.show(&arguments.finish(temporary, done)?)
+}
+
+/// Writes a backup of a stopped node's data directory to a file.
+pub(super) fn of_stopped_node(
+    sink: &Sink,
+    arguments: &BackupArguments,
+    data_dir: &Path,
+    back_up: BackUpDirectory,
+) -> Result<(), AdminError> {
+    let temporary = arguments.temporary_file()?;
+    // Beside the backup, because the system's temporary directory is often small. The copies in it contain secrets.
+    let scratch = tempfile::Builder::new()
+        .prefix(TEMPORARY_PREFIX)
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir_in(directory_of(&arguments.file))
+        .map_err(AdminError::file("write", &arguments.file))?;
+    let done = block_in_place(|| {
+        back_up(
+            data_dir,
+            scratch.path(),
+            arguments.request(),
+            temporary.as_file(),
+        )
+    });
+    let done = done.map_err(|source| AdminError::DataDirectory {
+        path: data_dir.to_owned(),
+        source,
+    })?;
+    sink.show(&arguments.finish(temporary, done)?)
+}
+
+impl BackupArguments {
+    fn request(&self) -> BackupRequest {
+        BackupRequest {
+            without_tokens: self.without_tokens,
+        }
     }
-    persist(temporary, &path, force)?;
-    let file = path.display().to_string();
-    let backup = summary.header;
-    sink.show(&BackupView { file, backup, done })
+
+    fn temporary_file(&self) -> Result<NamedTempFile, AdminError> {
+        // Checked first, because a backup of a large registry takes a while.
+        if !self.force && self.file.exists() {
+            let path = self.file.clone();
+            return Err(AdminError::Exists { path });
+        }
+        temporary_file_for(&self.file)
+    }
+
+    /// Checks the written backup, and gives it its name.
+    fn finish(&self, temporary: NamedTempFile, done: BackupDone) -> Result<BackupView, AdminError> {
+        let path = self.file.clone();
+        let summary = check(temporary.path(), &path)?;
+        if (summary.bytes, summary.trailer.records) != (done.bytes, done.records) {
+            let what = format!(
+                "received {} bytes and {} records, but expected {} and {}",
+                summary.bytes, summary.trailer.records, done.bytes, done.records
+            );
+            return Err(AdminError::Damaged { path, what });
+        }
+        persist(temporary, &path, self.force)?;
+        let file = path.display().to_string();
+        let backup = summary.header;
+        Ok(BackupView { file, backup, done })
+    }
 }
 
 /// Writes the received data into `temporary`. Returns the summary that the node sends at the end.
@@ -142,7 +203,7 @@ fn directory_of(path: &Path) -> &Path {
 fn temporary_file_for(path: &Path) -> Result<NamedTempFile, AdminError> {
     let mut builder = tempfile::Builder::new();
     let made = builder
-        .prefix(".libra-backup-")
+        .prefix(TEMPORARY_PREFIX)
         .tempfile_in(directory_of(path));
     made.map_err(AdminError::file("write", path))
 }
@@ -263,7 +324,7 @@ impl RestoreView {
     fn consequence(&self) -> String {
         let response = &self.response;
         let backup = response.info.clone().unwrap_or_default();
-        format!(
+        let effects = format!(
             "The backup is of cluster {}, taken {}: {} sessions, {} statements, {} pools, {} tokens. After \
              the restore, {} sessions are reopened with new Spark sessions; {} unfinished statements fail with \
              LIBRA_OUTCOME_UNKNOWN; the rows of {} results are lost.",
@@ -276,7 +337,11 @@ impl RestoreView {
             response.sessions_reopened,
             response.outcomes_unknown,
             response.results_lost
-        )
+        );
+        if backup.possibly_behind {
+            return format!("{effects} {POSSIBLY_BEHIND}");
+        }
+        effects
     }
 }
 
@@ -293,6 +358,14 @@ fn facts_of(backup: &BackupHeader, [sessions, statements, pools, tokens]: [u64; 
     ]
 }
 
+fn page_of(backup: &BackupHeader, facts: Fields) -> Page {
+    let page = Page::default().facts(facts);
+    if backup.possibly_behind {
+        return page.line(POSSIBLY_BEHIND);
+    }
+    page
+}
+
 impl Printable for BackupView {
     fn page(&self, _now: DateTime<Utc>) -> Page {
         let done = &self.done;
@@ -304,7 +377,7 @@ impl Printable for BackupView {
             &self.backup,
             [done.sessions, done.statements, done.pools, done.tokens],
         ));
-        Page::default().facts(facts)
+        page_of(&self.backup, facts)
     }
 }
 
@@ -318,7 +391,8 @@ impl Printable for RestoreView {
             response.pools,
             tokens,
         ];
-        let mut facts = facts_of(&response.info.clone().unwrap_or_default(), counts);
+        let backup = response.info.clone().unwrap_or_default();
+        let mut facts = facts_of(&backup, counts);
         facts.extend([
             ("sessions reopened", Cell::text(response.sessions_reopened)),
             ("outcomes unknown", Cell::text(response.outcomes_unknown)),
@@ -330,7 +404,7 @@ impl Printable for RestoreView {
             (false, 0) => "Restored.".to_owned(),
             (false, index) => format!("Restored at log index {index}."),
         };
-        let page = Page::default().facts(facts).line(outcome);
+        let page = page_of(&backup, facts).line(outcome);
         if self.dry_run {
             return page;
         }

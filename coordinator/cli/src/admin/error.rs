@@ -71,6 +71,12 @@ pub(super) enum AdminError {
         path: PathBuf,
         source: io::Error,
     },
+    /// The data directory of a stopped node cannot be backed up.
+    #[error("cannot back up the data directory {}", path.display())]
+    DataDirectory {
+        path: PathBuf,
+        source: Box<dyn std::error::Error + Send + Sync>,
+    },
     /// The file for the backup already exists.
     #[error("{} already exists", path.display())]
     Exists { path: PathBuf },
@@ -152,7 +158,9 @@ impl AdminError {
             Self::Exists { .. } => "choose another name, or overwrite the file with --force",
             Self::BackupFormat { .. } => "restore it with the version of Libra that wrote it",
             Self::Damaged { .. } => "make a new backup; this file cannot be restored",
-            Self::Declined | Self::File { .. } | Self::Output(_) => return None,
+            Self::Declined | Self::DataDirectory { .. } | Self::File { .. } | Self::Output(_) => {
+                return None;
+            }
         };
         Some(next.to_owned())
     }

@@ -131,7 +131,10 @@ async fn every_admin_command_calls_its_rpc() {
         else {
             panic!("it is admin");
         };
-        let failed = admin(*arguments).await.unwrap_err().to_string();
+        let failed = admin(*arguments, |_, _, _, _| unreachable!())
+            .await
+            .unwrap_err()
+            .to_string();
         assert!(
             failed.contains("does not support this call"),
             "{line}: {failed}"

@@ -30,7 +30,9 @@ impl<M: FieldTable> FromArgMatches for FieldOptions<M> {
         let texts = M::text_fields().filter_map(|field| {
             let values: Vec<String> = matches.get_many(field.name)?.cloned().collect();
             let text = match (field.kind, values.join(",").as_str()) {
-                (Kind::Limit { .. }, "0") | (Kind::Delay, "never") => String::new(),
+                (Kind::Limit { .. } | Kind::ByteLimit { .. }, "0") | (Kind::Delay, "never") => {
+                    String::new()
+                }
                 (_, text) => text.to_owned(),
             };
             Some((field.name.to_owned(), text))
@@ -50,6 +52,7 @@ impl<M: FieldTable> FromArgMatches for FieldOptions<M> {
 fn option<M: FieldTable>(field: &Field<M>) -> Arg {
     let usage = match field.kind {
         Kind::Limit { .. } => "0 = no limit".to_owned(),
+        Kind::ByteLimit { .. } => "such as 10GiB; 0 = no limit".to_owned(),
         Kind::Delay => "or `never`".to_owned(),
         Kind::Names => "separated by commas".to_owned(),
         _ => format!("if new: {}", field.default_in_words()),
@@ -68,6 +71,7 @@ fn option<M: FieldTable>(field: &Field<M>) -> Arg {
             .value_name("WORD")
             .value_parser(PossibleValuesParser::new(words))
             .ignore_case(true),
+        Kind::ByteLimit { .. } => option.value_name("SIZE"),
         Kind::ServerGroup => option.value_name("SERVER_GROUP"),
         Kind::Names => option
             .value_name("NAMES")

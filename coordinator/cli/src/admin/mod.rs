@@ -48,6 +48,7 @@ use crate::output::{OutputFormat, Sink};
 use crate::time::length;
 use crate::token::TokenArguments;
 use arguments::WatchArguments;
+pub use backup::BackUpDirectory;
 use client::{Client, Security};
 use error::AdminError;
 
@@ -204,7 +205,10 @@ struct DoctorArguments {
 }
 
 /// Runs a command of `libra admin`.
-pub(super) async fn admin(arguments: AdminArguments) -> Result<(), Failure> {
+pub(super) async fn admin(
+    arguments: AdminArguments,
+    back_up: BackUpDirectory,
+) -> Result<(), Failure> {
     let AdminArguments {
         connection,
         command,
@@ -214,6 +218,13 @@ pub(super) async fn admin(arguments: AdminArguments) -> Result<(), Failure> {
         // Runs before the user's certificate files are read: this command needs no connection, and may have to create
         // the files.
         return certificates::certificates(&sink, command).map_err(Failure::from);
+    }
+    if let AdminCommand::Backup(arguments) = &command
+        && let Some(data_dir) = &arguments.data_dir
+    {
+        return Ok(backup::of_stopped_node(
+            &sink, arguments, data_dir, back_up,
+        )?);
     }
     let security = Security::new(&connection.token.credential()?);
     let timeout = connection.timeout.unwrap_or(match command {

@@ -1,4 +1,4 @@
-//! Checks whether the nodes' configuration files match the cluster's settings.
+//! Checks whether the nodes' configuration files match the cluster's settings and Spark servers.
 
 use std::collections::BTreeMap;
 
@@ -25,9 +25,46 @@ impl<'a> Difference<'a> {
     }
 }
 
+pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
+    settings(facts, findings);
+    servers(facts, findings);
+}
+
+/// A difference is only a note, because `servers add` and `servers remove` are the normal way to replace a server.
+fn servers(facts: &Facts, findings: &mut Findings) {
+    let mut differences: BTreeMap<String, Vec<u64>> = BTreeMap::new();
+    for (node, diagnosis) in facts.diagnosed() {
+        let sides = [
+            ("file", &diagnosis.servers_only_in_file),
+            ("cluster", &diagnosis.servers_only_in_cluster),
+        ];
+        let parts: Vec<_> = sides
+            .iter()
+            .filter(|(_, servers)| !servers.is_empty())
+            .map(|(side, servers)| format!("only the {side} has {}", listed(servers.iter())))
+            .collect();
+        if !parts.is_empty() {
+            differences
+                .entry(parts.join("; "))
+                .or_default()
+                .push(node.id());
+        }
+    }
+    for (difference, nodes) in differences {
+        findings.add(
+            Check::Settings,
+            Severity::Note,
+            None,
+            format!("the Spark servers in application.yml of node {} differ from the cluster's: {difference}", listed(nodes)),
+            "write the cluster's servers into the file, because a restored cluster has only those of the file; or \
+             change the cluster: libra admin servers add, libra admin servers remove",
+        );
+    }
+}
+
 /// Adds one finding for each group of nodes with the same differences. The command in the finding changes all these
 /// settings at once, because single changes could contradict each other.
-pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
+fn settings(facts: &Facts, findings: &mut Findings) {
     let mut files: BTreeMap<Vec<Difference<'_>>, Vec<u64>> = BTreeMap::new();
     for (node, diagnosis) in facts.diagnosed() {
         let differing = diagnosis.settings.iter().filter(|setting| setting.differs);

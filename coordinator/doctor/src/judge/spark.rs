@@ -14,9 +14,7 @@ type ServerByNode<'a> = BTreeMap<u64, &'a ServerDiagnosis>;
 
 pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     let mut servers: BTreeMap<&str, ServerByNode<'_>> = BTreeMap::new();
-    let mut answered = BTreeSet::new();
     for (node, diagnosis) in facts.diagnosed() {
-        answered.insert(node.id());
         for server in &diagnosis.servers {
             let by_node = servers.entry(server.name.as_str()).or_default();
             by_node.insert(node.id(), server);
@@ -34,20 +32,6 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
         safeguards(name, by_node, findings);
         token(name, by_node, findings);
         task_reaper(name, by_node, findings);
-        let without = answered.iter().filter(|node| !by_node.contains_key(node));
-        let without: Vec<_> = without.collect();
-        if !without.is_empty() {
-            findings.add(
-                Check::Settings,
-                Severity::Warning,
-                None,
-                format!(
-                    "{name} is missing from the server list of node {}",
-                    listed(without)
-                ),
-                "give all nodes the same spark.remote; otherwise this server's sessions cannot move to those nodes",
-            );
-        }
     }
 }
 

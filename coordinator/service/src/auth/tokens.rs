@@ -122,6 +122,19 @@ pub(crate) fn is_active(registry: &Registry, token: &TokenRecord) -> bool {
     token.revoked_at_ms == 0 && !is_replaced()
 }
 
+/// Why nobody can act as this user now. The first administrators have no other login than their tokens. They keep their
+/// role without a valid one, but only so that their views go on working.
+pub(crate) fn why_locked_out(registry: &Registry, user: &str, now_ms: u64) -> Option<&'static str> {
+    if registry.is_disabled(user) {
+        return Some("is disabled");
+    }
+    let mut tokens = registry.tokens().filter(|it| it.user == user).peekable();
+    let has_lost_tokens = [BOOTSTRAP, FIRST_ADMIN].contains(&user)
+        && tokens.peek().is_some()
+        && tokens.all(|it| !is_active(registry, it) || it.has_ended(now_ms));
+    has_lost_tokens.then_some("has no valid token")
+}
+
 /// A token as operators see it.
 pub(crate) fn describe_token(registry: &Registry, token: &TokenRecord, now_ms: u64) -> Token {
     let state = if !is_active(registry, token) {

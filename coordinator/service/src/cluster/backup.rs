@@ -4,7 +4,10 @@
 //! [`libra_proto::backup`] defines the file format.
 //!
 //! **Invariant:** a backup has the registry at exactly one log index, which was reached after the call arrived. So the
-//! backup contains every change that was acknowledged before the call.
+//! backup contains every change that was acknowledged before the call. Only the backup of a stopped node cannot
+//! guarantee that, and its header says so.
+
+use std::{io, mem};
 
 use bytes::Bytes;
 use futures::Stream;
@@ -13,10 +16,12 @@ use libra_proto::backup::Writer;
 use libra_proto::peer::ReadHistoryResponse;
 use libra_proto::registry::snapshot_record::Entity;
 use libra_proto::registry::{BatchRecord, SnapshotRecord, UsageDay};
-use libra_proto::types::{BatchId, JobId};
+use libra_proto::types::{BatchId, JobId, NodeId};
 use libra_raft::registry::Registry;
+use libra_raft::store::StoppedNode;
 use libra_storage::history::{History, HistoryError, decode};
 use prost::Message;
+use thiserror::Error;
 use tokio::runtime;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -50,14 +55,10 @@ impl ClusterService {
         self.core.catch_up(caller).await?;
         // Cloning the registry is cheap: only its maps are copied, and they point to the same records.
         let registry = self.core.view(Registry::clone);
+        let options = &self.core.options;
         let info = BackupHeader {
-            cluster_name: self.core.options.cluster_name.clone(),
-            applied_index: registry.applied_index(),
-            applied_term: registry.applied_term(),
-            feature_level: registry.feature_level(),
             taken_at_ms: self.core.now_ms(),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-            node_id: self.core.options.node_id.0,
+            ..header(&registry, &options.cluster_name, options.node_id)
         };
         tracing::info!(index = info.applied_index, "backup requested");
         self.core.audit_action(caller, "backup", []);
@@ -70,16 +71,59 @@ impl ClusterService {
                 runtime,
                 parts,
             };
-            if let Err(StreamEnded) = write(&registry, &history, info, request, &outgoing) {
+            if let Err(error) = outgoing.send_backup(&registry, &history, info, request) {
                 tracing::warn!("a backup was not completed");
+                if let BackupError::History(error) = error {
+                    let _ = outgoing.parts.try_send(Err(ServiceError::internal(&error)));
+                }
             }
         });
         Ok(ReceiverStream::new(receiver))
     }
 }
 
-/// The stream has ended early: the client has left, or has received an error.
-struct StreamEnded;
+/// Why a backup is not complete.
+#[derive(Debug, Error)]
+pub enum BackupError {
+    /// The history cannot be read.
+    #[error(transparent)]
+    History(#[from] HistoryError),
+    /// The file or the client takes no more bytes.
+    #[error("the backup cannot be written")]
+    Output(#[from] io::Error),
+}
+
+/// Writes a backup of what a stopped node has stored, marked as possibly behind. Call it on a blocking thread of Tokio.
+///
+/// # Errors
+/// When the history cannot be read, or the file cannot be written.
+pub fn back_up_stopped_node(
+    node: &StoppedNode,
+    history: &History,
+    request: BackupRequest,
+    mut file: impl io::Write,
+) -> Result<BackupDone, BackupError> {
+    let info = BackupHeader {
+        possibly_behind: true,
+        ..header(&node.registry, &node.cluster_name, node.node_id)
+    };
+    write(&node.registry, history, info, request, |bytes| {
+        file.write_all(&bytes)
+    })
+}
+
+fn header(registry: &Registry, cluster_name: &str, node: NodeId) -> BackupHeader {
+    BackupHeader {
+        cluster_name: cluster_name.to_owned(),
+        applied_index: registry.applied_index(),
+        applied_term: registry.applied_term(),
+        feature_level: registry.feature_level(),
+        taken_at_ms: registry.clock_ms(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        node_id: node.0,
+        possibly_behind: false,
+    }
+}
 
 /// The response stream of one backup.
 struct Outgoing {
@@ -91,32 +135,36 @@ struct Outgoing {
 impl Outgoing {
     /// Sends a part to the client. If too many parts are unread, waits for the client, but not past the call's
     /// deadline.
-    fn send(&self, part: backup_response::Part) -> Result<(), StreamEnded> {
+    fn send(&self, part: backup_response::Part) -> io::Result<()> {
         let sent = timeout(self.caller.time_left(), self.parts.send(Ok(part)));
         match self.runtime.block_on(sent) {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(_)) => Err(StreamEnded),
+            Ok(Err(_)) => Err(io::ErrorKind::BrokenPipe.into()),
             Err(_elapsed) => {
                 let message = "the call timed out before the backup was complete";
                 let late = ServiceError::new(ErrorCode::DeadlineExceeded, message);
                 // If the channel is full, the error is lost. The client then notices that `Done` is missing.
                 let _ = self.parts.try_send(Err(late));
-                Err(StreamEnded)
+                Err(io::ErrorKind::TimedOut.into())
             }
         }
     }
 
-    /// Ends the stream with an error.
-    fn fail(&self, error: &HistoryError) -> StreamEnded {
-        let _ = self.parts.try_send(Err(ServiceError::internal(error)));
-        StreamEnded
+    fn send_backup(
+        &self,
+        registry: &Registry,
+        history: &History,
+        info: BackupHeader,
+        request: BackupRequest,
+    ) -> Result<(), BackupError> {
+        self.send(backup_response::Part::Info(info.clone()))?;
+        let done = write(registry, history, info, request, |bytes| {
+            self.send_bytes(bytes.into())
+        })?;
+        Ok(self.send(backup_response::Part::Done(done))?)
     }
 
-    fn send_bytes(&self, buffer: &mut Vec<u8>) -> Result<(), StreamEnded> {
-        if buffer.is_empty() {
-            return Ok(());
-        }
-        let mut data = Bytes::from(std::mem::take(buffer));
+    fn send_bytes(&self, mut data: Bytes) -> io::Result<()> {
         while !data.is_empty() {
             let piece = data.split_to(data.len().min(MAX_MESSAGE_BYTES));
             self.send(backup_response::Part::Data(piece))?;
@@ -130,9 +178,8 @@ fn write(
     history: &History,
     info: BackupHeader,
     request: BackupRequest,
-    outgoing: &Outgoing,
-) -> Result<(), StreamEnded> {
-    outgoing.send(backup_response::Part::Info(info.clone()))?;
+    mut output: impl FnMut(Vec<u8>) -> io::Result<()>,
+) -> Result<BackupDone, BackupError> {
     let mut writer = Writer::default();
     let mut done = BackupDone::default();
     let mut state = Xxh3::new();
@@ -152,21 +199,18 @@ fn write(
         }
         buffer.extend(writer.record(&record));
         if buffer.len() >= MAX_MESSAGE_BYTES {
-            outgoing.send_bytes(&mut buffer)?;
+            output(mem::take(&mut buffer))?;
         }
     }
-    let runtime = &outgoing.runtime;
-    let mut past = runtime
-        .block_on(history.all())
-        .map_err(|error| outgoing.fail(&error))?;
+    let runtime = runtime::Handle::current();
+    let mut past = runtime.block_on(history.all())?;
     loop {
-        let entries = runtime.block_on(past.next());
-        let entries = entries.map_err(|error| outgoing.fail(&error))?;
+        let entries = runtime.block_on(past.next())?;
         if entries.is_empty() {
             break;
         }
         for entry in entries {
-            let entity = entity_of(entry).map_err(|error| outgoing.fail(&error))?;
+            let entity = entity_of(entry)?;
             let is_in_registry = match &entity {
                 Entity::Past(past) => registry.statement(JobId(past.job)).is_some(),
                 Entity::PastBatch(past) => registry.batch(BatchId(past.batch)).is_some(),
@@ -180,13 +224,13 @@ fn write(
             count(&record, &mut done);
             buffer.extend(writer.record(&record));
         }
-        outgoing.send_bytes(&mut buffer)?;
+        output(mem::take(&mut buffer))?;
     }
     buffer.extend(writer.end(state.digest()));
-    outgoing.send_bytes(&mut buffer)?;
+    output(buffer)?;
     done.bytes = writer.bytes();
     done.records = writer.records();
-    outgoing.send(backup_response::Part::Done(done))
+    Ok(done)
 }
 
 fn entity_of(entry: ReadHistoryResponse) -> Result<Entity, HistoryError> {

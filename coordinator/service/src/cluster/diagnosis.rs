@@ -13,11 +13,12 @@ use libra_proto::admin::{
     Build, ComponentDiagnosis, DiagnoseResponse, DiskDiagnosis, FsyncDiagnosis, LeaseDiagnosis,
     PluginState, RaftDiagnosis, Reachable, ServerDiagnosis, SettingDiagnosis, TaskReaper,
 };
+use libra_proto::registry::ServerRecord;
 use libra_raft::registry::{FEATURE_LEVEL, Registry};
 use libra_raft::{DiskPolicy, Formation, Role, Status};
 use tokio::time::Instant;
 
-use crate::{Caller, ClusterService, ServiceError, SettingView};
+use crate::{Caller, ClusterService, ServiceError, SettingView, servers_of_file};
 
 /// The report waits at most this long for a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_millis(500);
@@ -36,6 +37,7 @@ impl ClusterService {
             &self.core.options.process,
         );
         let version = |registry: &Registry| registry.settings().map_or(0, |it| it.version);
+        let (in_file, in_cluster) = self.fixed_servers_of_file_and_cluster();
         Ok(DiagnoseResponse {
             node_id: status.node_id.0,
             build: Some(build()),
@@ -46,6 +48,8 @@ impl ClusterService {
             lease: Some(self.lease()),
             servers: self.diagnosed_servers(),
             settings: self.compared_settings(),
+            servers_only_in_file: in_file.difference(&in_cluster).cloned().collect(),
+            servers_only_in_cluster: in_cluster.difference(&in_file).cloned().collect(),
             settings_version: self.core.view(version),
             avoidable_limits: self.pools.avoidable_limits(),
             full_history: self.core.registry.history.full(),
@@ -101,12 +105,15 @@ impl ClusterService {
         };
         let mut readers = self.core.options.servers.names();
         readers.retain(is_reader);
-        let launch = &self.own_config().spark.launch;
         let has_launched = self.core.view(|it| it.launched_servers().next().is_some());
-        if (has_launched || self.own_config().launches())
-            && launch.deploy_mode() == DeployMode::Client
-        {
-            readers.extend(launch.master.clone());
+        if has_launched || self.own_config().launches() {
+            let launches = self.own_config().spark.server_launches();
+            let local = launches.filter(|it| it.deploy_mode() == DeployMode::Client);
+            readers.extend(
+                local
+                    .filter_map(|it| it.master.clone())
+                    .collect::<BTreeSet<_>>(),
+            );
         }
         readers
     }
@@ -217,6 +224,18 @@ impl ClusterService {
         };
         let settings = self.settings_here().into_iter();
         settings.map(compared).collect()
+    }
+
+    /// Leaves out the groups that launch their servers, because addresses do not count there.
+    fn fixed_servers_of_file_and_cluster(&self) -> (BTreeSet<String>, BTreeSet<String>) {
+        let in_file = servers_of_file(self.own_config());
+        self.core.view(|registry| {
+            let id = |it: &ServerRecord| registry.has_addresses(it.group()).then(|| it.id.clone());
+            (
+                in_file.iter().filter_map(id).collect(),
+                registry.fixed_servers().filter_map(id).collect(),
+            )
+        })
     }
 
     fn own_config(&self) -> &Config {

@@ -9,6 +9,7 @@ use libra_proto::registry::{Grant, GrantRecord, ObjectKind, Privilege};
 use libra_proto::types::{EVERYONE, Naming, RANGER_DECIDES};
 
 use super::objects::Resolved;
+use crate::auth::tokens::why_locked_out;
 use crate::caller::forbidden;
 use crate::privileges::grants::{is_left_to_ranger, owners_of};
 use crate::privileges::rules::{Sources, gives};
@@ -39,7 +40,7 @@ pub struct ObjectPrivileges {
     pub owners: Vec<Grant>,
     /// The grants on the object, and on its schema and catalog.
     pub grants: Vec<GrantRecord>,
-    /// The users who may read it, by name. Disabled users are left out.
+    /// The users who may read it, by name. Users who are locked out, such as disabled ones, are left out.
     pub readers: Vec<(String, Vec<Reason>)>,
     /// False if `grants` and `readers` have only what concerns the caller.
     pub is_complete: bool,
@@ -100,8 +101,11 @@ impl PrivilegeService {
         }
         let reasons =
             Sources::new(self.authorization_is_on(), owners, grants).reasons(user, &access);
-        let is_disabled = self.core.view(|registry| registry.is_disabled(user));
-        let is_certain = warnings.is_empty() || !reasons.is_empty() || is_disabled;
+        let now_ms = self.core.now_ms();
+        let is_locked_out = self
+            .core
+            .view(|it| why_locked_out(it, user, now_ms).is_some());
+        let is_certain = warnings.is_empty() || !reasons.is_empty() || is_locked_out;
         warnings.extend(
             self.doubt_about(user)
                 .filter(|_| user != caller.user().as_str()),
@@ -109,7 +113,7 @@ impl PrivilegeService {
         Ok(PrivilegesOfUser {
             user: user.to_owned(),
             allowed: (privilege.is_some() && is_certain)
-                .then_some(!reasons.is_empty() && !is_disabled),
+                .then_some(!reasons.is_empty() && !is_locked_out),
             reasons,
             warnings,
         })
@@ -167,10 +171,11 @@ impl PrivilegeService {
         })
     }
 
-    /// Says why a user can use no privilege. `None` for a known user who is not disabled.
+    /// Says why a user can use no privilege. `None` for a known user who is not locked out.
     pub(super) fn doubt_about(&self, user: &str) -> Option<String> {
-        if self.core.view(|registry| registry.is_disabled(user)) {
-            return Some(format!("{user} is disabled, and can use no privilege"));
+        let now_ms = self.core.now_ms();
+        if let Some(reason) = self.core.view(|it| why_locked_out(it, user, now_ms)) {
+            return Some(format!("{user} {reason}, and can use no privilege"));
         }
         let to = user.to_owned();
         self.principals().doubt(&Grant {
@@ -195,13 +200,14 @@ impl PrivilegeService {
     }
 
     fn reasons_of_all_users(&self, sources: &Sources) -> Vec<(String, Vec<Reason>)> {
+        let now_ms = self.core.now_ms();
         let users: BTreeSet<String> = self.core.view(|registry| {
             let users = registry
                 .users()
                 .map(|it| &it.user)
                 .chain(sources.named_users());
             users
-                .filter(|it| !registry.is_disabled(it))
+                .filter(|it| why_locked_out(registry, it, now_ms).is_none())
                 .cloned()
                 .collect()
         });

@@ -151,7 +151,7 @@ impl PrivilegeService {
                         .grant
                         .as_ref()
                         .is_some_and(|it| is_visible(it) && matches(it))
-                    && !(filter.missing && is_granted(registry, &index, record))
+                    && !(filter.missing && is_obsolete(registry, &index, record))
             });
             let listed = found.map(|record| ListedGrant {
                 warning: record
@@ -586,12 +586,12 @@ pub(crate) fn is_left_to_ranger(registry: &Registry, grant: &Grant) -> bool {
     grant.privilege().is_left_to_ranger() && registry.ranger().is_some()
 }
 
-/// Whether somebody has granted a privilege that was missing.
-fn is_granted(registry: &Registry, index: &GrantIndex<'_>, missing: &GrantRecord) -> bool {
+/// Whether a missing privilege needs no grant now: somebody has granted it, or its user is disabled.
+fn is_obsolete(registry: &Registry, index: &GrantIndex<'_>, missing: &GrantRecord) -> bool {
     let Some(needed) = &missing.grant else {
         return true;
     };
-    index.covers(needed, &registry.groups_of(&needed.to))
+    registry.is_disabled(&needed.to) || index.covers(needed, &registry.groups_of(&needed.to))
 }
 
 /// All grants, without the privileges that are only recorded as missing.

@@ -16,7 +16,7 @@ pub struct MissingPrivilege {
 
 impl PrivilegeService {
     /// The privileges that a statement's error asks for. A user can put any text into an error, so a privilege counts only
-    /// if the registry has it too: as missing, or as granted since.
+    /// if the registry has it too: as missing, or as granted since. A grant would not help a disabled user.
     pub async fn lacked_privileges(
         &self,
         caller: &Caller,
@@ -33,7 +33,8 @@ impl PrivilegeService {
         self.core.view(|registry| {
             let index = GrantIndex::new(grants_in_force(registry));
             let grants = registry.grants().filter_map(|it| it.grant.as_ref());
-            let grants = grants.filter(|it| !is_left_to_ranger(registry, it));
+            let grants = grants
+                .filter(|it| !is_left_to_ranger(registry, it) && !registry.is_disabled(&it.to));
             let asked = grants.filter(|it| caller.sees(&it.to) && asks_for(&error.message, it));
             let lacked = asked.map(|grant| MissingPrivilege {
                 is_granted: index.covers(grant, &registry.groups_of(&grant.to)),

@@ -132,14 +132,13 @@ impl Core {
         // Without a leader nothing is proposed, so the error can say that nothing has changed.
         wait_for_leader(until, || self.leader().is_some() && !self.awaits_ranger()).await?;
         let mut in_doubt = false;
-        let mut disk_full = false;
         let command = self.command(caller, kind);
         let attempt = || self.registry.handle.propose_by(command.clone(), until);
         let answered = repeat_until(until, GRACE, attempt, |error: &ProposeError| {
-            disk_full = matches!(error, ProposeError::DiskFull { .. });
             match error.outcome() {
                 Outcome::Rejected => false,
-                Outcome::Retryable => !disk_full,
+                // If only the leader's disk is full, another node leads in a moment.
+                Outcome::Retryable => !self.registry.handle.is_disk_full(),
                 Outcome::Unknown => {
                     in_doubt = true;
                     true
@@ -159,7 +158,10 @@ impl Core {
                 Err(ServiceError::code_too_large(bytes, limit))
             }
             Some(Err(ProposeError::DiskFull { .. })) if !in_doubt => {
-                let message = "the disk is full: new statements and sessions are refused";
+                let message = match self.registry.handle.is_disk_full() {
+                    true => "the node's disk is full",
+                    false => "the leader's disk is full, and no other node has taken over yet",
+                };
                 Err(ServiceError::new(ErrorCode::DiskFull, message))
             }
             Some(Err(_)) => Err(ServiceError::no_leader(in_doubt)),

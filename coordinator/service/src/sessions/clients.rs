@@ -126,7 +126,7 @@ impl SessionService {
         new: NewClientSession,
     ) -> Result<SessionRecord, ServiceError> {
         caller.may_run()?;
-        self.core.refuse_while_draining()?;
+        self.core.check_accepts_work()?;
         let until = Instant::now() + OPEN_TIMEOUT;
         let mut waiter = self.core.waiters.session_waiter(id);
         let needs_server = new.needs_server;
@@ -187,7 +187,10 @@ impl SessionService {
             self.client_idle_timeout(&group),
         );
         let chooses_launch = sharing == Sharing::ServerPerSession;
-        let errors = check_client_conf(&new.conf, chooses_launch.then_some(&config.spark));
+        let errors = check_client_conf(
+            &new.conf,
+            chooses_launch.then_some(&config.for_group(&group).spark),
+        );
         if !errors.is_empty() {
             return Err(ServiceError::invalid_fields(errors));
         }

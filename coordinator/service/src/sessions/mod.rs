@@ -107,11 +107,13 @@ impl SessionService {
         new: NewSession,
     ) -> Result<SessionSnapshot, ServiceError> {
         caller.may_run()?;
-        self.core.refuse_while_draining()?;
+        self.core.check_accepts_work()?;
         let config = self.core.config();
         validate(
             &new,
-            self.servers.is_exclusive(group).then_some(&config.spark),
+            self.servers
+                .is_exclusive(group)
+                .then_some(&config.for_group(group).spark),
         )?;
         self.privileges
             .check_locked_settings(caller, new.conf.keys())?;

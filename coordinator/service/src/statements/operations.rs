@@ -80,7 +80,7 @@ impl OperationService {
         let may_run = caller
             .may_run()
             .and(self.pools.check_pool(caller, &query.pool));
-        if may_run.and(self.core.refuse_while_draining()).is_err()
+        if may_run.and(self.core.check_accepts_work()).is_err()
             || self.privileges.checks_privileges(caller)
             || self.core.options.token_source.is_some()
         {
@@ -115,7 +115,7 @@ impl OperationService {
         operation: ClientOperation,
     ) -> Result<Arc<StatementRecord>, ServiceError> {
         caller.may_run()?;
-        self.core.refuse_while_draining()?;
+        self.core.check_accepts_work()?;
         self.pools.check_pool(caller, &operation.pool)?;
         let server = self
             .core

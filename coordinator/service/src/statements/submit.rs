@@ -1,5 +1,6 @@
 //! Use case: submit a statement.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use libra_actors::failpoint;
@@ -51,6 +52,22 @@ pub enum Client {
     /// A program that uses the REST API. It has chosen this id for its session. The program's first statement creates
     /// the session.
     Program(Uuid),
+    /// Like [`Self::Program`], but Spark prints all fields of a struct in this session, not only the first 25.
+    Describer(Uuid),
+}
+
+impl Client {
+    /// The settings of the session that the client's first statement creates.
+    fn conf(self) -> BTreeMap<String, String> {
+        match self {
+            Self::Describer(_) => [(
+                "spark.sql.debug.maxToStringFields".to_owned(),
+                i32::MAX.to_string(),
+            )]
+            .into(),
+            Self::InOpenSession | Self::InOrder | Self::Program(_) => BTreeMap::new(),
+        }
+    }
 }
 
 /// An accepted statement.
@@ -79,7 +96,7 @@ impl StatementService {
         submission: Submission,
     ) -> Result<Submitted, ServiceError> {
         caller.may_run()?;
-        self.core.refuse_while_draining()?;
+        self.core.check_accepts_work()?;
         self.validate(&submission)?;
         let span = trace::child(|| submit_span(&submission));
         let context = trace::context_of(&span).or(submission.trace_context.clone());
@@ -322,7 +339,7 @@ impl StatementService {
             {
                 return Err(ServiceError::unknown_session(submission.session));
             }
-            (Some(Client::Program(program)), _) => {
+            (Some(client @ (Client::Program(program) | Client::Describer(program))), _) => {
                 let id = client_session_id(&caller.user, &program.to_string());
                 let id = id.ok_or_else(|| ServiceError::internal("a session has no valid id"))?;
                 let new = NewClientSession {
@@ -343,11 +360,13 @@ impl StatementService {
                 let create = if is_live && self.servers.is_exclusive(&group) {
                     None
                 } else {
-                    Some(
-                        self.sessions
-                            .client_session_command(caller, &id, new)
-                            .await?,
-                    )
+                    let mut create = self
+                        .sessions
+                        .client_session_command(caller, &id, new)
+                        .await?;
+                    // These are Libra's own settings, so the operator's list of denied keys does not apply.
+                    create.conf.extend(client.conf());
+                    Some(create)
                 };
                 (id, create)
             }

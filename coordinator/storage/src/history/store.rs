@@ -96,9 +96,22 @@ impl History {
 
     /// Like [`History::open`], but runs blocking work on `threads`.
     pub async fn open_on(path: PathBuf, threads: Threads) -> Result<Self, HistoryError> {
+        Self::open_with(path, threads, open_or_replace).await
+    }
+
+    /// Like [`History::open`], but a damaged file is an error.
+    pub async fn open_intact(path: PathBuf) -> Result<Self, HistoryError> {
+        Self::open_with(path, Threads::Own, open).await
+    }
+
+    async fn open_with(
+        path: PathBuf,
+        threads: Threads,
+        open_file: fn(&Path) -> Result<Connection, HistoryError>,
+    ) -> Result<Self, HistoryError> {
         let writes = Disk::new(1, threads);
         let file = path.clone();
-        let writer = writes.run(move || open_or_replace(&file)).await??;
+        let writer = writes.run(move || open_file(&file)).await??;
         Ok(Self {
             inner: Arc::new(Inner {
                 path,
@@ -290,6 +303,7 @@ fn open(path: &Path) -> Result<Connection, HistoryError> {
         VERSION => {}
         other => return Err(HistoryError::Format(other)),
     }
+    connection.execute_batch(&sums::hidden_table())?;
     Ok(connection)
 }
 
@@ -382,6 +396,7 @@ fn add_usage(
         usage_at_ms: statement.usage_at_ms,
         reads: statement.reads.clone(),
         writes: statement.writes.clone(),
+        lifecycle_changes: statement.lifecycle_changes.clone(),
         policies: statement.policies.clone(),
         streams: statement.streams.clone(),
         lineage_number: statement.lineage_number,

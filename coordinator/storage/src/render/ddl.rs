@@ -9,6 +9,9 @@ use libra_proto::spark::data_type::{Kind, Struct, StructField, Udt};
 /// Metadata key for the declared type of a char or varchar column. Spark sends the column's type itself as `string`.
 const DECLARED_TYPE_KEY: &str = "__CHAR_VARCHAR_TYPE_STRING";
 
+/// Spark 4.1 sends this collation for a plain string.
+const DEFAULT_COLLATION: &str = "UTF8_BINARY";
+
 /// The SRID that means "any" in a geometry or geography type.
 const ANY_SRID: i32 = -1;
 
@@ -37,7 +40,7 @@ pub(super) fn ddl(kind: &DataType) -> String {
             let (precision, scale) = (decimal.precision(), decimal.scale());
             format!("decimal({precision},{scale})")
         }
-        Kind::String(string) if !string.collation.is_empty() => {
+        Kind::String(string) if !["", DEFAULT_COLLATION].contains(&string.collation.as_str()) => {
             format!("string collate {}", string.collation)
         }
         Kind::Char(char) => format!("char({})", char.length),
@@ -163,14 +166,17 @@ mod tests {
 
     #[test]
     fn spark_types_render_as_ddl_strings() {
-        let collated = Kind::String(kinds::String {
-            collation: "UNICODE_CI".to_owned(),
-        });
+        let collated = |name: &str| {
+            Kind::String(kinds::String {
+                collation: name.to_owned(),
+            })
+        };
         let time = Kind::Time(kinds::Time { precision: Some(0) });
         let parts = vec![field("a b", int()), field("a b", array_of(string()))];
         for (kind, expected) in [
             (Kind::Null(kinds::Null {}), "void"),
-            (collated, "string collate UNICODE_CI"),
+            (collated("UNICODE_CI"), "string collate UNICODE_CI"),
+            (array_of(collated("UTF8_BINARY")), "array<string>"),
             (Kind::Char(kinds::Char { length: 3 }), "char(3)"),
             (Kind::VarChar(kinds::VarChar { length: 3 }), "varchar(3)"),
             (time, "time(0)"),

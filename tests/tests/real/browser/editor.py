@@ -115,7 +115,8 @@ def suggestion(editor, before, name):
 def names_are_completed_while_others_run(page, given):
     node = given["nodes"][0]
     editor = Editor(page, node)
-    editor.run("CREATE OR REPLACE TEMP VIEW fruits AS SELECT 1 AS apples; EXPLAIN SELECT 1")
+    editor.run("CREATE SCHEMA IF NOT EXISTS market; CREATE OR REPLACE VIEW market.wheat AS SELECT 1 AS pears; "
+               "CREATE OR REPLACE TEMP VIEW fruits AS SELECT 1 AS apples; EXPLAIN SELECT 1")
     plan = editor.result.locator("pre.alone")
     expect(plan).to_contain_text("== Physical Plan ==")
     assert plan.evaluate("plan => getComputedStyle(plan).whiteSpace.startsWith('pre')")
@@ -125,13 +126,19 @@ def names_are_completed_while_others_run(page, given):
     suggestion(editor, "SELECT * FROM ", "fruits").click()
     expect(editor.text).to_have_value("SELECT * FROM fruits")
     suggestion(editor, "SELECT * FROM fruits WHERE ", "apples")
-    assert len(statements(page, node)) == 3, "queries for names are no statements"
+    suggestion(editor, "SELECT * FROM ", "market")
+    suggestion(editor, "SELECT * FROM spark_catalog.", "market")
+    suggestion(editor, "SELECT * FROM `market`.", "wheat")
+    expect(page.locator("#words li")).to_have_text(["wheat"])  # Without the keyword WHERE.
+    suggestion(editor, "SELECT * FROM spark_catalog.market.wheat WHERE ", "pears")
+    suggestion(editor, "SELECT * FROM fruits, market.wheat AS o WHERE o.", "pears")
+    assert len(statements(page, node)) == 5, "queries for names are no statements"
     editor.run("SELECT 1; SELECT 2")
     expect(editor.result.get_by_text("Waits: ")).to_be_visible()
     editor.button("Cancel").click()
     expect(editor.result.locator(".outcome")).to_contain_text("cancelled")
     expect(editor.button("Cancel")).to_be_disabled()
-    assert len(statements(page, node)) == 4, "the second statement does not run"
+    assert len(statements(page, node)) == 6, "the second statement does not run"
 
 
 def tabs_belong_to_one_user(page, given):
@@ -413,6 +420,19 @@ def bar_chart(editor, tour):
     tour.check("editor-bars")
 
 
+def chart_in_time_zone(editor, tour):
+    editor.run("SET TIME ZONE 'Europe/Berlin'; "
+               "SELECT date_trunc('month', DATE'2026-10-15') AS month, * FROM VALUES ('EU', 1, 5), ('EU', 2, 6), ('US', 1, 7) AS t(region, shop, mean)")
+    expect(editor.result.get_by_role("cell", name="2026-10-01T00:00:00+02:00")).to_have_count(3)
+    editor.button("Line chart").click()
+    editor.result.get_by_role("checkbox", name="mean").check()
+    editor.result.get_by_role("checkbox", name="shop").uncheck()
+    expect(editor.result.locator(".key")).to_have_text(["EU, 1", "EU, 2", "US, 1"])
+    editor.result.get_by_label("Series by").select_option(label="none")
+    expect(editor.result.get_by_role("img")).to_have_accessible_name(re.compile("highest 18 at 2026-10-01T00"))
+    tour.check("editor-series")
+
+
 def line_chart(editor, tour):
     """deploy/docs/editor.png is the screenshot editor-laptop-light.png of this test."""
     page = editor.page
@@ -425,7 +445,6 @@ def line_chart(editor, tour):
     page.get_by_role("textbox", name=":since").fill("2026-01-01")
     editor.button("Run").click()
     editor.button("Line chart").click()
-    editor.result.get_by_label("Series by").select_option("country")
     expect(editor.result.locator(".key")).to_have_text(["France", "Germany", "Spain"])
     expect(chart.locator("circle")).to_have_count(36)
     editor.node("webshop").first.click()
@@ -498,7 +517,7 @@ def keyboard_alone(editor, tour):
     expect(editor.tabs).to_be_focused()
 
 
-FEATURES = [line_chart, bar_chart, layout, tabs_and_links, sort_and_filter, parameters, errors, catalog, keyboard_alone]
+FEATURES = [line_chart, bar_chart, layout, tabs_and_links, sort_and_filter, parameters, errors, catalog, keyboard_alone, chart_in_time_zone]
 
 
 def all_features(page, given):

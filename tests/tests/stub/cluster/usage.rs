@@ -1,11 +1,11 @@
 //! Every node knows what statements have consumed, even if the leader dies before it has recorded that.
 
 use anyhow::Result;
-use libra_tests::harness::{Api, Submit, UsageList, until};
+use libra_tests::harness::{Api, Submit, UsageList, libra, until};
 use serde_json::json;
 
 use super::{TIME_LIMIT, sql, stub, three_nodes, until_running};
-use crate::support::until_ready;
+use crate::support::{assert_contains, until_ready};
 
 async fn core_seconds_by_tag(api: &Api) -> Result<Vec<(String, u64, f64)>> {
     let usage: UsageList = api.get("usage?by=tag").await?.json(&[200])?;
@@ -63,5 +63,7 @@ async fn usage_is_recorded_once_although_the_leader_dies() -> Result<()> {
         })
         .await?;
     }
+    let report = libra(&["usage", "--by", "group", "--url", cluster.any()?.base()]).await?;
+    assert_contains(&report.expect(0)?.out, &["GROUP", "(no group)"]);
     Ok(())
 }

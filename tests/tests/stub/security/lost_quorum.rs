@@ -58,7 +58,8 @@ async fn doctor_reports_the_dead_nodes_after_the_quorum_is_lost() -> Result<()> 
     admin
         .script(&format!(
             "$ tokens revoke {id} --yes
-             $ backup {directory}/backup"
+             $ backup {directory}/backup
+               ! possibly behind"
         ))
         .await?;
 
@@ -73,6 +74,8 @@ async fn doctor_reports_the_dead_nodes_after_the_quorum_is_lost() -> Result<()> 
     let scrape = async || anyhow::Ok(prometheus.send(SCRAPE).await?.expect(&[200])?.text());
     check_no_leader_alert(&scrape().await?, false)?;
 
+    let leaver = token(first, "leaver").await?;
+    admin.script("$ users disable leaver").await?;
     let dead = cluster.others(survivor);
     dead.iter().try_for_each(|id| cluster.kill9(*id))?;
     until("the node to have no leader", TIME_LIMIT, || async {
@@ -106,13 +109,56 @@ async fn doctor_reports_the_dead_nodes_after_the_quorum_is_lost() -> Result<()> 
     .await?;
     check_only_diagnosis_is_open(node, &bob, &revoked).await?;
 
+    let data_dir = node.data_dir();
+    let of_survivor = format!(
+        "$ backup {directory}/newer --data-dir {}",
+        data_dir.display()
+    );
+    let offline = Admin::at("127.0.0.1:1");
+    offline
+        .script(&format!(
+            "{of_survivor}
+               exit 1
+               stop that coordinator
+             $ backup {directory}/newer --data-dir {directory}
+               exit 1
+               libra.node.data-dir"
+        ))
+        .await?;
+    cluster.kill9(survivor)?;
+    // The kernel releases the lock only when the killed coordinator has ended.
+    offline
+        .until_script(&format!("{of_survivor}\n possibly behind"))
+        .await?;
+    fs::remove_file(data_dir.join("history.sqlite-wal"))?;
+    fs::write(data_dir.join("history.sqlite"), [b'x'; 4096])?;
+    offline
+        .script(&format!(
+            "{of_survivor} --force\n exit 1\n move that file aside"
+        ))
+        .await?;
+    ensure!(
+        fs::read_dir(directory.to_string())?.count() == 2,
+        "temporary files are left"
+    );
+
     for id in cluster.ids() {
         cluster.wipe(id)?;
     }
     cluster.start_all()?;
     cluster.wait_ready().await?;
     Admin::with_token(cluster.node(survivor)?, BOOTSTRAP)
-        .script(&format!("$ restore {directory}/backup --yes"))
+        .script(&format!(
+            "$ restore {directory}/backup --dry-run
+               ! possibly behind
+             $ restore {directory}/newer --yes
+               possibly behind
+             $ statements list
+               only with a quorum"
+        ))
+        .await?;
+    Client::with_token(cluster.api(survivor)?, &leaver)
+        .answers("GET sessions", 401, "disabled")
         .await?;
     check_no_leader_alert(&scrape().await?, false)
 }

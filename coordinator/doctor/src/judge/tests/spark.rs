@@ -122,22 +122,19 @@ pub(super) const ROWS: &[Row] = &[
         &[(Spark, Note, None, "at most once")],
     ),
     (
-        "a node has other servers",
-        |facts| server(facts).name = "sc://other:15002".to_owned(),
-        &[
-            (
-                Settings,
-                Warning,
-                None,
-                "sc://other:15002 is missing from the server list of node 1 and 2",
-            ),
-            (
-                Settings,
-                Warning,
-                None,
-                "sc://spark:15002 is missing from the server list of node 3",
-            ),
-        ],
+        "the files have a server that was replaced",
+        |facts| {
+            change_all(facts, |diagnosis| {
+                diagnosis.servers_only_in_file = vec!["sc://old:1".to_owned()];
+                diagnosis.servers_only_in_cluster = vec!["sc://new:1".to_owned()];
+            });
+        },
+        &[(
+            Settings,
+            Note,
+            None,
+            "only the file has sc://old:1; only the cluster has sc://new:1",
+        )],
     ),
     (
         "two servers have tables of their own",

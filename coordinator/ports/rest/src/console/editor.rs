@@ -215,20 +215,30 @@ async fn history(visit: &Visit) -> Result<Markup, ServiceError> {
     })
 }
 
-/// Returns names for completion: the tables of a session, or the columns of a table. The parameter `in` names a
-/// catalog, schema or table as a JSON list. If `in` is given, returns the names inside that object. A name
-/// has a `type`: a column's data type, or in a schema `table`, `view` or `temporary view`. Otherwise `type` means nothing.
+/// Returns names, each with a `type`. One parameter selects them:
+///
+/// | parameter | names | `type` |
+/// |---|---|---|
+/// | none | the tables of the current schema | |
+/// | `schemas` | the schemas of the current catalog | |
+/// | `schema`, as in SQL | its tables | empty for a temporary view |
+/// | `table`, as in SQL | its columns | the data type |
+/// | `in`, a JSON list that starts with the catalog | what that object contains | also `table`, `view` or `temporary view` |
 pub(super) async fn names(State(api): State<Api>, head: Head) -> Result<Json<Vec<Value>>, Problem> {
-    let mut query = head.query(&["session", "table", "in"]);
+    let mut query = head.query(&["session", "schemas", "schema", "table", "in"]);
     let session = query.parsed::<SessionId>("session", "a session id");
-    let table = query.text("table");
-    let path = query.text("in");
-    query.finish()?;
-    let names = match (table, path) {
-        (_, Some(path)) => NameQuery::In(serde_json::from_str(&path).unwrap_or_default()),
-        (Some(table), None) => NameQuery::Columns(table),
-        (None, None) => NameQuery::Tables,
+    let names = if let Some(path) = query.text("in") {
+        NameQuery::In(serde_json::from_str(&path).unwrap_or_default())
+    } else if let Some(table) = query.text("table") {
+        NameQuery::Columns(table)
+    } else if let Some(schema) = query.text("schema") {
+        NameQuery::TablesOf(schema)
+    } else if query.text("schemas").is_some() {
+        NameQuery::Schemas
+    } else {
+        NameQuery::Tables
     };
+    query.finish()?;
     let Some(session) = session else {
         return Ok(Json(Vec::new()));
     };

@@ -40,6 +40,9 @@ fn input(field: &Field<PoolRecord>, pool: &PoolRecord, server_groups: &[&str]) -
     match field.kind {
         Kind::Whole { min, .. } => number(min, "1"),
         Kind::Limit { .. } => number(1, "1"),
+        Kind::ByteLimit { .. } => html! {
+            input name=(name) placeholder=(if_empty) value=(value) title="Bytes, or a size such as 10GiB" autocomplete="off";
+        },
         Kind::Delay | Kind::Duration | Kind::DurationOrZero => number(0, "any"),
         Kind::Flag => select(name, &["false", "true"], &value),
         Kind::Choice(words) => select(name, words, &value),

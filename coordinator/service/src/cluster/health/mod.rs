@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use libra_proto::registry::{NodeRecord, NodeState};
 use serde_json::Value;
 
-use crate::{BackgroundService, Caller, ClusterService};
+use crate::{BackgroundService, Caller, ClusterService, Core, ErrorCode, ServiceError};
 
 /// Health of one component of the node.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -48,6 +48,28 @@ impl Health {
     }
 }
 
+impl Core {
+    /// Why this node refuses new statements and sessions. Readiness follows from it too, so that load balancers avoid a
+    /// node that would refuse their clients. Add each new reason here.
+    fn reason_to_refuse_work(&self) -> Option<(ErrorCode, &'static str)> {
+        if self.draining.is_cancelled() {
+            Some((ErrorCode::Draining, "the node is shutting down"))
+        } else if self.registry.handle.is_disk_full() {
+            Some((ErrorCode::DiskFull, "the node's disk is full"))
+        } else {
+            None
+        }
+    }
+
+    /// Fails if this node refuses new statements and sessions.
+    pub(crate) fn check_accepts_work(&self) -> Result<(), ServiceError> {
+        match self.reason_to_refuse_work() {
+            Some((code, reason)) => Err(ServiceError::new(code, reason)),
+            None => Ok(()),
+        }
+    }
+}
+
 impl ClusterService {
     /// Health of the node's components, without waiting.
     pub fn health(&self) -> Health {
@@ -63,8 +85,8 @@ impl ClusterService {
     /// registered, is not drained, and accepts statements. Spark's state does not matter. The error says why the node
     /// is not ready.
     pub async fn ready(&self, caller: &Caller) -> Result<(), &'static str> {
-        if self.core.refuse_while_draining().is_err() {
-            return Err("the node is shutting down");
+        if let Some((_, reason)) = self.core.reason_to_refuse_work() {
+            return Err(reason);
         }
         let node_id = self.core.options().node_id;
         let read = self.core.catch_up(caller).await;

@@ -24,7 +24,7 @@ const nodeOf = (path, type) => ({ path, type, key: JSON.stringify(path) });
 const searched = () => search.value.trim().toLowerCase();
 
 async function read(node) {
-  const query = node.type === TEMPORARY ? { table: node.path.at(-1) } : { in: node.key };
+  const query = node.type === TEMPORARY ? { table: quoted(node.path.at(-1)) } : { in: node.key };
   node.reading ??= names(query).then((found) => {
     const shown = found.filter(({ type }) => type !== TEMPORARY || node.key === HOME_OF_TEMPORARY);
     node.children = shown.map(({ name, type }) => nodeOf([...node.path, name], node.path.length >= SCHEMA ? type : ''));

@@ -1,29 +1,19 @@
-// Completes keywords, and the names of tables and columns.
+// Completes keywords, and the names of catalogs, schemas, tables and columns.
 
-import { names } from './api.js';
+import { candidates, qualifierOf } from './candidates.js';
 import { element } from './dom.js';
 import { code, colours, insert, keywords, quoted } from './text.js';
 
 /** If Spark needs longer for its names, the keywords are offered first. */
 const PATIENCE_MS = 150;
 const MAX_OPTIONS = 10;
-const MAX_DESCRIBED_TABLES = 5;
 
 const words = find('#words');
 /** Number of the latest request for completions. Answers to earlier requests are ignored. */
 let latest = 0;
 
-const namesOf = (query) => names(query).then((found) => found.map(({ name }) => name), () => []);
 const prefix = () => code.value.slice(0, code.selectionStart).match(/[\p{L}_][\p{L}\w]*$/u)?.[0] ?? '';
 const chosen = () => find('[aria-selected="true"]', words);
-
-async function candidates() {
-  const tables = await namesOf({});
-  const used = new Set(code.value.toLowerCase().match(/[\p{L}\w]+/gu));
-  const described = tables.filter((table) => used.has(table.toLowerCase())).slice(0, MAX_DESCRIBED_TABLES);
-  const columns = await Promise.all(described.map((table) => namesOf({ table })));
-  return [...new Set([...columns.flat(), ...tables])];
-}
 
 /** The text node that shows the character at an offset, and the offset within that node. */
 function characterAt(offset) {
@@ -40,9 +30,7 @@ export function closeCompletion() {
 }
 
 function offer(begun, start, found) {
-  const isLower = begun !== begun.toUpperCase();
-  const offered = [...found, ...[...keywords].map((word) => (isLower ? word.toLowerCase() : word))]
-    .filter((word) => word.toLowerCase().startsWith(begun.toLowerCase()) && word !== begun).slice(0, MAX_OPTIONS);
+  const offered = found.filter((word) => word.toLowerCase().startsWith(begun.toLowerCase()) && word !== begun).slice(0, MAX_OPTIONS);
   words.replaceChildren(...offered.map((word, index) => element('li', { id: `word-${index}`, role: 'option' }, word)));
   words.hidden = !offered.length;
   code.removeAttribute('aria-activedescendant');
@@ -57,16 +45,20 @@ async function complete(isRequested) {
   const begun = prefix();
   const start = code.selectionStart - begun.length;
   const isText = ['comment', 'string'].includes(characterAt(code.selectionStart)[0].parentElement.className);
-  if (!isRequested && (begun.length < 2 || isText || code.value[start - 1] === ':')) {
+  const before = code.value.slice(0, start);
+  const isQualified = qualifierOf(before).length > 0;
+  if (!isRequested && ((begun.length < 2 && !isQualified) || isText || code.value[start - 1] === ':')) {
     closeCompletion();
     return;
   }
   const number = ++latest;
-  const finding = candidates();
+  const isLower = begun !== begun.toUpperCase();
+  const keywordsHere = isQualified ? [] : [...keywords].map((word) => (isLower ? word.toLowerCase() : word));
+  const finding = candidates(code.value, before);
   const isQuick = await Promise.race([finding.then(() => true), sleep(PATIENCE_MS)]);
-  if (!isQuick && number === latest) offer(begun, start, []);
+  if (!isQuick && number === latest) offer(begun, start, keywordsHere);
   const found = await finding;
-  if (number === latest && (words.hidden || !chosen())) offer(begun, start, found);
+  if (number === latest && (words.hidden || !chosen())) offer(begun, start, [...found, ...keywordsHere]);
 }
 
 function choose(option) {
