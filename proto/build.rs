@@ -304,7 +304,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         .message_attribute(".libra.registry.v1.ServerGroupSettings", "#[derive(Eq)]")
         // The plug-in sends these messages as JSON.
         .message_attribute(".libra.registry.v1.StreamProgress", FROM_PLUGIN)
+        .message_attribute(".libra.registry.v1.LifecycleChange", FROM_PLUGIN)
         .message_attribute(".libra.registry.v1.CacheReport", FROM_PLUGIN)
+        .message_attribute(".libra.registry.v1.ErrorCause", FROM_PLUGIN)
         .message_attribute(".libra.registry.v1.CacheEntryTerms", FROM_PLUGIN)
         .message_attribute(".libra.registry.v1.WriteRequest", FROM_PLUGIN)
         .message_attribute(".libra.registry.v1.Lock", FROM_PLUGIN)

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use libra_proto::admin::GuaranteeState;
-use libra_proto::registry::{CacheReport, StatementAccess, StreamProgress};
+use libra_proto::registry::{CacheReport, LifecycleChange, StatementAccess, StreamProgress};
 use libra_proto::types::{CommitLookup, CommitQuery, LockAnswer, LockReport};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -84,7 +84,9 @@ pub struct SparkOperation {
     /// Names of the tables and views that the operation has read and changed.
     pub reads: Vec<String>,
     pub writes: Vec<String>,
-    /// The policies that applied. With any, nobody may learn the bytes and the numbers of tasks.
+    /// For some of `writes`.
+    pub lifecycle_changes: Vec<LifecycleChange>,
+    /// The policies that applied. With any, only administrators may learn the bytes and the numbers of tasks.
     pub policies: Vec<String>,
     /// The streaming queries that the operation has started.
     pub streams: Vec<StreamProgress>,
@@ -527,7 +529,9 @@ fn state_headers(state: Option<&PushedState>) -> HeaderMap {
 
 fn not_pushed(error: SparkError) -> Status {
     match error.kind {
-        SparkErrorKind::Rejected => Status::failed_precondition(error.error.message),
+        SparkErrorKind::Rejected | SparkErrorKind::Unimplemented => {
+            Status::failed_precondition(error.error.message)
+        }
         _ => Status::unavailable(error.to_string()),
     }
 }
@@ -544,9 +548,9 @@ mod tests {
     use tonic::metadata::MetadataMap;
 
     use super::super::conf::DEFAULTS_HEADER;
-    use super::super::plugin_protocol::{CALL_HEADER, CALL_KEY, RESULT_KEY};
+    use super::super::plugin_protocol::{CALL_HEADER, CALL_KEY, RESULT_KEY, StatementKey};
     use super::super::pushed_state::{CALLER_HEADER, PushedPool, PushedPrivileges, Revision};
-    use super::super::session::{CANCEL_JOBS_HEADER, POOL_HEADER, USER_HEADER};
+    use super::super::session::{CANCEL_JOBS_HEADER, POOL_HEADER, STATEMENT_HEADER, USER_HEADER};
     use super::super::session_messages as session;
     use super::*;
 
@@ -559,6 +563,9 @@ mod tests {
     fn check<T: Serialize + DeserializeOwned>(name: &str) {
         let message: T = from_value(example(name)).unwrap();
         assert_eq!(json!(message), example(name), "{name}");
+        if let Some(previous) = example("previous").get(name) {
+            from_value::<T>(previous.clone()).expect(name);
+        }
     }
 
     #[test]
@@ -567,11 +574,12 @@ mod tests {
             "protocol": PLUGIN_PROTOCOL,
             "keys": [CALL_KEY, RESULT_KEY],
             "headers": [CALL_HEADER, REVISION_HEADER, BEHIND_TRAILER, POOL_HEADER, USER_HEADER, CALLER_HEADER,
-                CANCEL_JOBS_HEADER, DEFAULTS_HEADER, REGISTRY_HEADER, CACHE_HEADER],
+                CANCEL_JOBS_HEADER, DEFAULTS_HEADER, REGISTRY_HEADER, CACHE_HEADER, STATEMENT_HEADER],
         });
         assert_eq!(names, example("names"));
         check::<OwnedObjects>("owned");
         check::<Cores>("cores");
+        check::<super::super::DriverLog>("statement-log");
         check::<LockReport>("lock-report");
         check::<LockAnswer>("lock-answer");
         check::<CommitQuery>("commit-query");
@@ -601,6 +609,11 @@ mod tests {
         };
         assert_eq!(json!(Call::StoppedWrite(key)), example("call"));
         assert_eq!(json!(key), example("operation-key"));
+        let statement = StatementKey {
+            user: "alice",
+            operation: "operation-1",
+        };
+        assert_eq!(json!(statement), example("statement-key"));
         assert_eq!(
             json!(Call::AnswerGrant { id, answer })["argument"],
             example("grant-answer")
@@ -620,6 +633,8 @@ mod tests {
             Call::Operations(0),
             Call::RunningTasks,
             Call::Profile(""),
+            Call::ErrorCauses(statement),
+            Call::StatementLog(statement),
             Call::StoppedWrite(key),
             Call::CacheReport(key),
             Call::NextGrantRequest,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use libra_proto::registry::StreamProgress;
+use libra_proto::registry::{LifecycleChange, StreamProgress};
 use serde::{Deserialize, Serialize};
 
 use crate::{DriverPhase, Usage};
@@ -34,12 +34,17 @@ pub struct BatchDriverReport {
     /// The tables and views that the program has changed so far.
     #[serde(default)]
     pub writes: Vec<String>,
+    /// For some of `writes`.
+    #[serde(default)]
+    pub lifecycle_changes: Vec<LifecycleChange>,
     /// The streaming queries that the program has started.
     #[serde(default)]
     pub streams: Vec<StreamProgress>,
-    /// The protocol version of the driver's plug-in. Only [`DriverPhase::Starting`] needs it.
+    /// The oldest protocol version that the driver's plug-in speaks. Only [`DriverPhase::Starting`] needs it.
     #[serde(default)]
     pub protocol: u32,
+    /// The newest such version. Missing if there is only one.
+    pub newest_protocol: Option<u32>,
 }
 
 /// A coordinator's response to a [`BatchDriverReport`].

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::registry::{BatchRecord, LineageProgress, StatementRecord};
+use crate::registry::{BatchRecord, LifecycleChange, LineageProgress, StatementRecord};
 
 /// A tag with this prefix names the parent run. The rest has the form of Airflow's macro `lineage_parent_id`.
 pub const PARENT_TAG: &str = "openlineage-parent:";
@@ -22,6 +22,13 @@ impl LineageRun {
             Self::Statement(it) => it.lineage_number,
             Self::Batch(it) => it.lineage_number,
         }
+    }
+}
+
+impl LifecycleChange {
+    /// Whether OpenLineage knows the kind. A batch can report any text.
+    pub fn has_known_kind(&self) -> bool {
+        ["ALTER", "CREATE", "DROP", "OVERWRITE", "RENAME", "TRUNCATE"].contains(&self.kind.as_str())
     }
 }
 

@@ -89,16 +89,35 @@ impl Policy {
 }
 
 impl Usage {
-    /// What may be known of a statement that a policy binds. Bytes and tasks would tell about hidden rows (I23).
+    /// Moves the bytes and tasks of a statement that a policy binds to the hidden fields. They would tell about hidden rows (I23).
     #[must_use]
-    pub fn only_times(self) -> Self {
-        Self {
-            core_ms: self.core_ms,
-            core_wait_ms: self.core_wait_ms,
-            preempted_core_ms: self.preempted_core_ms,
-            cache_hits: self.cache_hits,
-            saved_core_ms: self.saved_core_ms,
-            ..Self::default()
+    pub fn with_counts_hidden(mut self) -> Self {
+        for (shown, hidden) in self.counts() {
+            *hidden = hidden.saturating_add(std::mem::take(shown));
         }
+        self
+    }
+
+    /// Removes the hidden counts, and returns them in the ordinary fields.
+    #[must_use]
+    pub fn take_hidden_counts(&mut self) -> Self {
+        let mut taken = Self::default();
+        for ((shown, _), (_, hidden)) in taken.counts().into_iter().zip(self.counts()) {
+            *shown = std::mem::take(hidden);
+        }
+        taken
+    }
+
+    /// Each count, with the field that hides it.
+    fn counts(&mut self) -> [(&mut u64, &mut u64); 7] {
+        [
+            (&mut self.read_bytes, &mut self.hidden_read_bytes),
+            (&mut self.written_bytes, &mut self.hidden_written_bytes),
+            (&mut self.shuffle_bytes, &mut self.hidden_shuffle_bytes),
+            (&mut self.spill_bytes, &mut self.hidden_spill_bytes),
+            (&mut self.tasks, &mut self.hidden_tasks),
+            (&mut self.failed_tasks, &mut self.hidden_failed_tasks),
+            (&mut self.preempted_tasks, &mut self.hidden_preempted_tasks),
+        ]
     }
 }

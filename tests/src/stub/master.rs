@@ -193,6 +193,7 @@ impl Driver {
         let last = last.lines().last().map(|line| vec![line.to_owned()]);
         let report = BatchDriverReport {
             protocol: libra_proto::types::PLUGIN_PROTOCOL,
+            newest_protocol: None,
             driver: self.id.clone(),
             phase,
             application_id: Some("app-stub".to_owned()),
@@ -205,6 +206,7 @@ impl Driver {
             usage: None,
             reads: Vec::new(),
             writes: self.writes.clone(),
+            lifecycle_changes: Vec::new(),
         };
         let request = self
             .http

@@ -171,3 +171,23 @@ async fn real_the_sql_cli_prints_no_result_for_ddl() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn real_only_the_table_of_the_sql_cli_has_the_session_time_zone() -> Result<()> {
+    let (_, node) = coordinator().await?;
+    let url = node.api.base();
+    let query = "SELECT date_trunc('month', DATE'2026-10-15') AS month";
+    // The rows of the slow query are streamed, and those of the quick one come as a page.
+    let script = format!(
+        "SET TIME ZONE 'Europe/Berlin'; {query}, reflect('java.lang.Thread', 'sleep', 1200L); {query}"
+    );
+    for (format, expected) in [
+        ("table", "2026-10-01T00:00:00+02:00"),
+        ("json", "2026-09-30T22:00:00Z"),
+    ] {
+        let ended = libra(&["sql", "--url", url, "--format", format, &script]).await?;
+        let ended = ended.expect(0)?;
+        assert_eq!(ended.out.matches(expected).count(), 2, "{}", ended.out);
+    }
+    Ok(())
+}

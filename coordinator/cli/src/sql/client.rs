@@ -5,9 +5,10 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use libra_api::{PoolList, ResultPage, Statement, SubmitRequest, running_summary};
-use reqwest::{Method, Response, header};
+use reqwest::{Method, RequestBuilder, Response, header};
 use uuid::Uuid;
 
+use crate::arguments::Format;
 use crate::calls::{CallError, Calls, ChangeError, OnRefused};
 use crate::credential::Credential;
 use crate::now_ms;
@@ -141,30 +142,40 @@ impl Client {
         job: &str,
         offset: u64,
         limit: u64,
+        format: Format,
     ) -> Result<ResultPage, CallError> {
         let path = format!("/api/v1/statements/{job}/result?offset={offset}&limit={limit}");
         self.calls
             .json("reading the result", OnRefused::Retry, || {
-                self.calls.request(Method::GET, &path)
+                self.result_request(&path, format)
             })
             .await
     }
 
-    /// Streams the whole result in the format `accept`, also while the statement still writes it.
-    pub(super) async fn download(
-        &self,
-        job: &str,
-        accept: &'static str,
-    ) -> Result<Response, CallError> {
+    /// Streams the whole result for an output format, also while the statement still writes it.
+    pub(super) async fn download(&self, job: &str, format: Format) -> Result<Response, CallError> {
+        let accept = match format {
+            Format::Table | Format::Json => "application/x-ndjson",
+            Format::Csv => "text/csv",
+            Format::Arrow => "application/vnd.apache.arrow.stream",
+        };
         let path = format!("/api/v1/statements/{job}/result?follow=true");
         let request = || {
-            self.calls
-                .request(Method::GET, &path)
+            self.result_request(&path, format)
                 .header(header::ACCEPT, accept)
         };
         self.calls
             .send("reading the result", OnRefused::Retry, request)
             .await
+    }
+
+    /// A table is for people, so it has the session's time zone.
+    fn result_request(&self, path: &str, format: Format) -> RequestBuilder {
+        let request = self.calls.request(Method::GET, path);
+        match format {
+            Format::Table => request.header("Prefer", "timezone=session"),
+            Format::Json | Format::Csv | Format::Arrow => request,
+        }
     }
 }
 

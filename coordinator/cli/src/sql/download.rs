@@ -12,6 +12,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::client::Client;
 use super::error::SqlError;
+use crate::arguments::Format;
 use crate::calls::CallError;
 
 pub(super) const READING: &str = "reading the result";
@@ -21,7 +22,7 @@ const MAX_BREAKS: u32 = 3;
 pub(super) struct Download<'a> {
     client: &'a Client,
     job: &'a str,
-    accept: &'static str,
+    format: Format,
     response: Option<Response>,
     breaks: u32,
     /// The bytes that were returned.
@@ -45,12 +46,11 @@ impl Prefix {
 }
 
 impl<'a> Download<'a> {
-    /// `accept` is the media type.
-    pub(super) fn new(client: &'a Client, job: &'a str, accept: &'static str) -> Self {
+    pub(super) fn new(client: &'a Client, job: &'a str, format: Format) -> Self {
         Self {
             client,
             job,
-            accept,
+            format,
             response: None,
             breaks: 0,
             returned: Prefix::default(),
@@ -89,7 +89,7 @@ impl<'a> Download<'a> {
                     self.until_succeeded().await?;
                 }
                 self.response
-                    .insert(self.client.download(self.job, self.accept).await?)
+                    .insert(self.client.download(self.job, self.format).await?)
             }
         };
         let action = READING;

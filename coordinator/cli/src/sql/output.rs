@@ -36,8 +36,7 @@ pub(super) async fn write(
     match format {
         Format::Table => write_table(client, job, expanded).await,
         Format::Json => write_json(client, job).await,
-        Format::Csv => download(client, job, "text/csv").await,
-        Format::Arrow => download(client, job, "application/vnd.apache.arrow.stream").await,
+        Format::Csv | Format::Arrow => download(client, job, format).await,
     }
 }
 
@@ -59,7 +58,7 @@ fn height(text: &str, is_complete: bool) -> usize {
 }
 
 async fn write_table(client: &Client, job: &str, expanded: bool) -> Result<(), SqlError> {
-    let mut page = client.page(job, 0, PAGE_ROWS).await?;
+    let mut page = client.page(job, 0, PAGE_ROWS, Format::Table).await?;
     if page.schema.is_empty() {
         return Ok(());
     }
@@ -72,7 +71,7 @@ async fn write_table(client: &Client, job: &str, expanded: bool) -> Result<(), S
             return Ok(());
         }
         let Some(next) = page.next else { break };
-        page = client.page(job, next, PAGE_ROWS).await?;
+        page = client.page(job, next, PAGE_ROWS, Format::Table).await?;
         text = layout.rows(&page.rows);
     }
     sink.write(layout.foot().as_bytes()).await?;
@@ -93,7 +92,7 @@ impl<'a> ResultStream<'a> {
     /// Requests the result of a statement, and waits for the first rows.
     pub(super) async fn begin(client: &'a Client, job: &'a str) -> Result<Self, SqlError> {
         let mut stream = Self {
-            download: Download::new(client, job, "application/x-ndjson"),
+            download: Download::new(client, job, Format::Table),
             rest: Vec::new(),
             first: String::new(),
         };
@@ -170,7 +169,7 @@ fn parse<T: DeserializeOwned>(text: &str) -> Result<T, SqlError> {
 }
 
 async fn write_json(client: &Client, job: &str) -> Result<(), SqlError> {
-    let mut page = client.page(job, 0, PAGE_ROWS).await?;
+    let mut page = client.page(job, 0, PAGE_ROWS, Format::Json).await?;
     let schema =
         serde_json::to_string(&page.schema).map_err(|source| CallError::InvalidResponse {
             action: "writing the schema",
@@ -185,7 +184,7 @@ async fn write_json(client: &Client, job: &str) -> Result<(), SqlError> {
         sink.write(text.as_bytes()).await?;
         text.clear();
         let Some(next) = page.next else { break };
-        page = client.page(job, next, PAGE_ROWS).await?;
+        page = client.page(job, next, PAGE_ROWS, Format::Json).await?;
     }
     sink.write(b"\n]}\n").await?;
     sink.flush()
@@ -203,9 +202,9 @@ fn json_rows(page: &ResultPage, separator: &mut &str) -> String {
     text
 }
 
-async fn download(client: &Client, job: &str, accept: &'static str) -> Result<(), SqlError> {
+async fn download(client: &Client, job: &str, format: Format) -> Result<(), SqlError> {
     let mut sink = Sink::stdout();
-    let mut download = Download::new(client, job, accept);
+    let mut download = Download::new(client, job, format);
     while let Some(chunk) = download.chunk().await? {
         sink.write(&chunk).await?;
     }

@@ -5,7 +5,7 @@ use bytes::BufMut as _;
 use libra_proto::spark::DataType;
 use libra_proto::spark::data_type::StructField;
 use libra_storage::Column;
-use libra_storage::render::{self, Cells, HiveText, UnknownZone};
+use libra_storage::render::{self, Cells, UnknownZone};
 
 use crate::codec::{Fields, frame, kind, length};
 use crate::hive::{
@@ -124,7 +124,6 @@ pub(crate) fn rows(
             parts.iter().map(RecordBatch::num_rows).sum()
         ]));
     }
-    let mut text = HiveText::default();
     let columns =
         fields
             .iter()
@@ -139,7 +138,7 @@ pub(crate) fn rows(
                     nulls.resize((rows + part.num_rows()).div_ceil(8), 0);
                     for row in 0..part.num_rows() {
                         nulls[rows / 8] |= u8::from(cells.is_null(row)) << (rows % 8);
-                        write_value(&mut values, &mut text, &cells, row)?;
+                        write_value(&mut values, &cells, row)?;
                         rows += 1;
                     }
                 }
@@ -149,12 +148,7 @@ pub(crate) fn rows(
 }
 
 /// A null has a value too, which clients ignore.
-fn write_value(
-    out: &mut Vec<u8>,
-    text: &mut HiveText,
-    cells: &Cells<'_>,
-    row: usize,
-) -> Result<(), UnknownZone> {
+fn write_value(out: &mut Vec<u8>, cells: &Cells<'_>, row: usize) -> Result<(), UnknownZone> {
     match cells {
         Cells::Boolean(array) => out.put_u8(array.value(row).into()),
         Cells::Byte(array) => out.put_i8(array.value(row)),
@@ -170,7 +164,7 @@ fn write_value(
             out.put_u32(0);
             let begin = out.len();
             if !cells.is_null(row) {
-                text.write(out, cells, row)?;
+                render::write_hive_text(out, cells, row)?;
             }
             let length = length(out.len() - begin);
             out[begin - 4..begin].copy_from_slice(&length);

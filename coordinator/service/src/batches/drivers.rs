@@ -3,6 +3,7 @@
 //! **Invariant:** a driver may run the program only after the registry has admitted it (invariant I14 in
 //! `ARCHITECTURE.md`). A repeated report gets the same answer.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -11,13 +12,14 @@ use libra_api::{
     LogNode, StoredFile,
 };
 use libra_proto::registry::{
-    AdmitDriver, BatchDriver, BatchRecord, BatchState, EndBatch, LockOwner, RejectionCode,
-    StatementError, StreamProgress, UpdateBatch, applied, command,
+    AdmitDriver, BatchDriver, BatchRecord, BatchState, EndBatch, LifecycleChange, LockOwner,
+    RejectionCode, StatementError, StreamProgress, UpdateBatch, applied, command,
 };
 use libra_proto::secrets;
 use libra_proto::text::hex;
 use libra_proto::types::{
-    BatchId, ErrorClass, LockAnswer, LockReport, NodeId, PLUGIN_PROTOCOL, sorted_names,
+    BatchId, ErrorClass, LockAnswer, LockReport, NodeId, PLUGIN_PROTOCOL, PREVIOUS_PLUGIN_PROTOCOL,
+    SECOND_LEVEL, sorted_names,
 };
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
@@ -179,7 +181,8 @@ impl BatchService {
         if !is_admitted || batch.state() != BatchState::Running {
             return Ok(self.unwanted());
         }
-        if report.protocol != PLUGIN_PROTOCOL {
+        let newest_protocol = report.newest_protocol.unwrap_or(report.protocol);
+        if report.protocol > PLUGIN_PROTOCOL || newest_protocol < PREVIOUS_PLUGIN_PROTOCOL {
             return self.refuse_other_protocol(caller, id, report).await;
         }
         self.note_time_of_report(id);
@@ -232,9 +235,9 @@ impl BatchService {
     ) -> Result<BatchDriverResponse, ServiceError> {
         let message = format!(
             "the program did not start: its plug-in speaks protocol {}, but the coordinator speaks protocol \
-             {PLUGIN_PROTOCOL}. An operator must install this release's plug-in for the drivers (in spark.launch.jar \
-             or the image)",
-            report.protocol
+             {PREVIOUS_PLUGIN_PROTOCOL} or {PLUGIN_PROTOCOL}. An operator must install this release's plug-in for the \
+             drivers (in spark.launch.jar or the image)",
+            report.newest_protocol.unwrap_or(report.protocol)
         );
         let end = EndBatch {
             batch: id.0,
@@ -276,7 +279,14 @@ impl BatchService {
             first_names(&report.reads, &batch.reads),
             first_names(&report.writes, &batch.writes),
         );
-        let has_new_tables = reads.len() > batch.reads.len() || writes.len() > batch.writes.len();
+        let changes = if self.core.view(|it| it.feature_level() >= SECOND_LEVEL) {
+            latest_changes(report, &batch.lifecycle_changes)
+        } else {
+            Vec::new()
+        };
+        let has_new_tables = reads.len() > batch.reads.len()
+            || writes.len() > batch.writes.len()
+            || changes != batch.lifecycle_changes;
         let streams = with_earlier_progress(&report.streams, &batch.streams);
         let has_progress = !streams.is_empty() && streams != batch.streams;
         if driver == known
@@ -295,6 +305,7 @@ impl BatchService {
             streams,
             reads: if has_new_tables { reads } else { Vec::new() },
             writes: if has_new_tables { writes } else { Vec::new() },
+            lifecycle_changes: if has_new_tables { changes } else { Vec::new() },
         });
         // The registry refuses the change if the batch has ended in the meantime.
         let _ = self.core.try_propose(caller, update).await?;
@@ -414,6 +425,23 @@ fn first_names(reported: &[String], known: &[String]) -> Vec<String> {
     let mut bytes = 0;
     let fitting = names.iter().take_while(|name| {
         bytes += name.len() + 1;
+        bytes <= MAX_TABLE_BYTES
+    });
+    fitting.cloned().collect()
+}
+
+/// The reported changes, and those of earlier attempts to other tables, as far as they fit into [`MAX_TABLE_BYTES`].
+fn latest_changes(report: &BatchDriverReport, known: &[LifecycleChange]) -> Vec<LifecycleChange> {
+    let written: BTreeSet<_> = report.writes.iter().collect();
+    let earlier = known.iter().filter(|it| !written.contains(&it.table));
+    let reported = report
+        .lifecycle_changes
+        .iter()
+        .filter(|it| it.has_known_kind() && written.contains(&it.table));
+    let by_table: BTreeMap<_, _> = earlier.chain(reported).map(|it| (&it.table, it)).collect();
+    let mut bytes = 0;
+    let fitting = by_table.into_values().take_while(|it| {
+        bytes += it.table.len() + it.kind.len() + it.previous_name.len();
         bytes <= MAX_TABLE_BYTES
     });
     fitting.cloned().collect()
@@ -549,8 +577,10 @@ mod tests {
             usage: None,
             reads: Vec::new(),
             writes: Vec::new(),
+            lifecycle_changes: Vec::new(),
             streams: Vec::new(),
             protocol: PLUGIN_PROTOCOL,
+            newest_protocol: None,
         }
     }
 
@@ -616,5 +646,28 @@ mod tests {
         let class = |code| error_of(&ended(code, "x")).map(|it| it.error_class);
         assert_eq!(class(None).unwrap(), ErrorClass::OutcomeUnknown.name());
         assert_eq!(class(Some(1)).unwrap(), ErrorClass::ProgramFailed.name());
+    }
+
+    #[test]
+    fn lifecycle_changes_of_a_report_replace_earlier_ones_and_are_bounded() {
+        let change = |table: &str, kind: &str| LifecycleChange {
+            table: table.to_owned(),
+            kind: kind.to_owned(),
+            previous_name: String::new(),
+        };
+        let huge = LifecycleChange {
+            previous_name: "x".repeat(MAX_TABLE_BYTES),
+            ..change("e", "RENAME")
+        };
+        let report = BatchDriverReport {
+            writes: ["b", "c", "d", "e"].map(str::to_owned).into(),
+            lifecycle_changes: vec![change("c", "CREATE"), change("d", "MELT"), huge],
+            ..ended(Some(0), "")
+        };
+        let known = ["a", "b", "c"].map(|it| change(it, "DROP"));
+        assert_eq!(
+            latest_changes(&report, &known),
+            [change("a", "DROP"), change("c", "CREATE")]
+        );
     }
 }

@@ -2,9 +2,13 @@
 //!
 //! **Invariant:** an event has no message of an error, and no count of rows or bytes. These could tell what a policy hides.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use libra_config::{AuditedSql, Config};
 use libra_proto::json::rfc3339;
-use libra_proto::registry::{BatchRecord, StatementRecord, StatementState, Written};
+use libra_proto::registry::{
+    BatchRecord, LifecycleChange, StatementRecord, StatementState, Written,
+};
 use libra_proto::secrets;
 use libra_proto::text::truncated;
 use libra_proto::types::{BatchId, JobId, LineageRun, ParentRun};
@@ -27,6 +31,9 @@ pub(super) struct Events {
     sql: AuditedSql,
 }
 
+/// A written table, and what has happened to it as a whole.
+type Output<'a> = (&'a str, Option<&'a LifecycleChange>);
+
 /// What statements and batches have in common.
 struct Work<'a> {
     id: String,
@@ -42,7 +49,7 @@ struct Work<'a> {
     times_ms: [u64; 3],
     tags: &'a [String],
     reads: &'a [String],
-    writes: &'a [String],
+    outputs: Vec<Output<'a>>,
     /// Further fields of Libra's own facet. Empty ones are left out.
     details: Vec<(&'static str, &'a str)>,
 }
@@ -95,8 +102,8 @@ impl Events {
         }
         let job_type =
             json!({"processingType": "BATCH", "integration": "LIBRA", "jobType": work.job_type});
-        let datasets =
-            |tables: &[String]| Value::from_iter(tables.iter().map(|it| self.dataset(it)));
+        let inputs = work.reads.iter().map(|it| self.dataset(it));
+        let outputs = work.outputs.iter().map(|it| self.output(*it));
         let mut event = json!({
             "producer": PRODUCER,
             "schemaURL": format!("{SPEC}/{CORE_SCHEMA}#/$defs/RunEvent"),
@@ -106,8 +113,8 @@ impl Events {
                 "name": shown(&format!("{}:{}", work.user, work.name), MAX_NAME_CHARS),
                 "facets": {"jobType": facet("2-0-3", "JobTypeJobFacet", job_type)},
             },
-            "inputs": datasets(work.reads),
-            "outputs": datasets(work.writes),
+            "inputs": inputs.collect::<Value>(),
+            "outputs": outputs.collect::<Value>(),
         });
         if let Some(text) = &work.text {
             let sql = json!({"query": shown(text, MAX_TEXT_CHARS)});
@@ -124,8 +131,9 @@ impl Events {
     }
 
     fn statement<'a>(&self, record: &'a StatementRecord) -> Work<'a> {
-        let name = match (record.writes.first(), record.reads.first()) {
-            (Some(table), _) => format!("write:{}", short_name(table).unwrap_or(table)),
+        let outputs = outputs(&record.writes, &record.lifecycle_changes, record.state());
+        let name = match (outputs.first(), record.reads.first()) {
+            (Some((table, _)), _) => format!("write:{}", short_name(table).unwrap_or(table)),
             (_, Some(table)) => format!("read:{}", short_name(table).unwrap_or(table)),
             _ => "statement".to_owned(),
         };
@@ -145,7 +153,7 @@ impl Events {
             ],
             tags: &record.tags,
             reads: &record.reads,
-            writes: &record.writes,
+            outputs,
             details: vec![
                 ("proxy", &record.proxy),
                 ("pool", &record.pool),
@@ -154,6 +162,19 @@ impl Events {
                 ("written", written.map_or("", Written::label)),
             ],
         }
+    }
+
+    fn output(&self, (table, change): Output<'_>) -> Value {
+        let mut dataset = self.dataset(table);
+        if let Some(change) = change {
+            let mut fields = json!({"lifecycleStateChange": change.kind});
+            if !change.previous_name.is_empty() {
+                fields["previousIdentifier"] = self.dataset(&change.previous_name);
+            }
+            dataset["facets"]["lifecycleStateChange"] =
+                facet("1-0-1", "LifecycleStateChangeDatasetFacet", fields);
+        }
+        dataset
     }
 
     fn dataset(&self, table: &str) -> Value {
@@ -165,6 +186,26 @@ impl Events {
         };
         json!({"namespace": namespace, "name": shown(&name, MAX_TEXT_CHARS)})
     }
+}
+
+/// Pairs the written tables with their changes. A renamed table appears only under its new name.
+fn outputs<'a>(
+    writes: &'a [String],
+    changes: &'a [LifecycleChange],
+    state: StatementState,
+) -> Vec<Output<'a>> {
+    // A receiver acts on a change, also if its run has failed. After a DROP, it may hide the table.
+    let changes = changes
+        .iter()
+        .filter(|_| state == StatementState::Succeeded);
+    let changes: BTreeMap<_, _> = changes.map(|it| (&it.table, it)).collect();
+    let renamed: BTreeSet<_> = changes.values().map(|it| &it.previous_name).collect();
+    let is_old_name = |it: &LifecycleChange| it.kind == "DROP" && renamed.contains(&it.table);
+    writes
+        .iter()
+        .map(|it| (it.as_str(), changes.get(it).copied()))
+        .filter(|(_, change)| !change.is_some_and(is_old_name))
+        .collect()
 }
 
 fn batch(record: &BatchRecord) -> Work<'_> {
@@ -180,13 +221,14 @@ fn batch(record: &BatchRecord) -> Work<'_> {
         }
         name => name.to_owned(),
     };
+    let state = libra_api::BatchState::from(record.state()).of_statement();
     let application = record.driver.as_ref().map_or("", |it| &it.application_id);
     Work {
         id: BatchId(record.batch).to_string(),
         job_type: "JOB",
         name: format!("batch:{name}"),
         user: &record.user,
-        state: libra_api::BatchState::from(record.state()).of_statement(),
+        state,
         error_class: record.error.as_ref().map(|it| it.error_class.as_str()),
         text: None,
         times_ms: [
@@ -196,7 +238,7 @@ fn batch(record: &BatchRecord) -> Work<'_> {
         ],
         tags: &record.tags,
         reads: &record.reads,
-        writes: &record.writes,
+        outputs: outputs(&record.writes, &record.lifecycle_changes, state),
         details: vec![
             ("proxy", &record.proxy),
             ("pool", &record.pool),
@@ -297,5 +339,52 @@ mod tests {
         assert_eq!(shows(AuditedSql::None), None);
         let long = text(AuditedSql::Full, &"a\0".repeat(MAX_TEXT_CHARS)).unwrap();
         assert!(long.chars().count() == MAX_TEXT_CHARS + 1 && !long.contains('\0'));
+    }
+
+    #[test]
+    fn lifecycle_changes_are_sent_only_for_a_run_that_has_succeeded() {
+        let outputs = |state: StatementState| {
+            let changes = [
+                ("fin", "RENAME", "tmp"),
+                ("old", "DROP", ""),
+                ("tmp", "DROP", ""),
+            ];
+            let changes = changes.map(|(table, kind, previous)| LifecycleChange {
+                table: table.to_owned(),
+                kind: kind.to_owned(),
+                previous_name: previous.to_owned(),
+            });
+            let record = StatementRecord {
+                state: state.into(),
+                writes: ["fin", "log", "old", "tmp"].map(str::to_owned).into(),
+                lifecycle_changes: changes.into(),
+                ..StatementRecord::default()
+            };
+            let (_, events) =
+                Events::new(&Config::default()).of(&LineageRun::Statement(Arc::new(record)));
+            let event: Value = serde_json::from_str(&events[1]).unwrap();
+            let outputs = event["outputs"].as_array().unwrap().iter().map(|it| {
+                let facet = &it["facets"]["lifecycleStateChange"];
+                let parts = [
+                    &it["name"],
+                    &facet["lifecycleStateChange"],
+                    &facet["previousIdentifier"]["name"],
+                ];
+                parts
+                    .into_iter()
+                    .filter_map(Value::as_str)
+                    .collect::<Vec<_>>()
+                    .join(" ")
+            });
+            outputs.collect::<Vec<_>>()
+        };
+        assert_eq!(
+            outputs(StatementState::Succeeded),
+            ["fin RENAME tmp", "log", "old DROP"]
+        );
+        assert_eq!(
+            outputs(StatementState::Failed),
+            ["fin", "log", "old", "tmp"]
+        );
     }
 }

@@ -82,6 +82,20 @@ impl AgentWork {
         }
     }
 
+    /// Chooses the session. `describe` has its own: with its setting, queries would share no cached results with other clients.
+    fn client(&self, caller: &Caller, group: &str) -> Client {
+        let id = |name: &str| {
+            Uuid::new_v5(
+                &Uuid::NAMESPACE_URL,
+                format!("/mcp/{group}/{name}").as_bytes(),
+            )
+        };
+        match self {
+            Self::Describe { .. } => Client::Describer(id("describe")),
+            _ => Client::Program(id(&caller.only_reads.to_string())),
+        }
+    }
+
     /// The Idempotency-Key of a write. A model repeats a call whose answer was lost, and knows nothing of keys.
     fn derived_key(&self, caller: &Caller, group: &str) -> String {
         match self {
@@ -155,6 +169,7 @@ impl StatementService {
             .pools
             .group_for(&caller, agent.pool.as_deref().unwrap_or_default());
         let idempotency_key = work.derived_key(&caller, &group);
+        let client = work.client(&caller, &group);
         let (sql, parameters) = work.into_sql();
         check_stateless(&sql)?;
         // With a server for each session, the session of this name owns the Spark server.
@@ -163,10 +178,6 @@ impl StatementService {
         } else {
             SHARED_SESSION
         };
-        let session = Uuid::new_v5(
-            &Uuid::NAMESPACE_URL,
-            format!("/mcp/{group}/{}", caller.only_reads).as_bytes(),
-        );
         let mut request = SubmitRequest {
             parameters,
             pool: agent.pool,
@@ -184,7 +195,7 @@ impl StatementService {
             idempotency_key,
             body_hash: Vec::new(),
             source: StatementSource::Mcp,
-            client: Some(Client::Program(session)),
+            client: Some(client),
             trace_context: None,
         };
         self.submit(&caller, submission).await

@@ -16,7 +16,7 @@ pub struct MeasuredUsage {
     pub usage: Usage,
     /// Whether tasks of the statement still run. They can outlive the statement.
     pub has_tasks: bool,
-    /// Whether a policy has applied. Then `usage` has only times.
+    /// Whether a policy has applied. Then the counts of `usage` are hidden.
     pub is_bound: bool,
 }
 
@@ -67,7 +67,7 @@ impl StatementService {
             is_bound: !operation.policies.is_empty(),
         };
         if measured.is_bound {
-            measured.usage = measured.usage.only_times();
+            measured.usage = measured.usage.with_counts_hidden();
         }
         let uses_tables = !(operation.reads.is_empty() && operation.writes.is_empty());
         (measured.has_tasks
@@ -167,6 +167,8 @@ fn report(caller: &Caller, by: Grouping, period_ms: Range<u64>) -> UsageReport {
             Grouping::UserGroup => UsageBy::User,
         },
         user: caller.sees_only().map(ToString::to_string),
+        // Not for viewers: a restricted user can also have the token of a viewer.
+        with_hidden_counts: caller.may_administer().is_ok(),
         period_ms,
     }
 }

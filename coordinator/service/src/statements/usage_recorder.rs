@@ -61,6 +61,9 @@ pub async fn run(registry: RaftRegistry, service: BackgroundService) {
             if let Some(operation) = operation {
                 usage.reads.clone_from(&operation.reads);
                 usage.writes.clone_from(&operation.writes);
+                usage
+                    .lifecycle_changes
+                    .clone_from(&operation.lifecycle_changes);
                 usage.policies.clone_from(&operation.policies);
                 usage.streams = StreamProgress::bounded(&operation.streams);
             }
@@ -100,6 +103,7 @@ fn interim_usage(
         usage,
         reads: operation.reads.clone(),
         writes: operation.writes.clone(),
+        lifecycle_changes: operation.lifecycle_changes.clone(),
         policies: operation.policies.clone(),
         streams,
         is_interim: true,

@@ -32,7 +32,7 @@ const MAX_AMOUNT: u64 = 1 << 53;
 /// A column of `usage_sums`, and its field.
 type Amount = (&'static str, fn(&mut Usage) -> &mut u64);
 
-/// All fields of [`Usage`].
+/// All fields of [`Usage`] but the hidden counts.
 const AMOUNTS: [Amount; 12] = [
     ("core_ms", |it| &mut it.core_ms),
     ("read_bytes", |it| &mut it.read_bytes),
@@ -48,6 +48,26 @@ const AMOUNTS: [Amount; 12] = [
     ("reused_results", |it| &mut it.cache_hits),
     ("saved_core_ms", |it| &mut it.saved_core_ms),
 ];
+
+/// The hidden counts of [`Usage`]. They have rows of their own, in which they use the ordinary columns.
+const HIDDEN_COUNTS: [fn(&mut Usage) -> &mut u64; 7] = [
+    |it| &mut it.hidden_read_bytes,
+    |it| &mut it.hidden_written_bytes,
+    |it| &mut it.hidden_shuffle_bytes,
+    |it| &mut it.hidden_spill_bytes,
+    |it| &mut it.hidden_tasks,
+    |it| &mut it.hidden_failed_tasks,
+    |it| &mut it.hidden_preempted_tasks,
+];
+/// In `usage_totals`, the `kind` of a row with hidden counts is this number plus its [`UsageBy`].
+const FIRST_HIDDEN_KIND: u8 = 100;
+
+fn all_fields() -> impl Iterator<Item = fn(&mut Usage) -> &mut u64> {
+    AMOUNTS
+        .into_iter()
+        .map(|(_, field)| field)
+        .chain(HIDDEN_COUNTS)
+}
 
 /// An SQL list with an item for each summed column: `statements`, then [`AMOUNTS`].
 fn for_columns(item: fn(&str) -> String) -> String {
@@ -72,6 +92,25 @@ pub(super) fn tables() -> String {
             PRIMARY KEY (day, kind, name)) WITHOUT ROWID;"
     )
 }
+
+/// SQL that creates the table with the hidden counts of `usage_sums`, if the file lacks it. With more columns in
+/// `usage_sums`, the previous version of Libra could not write the file after a rollback.
+pub(super) fn hidden_table() -> String {
+    let columns = for_columns(|it| format!("{it} INTEGER NOT NULL"));
+    format!(
+        "CREATE TABLE IF NOT EXISTS hidden_sums (
+            day INTEGER NOT NULL, user TEXT NOT NULL, pool TEXT NOT NULL, tag TEXT NOT NULL, {columns},
+            PRIMARY KEY (day, user, pool, tag)) WITHOUT ROWID;"
+    )
+}
+
+static ADD_HIDDEN: LazyLock<String> = LazyLock::new(|| {
+    let values = for_columns(|_| "?".to_owned());
+    let additions = for_columns(|it| format!("{it} = {it} + excluded.{it}"));
+    format!(
+        "INSERT INTO hidden_sums VALUES (?, ?, ?, ?, {values}) ON CONFLICT DO UPDATE SET {additions}"
+    )
+});
 
 static ADD: LazyLock<String> = LazyLock::new(|| {
     let values = for_columns(|_| "?".to_owned());
@@ -114,6 +153,8 @@ pub struct UsageReport {
     pub by: UsageBy,
     /// Only statements of this user.
     pub user: Option<String>,
+    /// Whether a report on all users includes the bytes and tasks of statements that a policy binds.
+    pub with_hidden_counts: bool,
     /// Selects the statements that ended on a day that overlaps this range. In milliseconds since the Unix epoch.
     pub period_ms: Range<u64>,
 }
@@ -145,7 +186,10 @@ impl UsageReport {
         columns: &str,
         mut visit: impl FnMut(&str, &Row<'_>) -> rusqlite::Result<()>,
     ) -> rusqlite::Result<()> {
+        let all_totals =
+            format!("name FROM usage_totals WHERE kind IN (?3, ?3 + {FIRST_HIDDEN_KIND})");
         let rows = match (&self.user, self.by) {
+            (None, _) if self.with_hidden_counts => all_totals.as_str(),
             (None, _) => "name FROM usage_totals WHERE kind = ?3",
             (Some(_), UsageBy::User) => "user FROM usage_sums WHERE user = ?3 AND tag = ''",
             (Some(_), UsageBy::Pool) => "pool FROM usage_sums WHERE user = ?3 AND tag = ''",
@@ -318,7 +362,7 @@ impl Additions {
 
 /// Raises each amount of `counted` to that of `total`. Returns the differences.
 fn raise(counted: &mut Usage, mut total: Usage) -> Usage {
-    for (_, field) in AMOUNTS {
+    for field in all_fields() {
         let more = MAX_AMOUNT
             .min(*field(&mut total))
             .saturating_sub(*field(counted));
@@ -329,7 +373,7 @@ fn raise(counted: &mut Usage, mut total: Usage) -> Usage {
 }
 
 fn sum(mut total: Usage, mut more: Usage) -> Usage {
-    for (_, field) in AMOUNTS {
+    for field in all_fields() {
         let amount = field(&mut total);
         *amount = amount.saturating_add(*field(&mut more));
     }
@@ -337,6 +381,26 @@ fn sum(mut total: Usage, mut more: Usage) -> Usage {
 }
 
 fn add(transaction: &Transaction<'_>, day: u64, sum: &UsageSum) -> rusqlite::Result<()> {
+    let hidden = sum.usage.unwrap_or_default().take_hidden_counts();
+    if add_rows(transaction, day, sum, &ADD, 0)? && hidden != Usage::default() {
+        let hidden = UsageSum {
+            statements: 0,
+            usage: Some(hidden),
+            ..sum.clone()
+        };
+        add_rows(transaction, day, &hidden, &ADD_HIDDEN, FIRST_HIDDEN_KIND)?;
+    }
+    Ok(())
+}
+
+/// Adds to a sum with the SQL `insert`, and to its totals. Returns false if the user has too many tags.
+fn add_rows(
+    transaction: &Transaction<'_>,
+    day: u64,
+    sum: &UsageSum,
+    insert: &str,
+    first_kind: u8,
+) -> rusqlite::Result<bool> {
     let mut usage = sum.usage.unwrap_or_default();
     let amounts = AMOUNTS.map(|(_, field)| *field(&mut usage));
     let add = |sql: &str, key: &[&dyn ToSql]| {
@@ -349,8 +413,8 @@ fn add(transaction: &Transaction<'_>, day: u64, sum: &UsageSum) -> rusqlite::Res
             .prepare_cached(sql)?
             .execute(params_from_iter(values))
     };
-    if add(&ADD, &[&day, &sum.user, &sum.pool, &sum.tag])? == 0 {
-        return Ok(());
+    if add(insert, &[&day, &sum.user, &sum.pool, &sum.tag])? == 0 {
+        return Ok(false);
     }
     let totals: &[_] = if sum.tag.is_empty() {
         &[(UsageBy::User, &sum.user), (UsageBy::Pool, &sum.pool)]
@@ -358,9 +422,9 @@ fn add(transaction: &Transaction<'_>, day: u64, sum: &UsageSum) -> rusqlite::Res
         &[(UsageBy::Tag, &sum.tag)]
     };
     for (by, name) in totals {
-        add(&ADD_TO_TOTAL, &[&day, &(*by as u8), name])?;
+        add(&ADD_TO_TOTAL, &[&day, &(first_kind + *by as u8), name])?;
     }
-    Ok(())
+    Ok(true)
 }
 
 /// Returns the days whose sums other nodes may copy. A day qualifies if its sums were themselves copied from another
@@ -384,21 +448,26 @@ pub(super) fn day(connection: &Connection, day: u64) -> rusqlite::Result<UsageDa
     let sums = sum_columns();
     let sql = format!("SELECT {sums}, user, pool, tag FROM usage_sums WHERE day = ?1");
     let mut query = connection.prepare_cached(&sql)?;
+    let sql = format!("SELECT {sums} FROM hidden_sums WHERE (day, user, pool, tag) = (?, ?, ?, ?)");
+    let mut hidden = connection.prepare_cached(&sql)?;
     let sums = query.query_map([day], |row| {
         let (statements, usage) = sum_of(row)?;
+        let [user, pool, tag]: [String; 3] = [row.get("user")?, row.get("pool")?, row.get("tag")?];
+        let found = hidden.query_row(params![day, user, pool, tag], sum_of);
+        let (_, counts) = found.optional()?.unwrap_or_default();
         Ok(UsageSum {
-            user: row.get("user")?,
-            pool: row.get("pool")?,
-            tag: row.get("tag")?,
+            user,
+            pool,
+            tag,
             statements,
-            usage: Some(usage),
+            usage: Some(sum(usage, counts.with_counts_hidden())),
         })
     })?;
     let sums = sums.collect::<Result<_, _>>()?;
     Ok(UsageDay { day, sums })
 }
 
-/// What `counted_days` has as `tasks`. Core time counts too, because a statement that a policy binds has no tasks.
+/// What `counted_days` has as `tasks`. Core time counts too, because a statement that a policy binds shows no tasks.
 fn work_of(usage: &Usage) -> u64 {
     usage.tasks + usage.core_ms
 }
@@ -418,7 +487,7 @@ pub(super) fn copy_day(transaction: &Transaction<'_>, copy: &UsageDay) -> rusqli
     if ours.is_some_and(|ours| ours >= theirs) {
         return Ok(());
     }
-    for table in ["usage_sums", "usage_totals"] {
+    for table in ["usage_sums", "hidden_sums", "usage_totals"] {
         transaction.execute(&format!("DELETE FROM {table} WHERE day = ?1"), [day])?;
     }
     transaction.execute(
@@ -434,7 +503,7 @@ pub(super) fn copy_day(transaction: &Transaction<'_>, copy: &UsageDay) -> rusqli
 /// Removes the sums that are more than 13 months older than the last statement.
 pub(super) fn trim(transaction: &Transaction<'_>) -> rusqlite::Result<()> {
     let first = "SELECT max(day) - ?1 FROM counted_days";
-    for table in ["usage_sums", "usage_totals", "counted_days"] {
+    for table in ["usage_sums", "hidden_sums", "usage_totals", "counted_days"] {
         let delete = format!("DELETE FROM {table} WHERE day < ({first})");
         transaction.execute(&delete, [DAYS_KEPT])?;
     }

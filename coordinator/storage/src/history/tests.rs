@@ -354,6 +354,7 @@ impl TestHistory {
         let report = UsageReport {
             by,
             user: None,
+            with_hidden_counts: false,
             period_ms: days.start * DAY_MS..days.end * DAY_MS,
         };
         let sums = self.history.usage(report).await.unwrap().into_iter();
@@ -443,6 +444,7 @@ async fn a_profile_is_stored_and_replicated_with_its_statement() {
         job_id: "job-1".to_owned(),
         time_ms: 45_000,
         slowest_step: "Nothing stands out.".to_owned(),
+        insights: Vec::new(),
         plan: Vec::new(),
         stages: Vec::new(),
     };
@@ -480,7 +482,7 @@ async fn readers_of_salaries(history: &History) -> Vec<String> {
 
 #[tokio::test]
 async fn statements_are_indexed_by_tag_and_table_until_trimmed() {
-    let kept = TestHistory::with([
+    let kept = TestHistory::with(vec![
         reading_salaries(1, "eve"),
         reading_salaries(2, "ann"),
         reading_salaries(3, "ann"),
@@ -585,6 +587,7 @@ async fn daily_usage_of_a_stream_does_not_depend_on_when_it_is_sampled() {
         let report = UsageReport {
             by: UsageBy::User,
             user: None,
+            with_hidden_counts: false,
             period_ms: 0..9 * DAY_MS,
         };
         let days = node
@@ -877,4 +880,44 @@ async fn trimming_keeps_exactly_the_configured_number_of_statements() {
         kept.history.full().unwrap().oldest_ms,
         oldest.submitted_at_ms
     );
+}
+
+#[tokio::test]
+async fn hidden_counts_are_reported_only_on_request_and_survive_a_copy() {
+    let read = |read_bytes| Usage {
+        read_bytes,
+        ..Usage::default()
+    };
+    let usages = [
+        read(1),
+        read(20).with_counts_hidden(),
+        read(300).with_counts_hidden(),
+    ];
+    let (first, second) = (TestHistory::new().await, TestHistory::new().await);
+    for (job, usage) in (1..).zip(usages) {
+        first
+            .write([StatementRecord {
+                usage: Some(usage),
+                ..consumed(job, 1, 0, &["a"])
+            }])
+            .await;
+        let day = first.history.read(|it| Ok(super::sums::day(it, 1)?)).await;
+        second.history.copy_usage(day.unwrap()).await.unwrap();
+    }
+    for node in [first, second] {
+        for by in [UsageBy::User, UsageBy::Pool, UsageBy::Tag] {
+            for (user, with_hidden_counts, bytes) in
+                [(None, true, 321), (None, false, 1), (Some("ann"), false, 1)]
+            {
+                let report = UsageReport {
+                    by,
+                    user: user.map(str::to_owned),
+                    with_hidden_counts,
+                    period_ms: 0..2 * DAY_MS,
+                };
+                let sums = node.history.usage(report).await.unwrap();
+                assert_eq!((sums[0].statements, sums[0].usage), (3, read(bytes)));
+            }
+        }
+    }
 }

@@ -17,14 +17,14 @@ const CHUNK_BYTES: usize = 64 << 10;
 pub enum LineFormat {
     Csv,
     /// Each line is a JSON array. The first line has the names and types of the columns.
-    Json,
+    Json(RenderOptions),
 }
 
 impl LineFormat {
     fn write_header(self, text: &mut Vec<u8>, columns: &[Column]) {
         match self {
             Self::Csv => render::write_header(text, columns),
-            Self::Json => {
+            Self::Json(_) => {
                 text.extend(serde_json::to_vec(columns).unwrap_or_default());
                 text.push(b'\n');
             }
@@ -35,8 +35,8 @@ impl LineFormat {
     fn write_row(self, text: &mut Vec<u8>, cells: &[Cells<'_>], row: usize, field: &mut Vec<u8>) {
         match self {
             Self::Csv => render::write_csv_row(text, cells, row, field),
-            Self::Json => {
-                render::write_json_row(text, cells, row, RenderOptions::default());
+            Self::Json(options) => {
+                render::write_json_row(text, cells, row, options);
                 text.push(b'\n');
             }
         }

@@ -60,19 +60,45 @@ pub(super) enum Unit {
     Nanos,
 }
 
-/// Writes a timestamp. `value` = number of units since 1970-01-01. `is_instant`: true for TIMESTAMP (an instant,
-/// written with `Z`), false for TIMESTAMP_NTZ.
-pub(super) fn write_timestamp(out: &mut Vec<u8>, value: i64, unit: Unit, is_instant: bool) {
-    let (per_second, to_nanos) = match unit {
-        Unit::Micros => (1_000_000, 1_000),
-        Unit::Nanos => (1_000_000_000, 1),
-    };
-    let day = DAY_SECONDS * per_second;
-    write_date(out, value.div_euclid(day));
-    out.push(b'T');
-    write_time(out, value.rem_euclid(day) * to_nanos);
-    if is_instant {
-        out.push(b'Z');
+impl Unit {
+    pub(super) fn per_second(self) -> i64 {
+        match self {
+            Self::Micros => 1_000_000,
+            Self::Nanos => 1_000_000_000,
+        }
+    }
+}
+
+/// Writes the date and the time at `offset` seconds from UTC. `value` = number of units since 1970-01-01.
+pub(super) fn write_local_time(
+    out: &mut Vec<u8>,
+    value: i64,
+    unit: Unit,
+    offset: i32,
+    separator: u8,
+) {
+    let per_second = unit.per_second();
+    let seconds = value.div_euclid(per_second) + i64::from(offset);
+    let nanos = value.rem_euclid(per_second) * (1_000_000_000 / per_second);
+    write_date(out, seconds.div_euclid(DAY_SECONDS));
+    out.push(separator);
+    write_time(out, seconds.rem_euclid(DAY_SECONDS) * 1_000_000_000 + nanos);
+}
+
+/// Writes a timestamp with its offset from UTC, which is in seconds. A TIMESTAMP_NTZ has none.
+pub(super) fn write_timestamp(out: &mut Vec<u8>, value: i64, unit: Unit, offset: Option<i32>) {
+    write_local_time(out, value, unit, offset.unwrap_or_default(), b'T');
+    match offset {
+        None => {}
+        Some(0) => out.push(b'Z'),
+        Some(offset) => {
+            let (sign, seconds) = (if offset < 0 { '-' } else { '+' }, offset.abs());
+            let _ = write!(out, "{sign}{:02}:{:02}", seconds / 3600, seconds / 60 % 60);
+            // The offsets of local mean time have seconds.
+            if seconds % 60 != 0 {
+                let _ = write!(out, ":{:02}", seconds % 60);
+            }
+        }
     }
 }
 
@@ -116,7 +142,7 @@ mod tests {
             (i64::MIN, Nanos, true, "1677-09-21T00:12:43.145224192Z"),
         ] {
             assert_eq!(
-                text(|out| write_timestamp(out, value, unit, is_instant)),
+                text(|out| write_timestamp(out, value, unit, is_instant.then_some(0))),
                 expected
             );
         }
@@ -133,8 +159,8 @@ mod tests {
         }
 
         #[test]
-        fn timestamps_round_trip_through_rfc_3339(micros in -62_135_596_800_000_000_i64..253_402_300_800_000_000) {
-            let written = text(|out| write_timestamp(out, micros, Unit::Micros, true));
+        fn timestamps_round_trip_through_rfc_3339(micros in -62_135_596_800_000_000_i64..253_402_200_000_000_000, minutes in -1080..=1080) {
+            let written = text(|out| write_timestamp(out, micros, Unit::Micros, Some(minutes * 60)));
             let read = DateTime::parse_from_rfc3339(&written).unwrap();
             prop_assert_eq!(read.timestamp_micros(), micros);
         }

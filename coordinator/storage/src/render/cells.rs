@@ -10,10 +10,13 @@ use arrow_array::types::{
 };
 use arrow_array::{Array, BooleanArray, ListArray, MapArray, PrimitiveArray, StructArray};
 use arrow_schema::{DataType as ArrowType, Field, IntervalUnit};
+use jiff::tz::TimeZone;
 use libra_proto::spark::DataType;
 use libra_proto::spark::data_type::{self, Kind};
 
+use super::calendar::Unit;
 use super::text::write_string;
+use super::zone;
 use crate::ipc;
 
 /// The values of one column in one batch. The variants are Spark's types, with the matching Arrow arrays.
@@ -43,11 +46,13 @@ pub enum Cells<'a> {
     Spatial(&'a StructArray, Bytes<'a>),
 }
 
-/// The two kinds of timestamps.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The kinds of timestamps.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TimestampKind {
-    /// TIMESTAMP: an instant, written with `Z`.
-    Instant,
+    /// TIMESTAMP: an instant, with the time zone of its session.
+    Instant(TimeZone),
+    /// TIMESTAMP, with the name of a time zone that is not in this build's database.
+    InUnknownZone(String),
     /// TIMESTAMP_NTZ: a local date and time without a time zone.
     Local,
 }
@@ -138,7 +143,9 @@ impl<'a> Cells<'a> {
             }
             ArrowType::Binary | ArrowType::LargeBinary => Bytes::new(array).map(Self::Binary),
             ArrowType::Date32 => primitive(array).map(Self::Date),
-            ArrowType::Timestamp(_, Some(_)) => Self::timestamp(array, TimestampKind::Instant),
+            ArrowType::Timestamp(_, Some(_)) => {
+                Self::timestamp(array, TimestampKind::instant(array))
+            }
             ArrowType::Timestamp(_, None) => Self::timestamp(array, TimestampKind::Local),
             ArrowType::Time64(_) => primitive(array).map(Self::Time),
             ArrowType::Interval(IntervalUnit::YearMonth) => primitive(array).map(Self::YearMonth),
@@ -169,7 +176,7 @@ impl<'a> Cells<'a> {
                 primitive(array).map(|values| Self::Decimal(values, decimal.scale()))
             }
             Kind::Timestamp(_) | Kind::TimestampLtzNanos(_) => {
-                Self::timestamp(array, TimestampKind::Instant)
+                Self::timestamp(array, TimestampKind::instant(array))
             }
             Kind::TimestampNtz(_) | Kind::TimestampNtzNanos(_) => {
                 Self::timestamp(array, TimestampKind::Local)
@@ -179,8 +186,10 @@ impl<'a> Cells<'a> {
     }
 
     fn timestamp(array: &'a dyn Array, kind: TimestampKind) -> Option<Self> {
-        let micros = primitive(array).map(|values| Self::Timestamp(values, kind));
-        micros.or_else(|| primitive(array).map(|values| Self::TimestampNanos(values, kind)))
+        match primitive(array) {
+            Some(micros) => Some(Self::Timestamp(micros, kind)),
+            None => primitive(array).map(|nanos| Self::TimestampNanos(nanos, kind)),
+        }
     }
 
     fn array(list: &data_type::Array, array: &'a dyn Array) -> Option<Self> {
@@ -276,7 +285,18 @@ fn distinct_names(fields: &[data_type::StructField]) -> Option<Vec<Vec<u8>>> {
 }
 
 impl TimestampKind {
-    pub(super) fn is_instant(self) -> bool {
-        self == Self::Instant
+    fn instant(array: &dyn Array) -> Self {
+        let ArrowType::Timestamp(_, Some(name)) = array.data_type() else {
+            return Self::Instant(TimeZone::UTC);
+        };
+        zone::parse_zone(name).map_or_else(|| Self::InUnknownZone(name.to_string()), Self::Instant)
+    }
+
+    /// The offset of the session's time zone from UTC at this time, in seconds. 0 without a known zone.
+    pub(super) fn offset_at(&self, value: i64, unit: Unit) -> i32 {
+        match self {
+            Self::Instant(zone) => zone::offset_at(zone, value.div_euclid(unit.per_second())),
+            Self::InUnknownZone(_) | Self::Local => 0,
+        }
     }
 }

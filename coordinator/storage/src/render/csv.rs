@@ -29,23 +29,23 @@ pub(crate) fn write_row(out: &mut Vec<u8>, columns: &[Cells<'_>], row: usize, fi
             continue;
         }
         field.clear();
-        write_text(field, cells, row);
+        write_text(field, cells, row, RenderOptions::default());
         write_field(out, field);
     }
     out.extend_from_slice(b"\r\n");
 }
 
 /// Writes a value as text, without quotes. Nested values are JSON.
-pub(crate) fn write_text(out: &mut Vec<u8>, cells: &Cells<'_>, row: usize) {
+pub(crate) fn write_text(out: &mut Vec<u8>, cells: &Cells<'_>, row: usize, options: RenderOptions) {
     match cells {
         Cells::Array(..) | Cells::Map(..) | Cells::Struct(..) | Cells::Variant(..) => {
-            write_value(out, cells, row, RenderOptions::default());
+            write_value(out, cells, row, options);
         }
         Cells::Text(bytes) => {
             let text = String::from_utf8_lossy(bytes.value(row));
             out.extend_from_slice(text.as_bytes());
         }
-        plain => write_plain(out, plain, row),
+        plain => write_plain(out, plain, row, options),
     }
 }
 

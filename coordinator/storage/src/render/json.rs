@@ -6,7 +6,7 @@ use std::io::Write;
 
 use super::RenderOptions;
 use super::calendar::{self, Unit};
-use super::cells::{Cells, Fields};
+use super::cells::{Cells, Fields, TimestampKind};
 use super::decimal::write_decimal;
 use super::interval;
 use super::text::{write_base64, write_float, write_string};
@@ -67,7 +67,7 @@ pub(super) fn write_value(
                 out.extend_from_slice(b"null");
             }
         }
-        plain => write_plain(out, plain, row),
+        plain => write_plain(out, plain, row, options),
     }
     if quote {
         out.push(b'"');
@@ -104,7 +104,12 @@ fn needs_quotes(cells: &Cells<'_>, options: RenderOptions) -> bool {
 }
 
 /// Writes a value as plain text, without quotes. JSON and CSV use the same text. Writes nothing for nested values.
-pub(super) fn write_plain(out: &mut Vec<u8>, cells: &Cells<'_>, row: usize) {
+pub(super) fn write_plain(
+    out: &mut Vec<u8>,
+    cells: &Cells<'_>,
+    row: usize,
+    options: RenderOptions,
+) {
     match cells {
         Cells::Boolean(array) => write_display(out, array.value(row)),
         Cells::Byte(array) => write_display(out, array.value(row)),
@@ -117,10 +122,10 @@ pub(super) fn write_plain(out: &mut Vec<u8>, cells: &Cells<'_>, row: usize) {
         Cells::Binary(bytes) | Cells::Spatial(_, bytes) => write_base64(out, bytes.value(row)),
         Cells::Date(array) => calendar::write_date(out, array.value(row).into()),
         Cells::Timestamp(array, kind) => {
-            calendar::write_timestamp(out, array.value(row), Unit::Micros, kind.is_instant());
+            write_timestamp(out, array.value(row), Unit::Micros, kind, options);
         }
         Cells::TimestampNanos(array, kind) => {
-            calendar::write_timestamp(out, array.value(row), Unit::Nanos, kind.is_instant());
+            write_timestamp(out, array.value(row), Unit::Nanos, kind, options);
         }
         Cells::Time(array) => calendar::write_time(out, array.value(row)),
         Cells::YearMonth(array) => interval::write_months(out, array.value(row)),
@@ -136,6 +141,21 @@ pub(super) fn write_plain(out: &mut Vec<u8>, cells: &Cells<'_>, row: usize) {
         | Cells::Struct(..)
         | Cells::Variant(..) => {}
     }
+}
+
+fn write_timestamp(
+    out: &mut Vec<u8>,
+    value: i64,
+    unit: Unit,
+    kind: &TimestampKind,
+    options: RenderOptions,
+) {
+    let offset = match kind {
+        TimestampKind::Local => None,
+        _ if options.in_session_zone => Some(kind.offset_at(value, unit)),
+        _ => Some(0),
+    };
+    calendar::write_timestamp(out, value, unit, offset);
 }
 
 fn write_display(out: &mut Vec<u8>, value: impl std::fmt::Display) {

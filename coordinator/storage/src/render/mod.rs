@@ -15,6 +15,7 @@ mod sheet;
 mod spatial;
 mod text;
 pub(super) mod variant;
+mod zone;
 
 #[cfg(test)]
 mod tests;
@@ -24,7 +25,7 @@ use serde::Serialize;
 
 pub use cells::Cells;
 pub(crate) use csv::{write_header, write_row as write_csv_row, write_text};
-pub use hive::{HiveText, UnknownZone};
+pub use hive::{UnknownZone, write_hive_text};
 pub(crate) use json::write_row as write_json_row;
 pub(crate) use sheet::write_cell;
 
@@ -48,6 +49,17 @@ pub struct RenderOptions {
     pub bigint_as_string: bool,
     /// Writes decimals as numbers with all their digits, as Livy does.
     pub decimal_as_number: bool,
+    /// Writes each TIMESTAMP in the session's time zone, with its offset. Timestamps in a variant stay in UTC.
+    pub in_session_zone: bool,
+}
+
+impl RenderOptions {
+    /// The options for output that people read.
+    pub const FOR_PEOPLE: Self = Self {
+        bigint_as_string: false,
+        decimal_as_number: false,
+        in_session_zone: true,
+    };
 }
 
 /// The columns of a result's schema.
@@ -65,7 +77,7 @@ pub fn columns(fields: &[data_type::StructField]) -> Vec<Column> {
 /// The text of the value in this row, as in CSV. The value must not be null or nested.
 pub fn plain_text(cells: &Cells<'_>, row: usize) -> String {
     let mut text = Vec::new();
-    json::write_plain(&mut text, cells, row);
+    json::write_plain(&mut text, cells, row, RenderOptions::default());
     String::from_utf8_lossy(&text).into_owned()
 }
 

@@ -5,8 +5,9 @@
 
 use rust_xlsxwriter::{Format, Worksheet, XlsxError};
 
-use super::cells::Cells;
-use super::write_text;
+use super::calendar::Unit;
+use super::cells::{Cells, TimestampKind};
+use super::{RenderOptions, write_text};
 
 /// Number of digits that Excel keeps.
 const MAX_DIGITS: usize = 15;
@@ -18,7 +19,8 @@ const UNIX_EPOCH: f64 = 25_569.0;
 const DAYS: std::ops::Range<f64> = 61.0..2_958_466.0;
 const MICROS_PER_DAY: f64 = 86_400_000_000.0;
 
-/// Writes a value. Timestamps are in UTC. Null is an empty cell. A text that is too long for a cell ends with `…`.
+/// Writes a value. Timestamps are in the session's time zone. Null is an empty cell. A text that is too long for a cell
+/// ends with `…`.
 pub(crate) fn write_cell(
     sheet: &mut Worksheet,
     (row, column): (u32, u16),
@@ -30,11 +32,13 @@ pub(crate) fn write_cell(
     }
     let day = match cells {
         Cells::Date(days) => Some((f64::from(days.value(at)), "yyyy-mm-dd")),
+        // Excel's times have no zone. So a time in an unknown zone becomes a text, which says that it is in UTC.
         #[expect(clippy::cast_precision_loss, reason = "Excel has milliseconds")]
-        Cells::Timestamp(micros, _) => Some((
-            micros.value(at) as f64 / MICROS_PER_DAY,
-            "yyyy-mm-dd hh:mm:ss.000",
-        )),
+        Cells::Timestamp(micros, kind @ (TimestampKind::Instant(_) | TimestampKind::Local)) => {
+            let offset = kind.offset_at(micros.value(at), Unit::Micros);
+            let local = micros.value(at) as f64 + f64::from(offset) * 1e6;
+            Some((local / MICROS_PER_DAY, "yyyy-mm-dd hh:mm:ss.000"))
+        }
         _ => None,
     };
     if let Some((day, format)) = day
@@ -49,7 +53,7 @@ pub(crate) fn write_cell(
         return Ok(());
     }
     let mut text = Vec::new();
-    write_text(&mut text, cells, at);
+    write_text(&mut text, cells, at, RenderOptions::FOR_PEOPLE);
     let mut text = String::from_utf8_lossy(&text).into_owned();
     if let Some(number) = number(cells, &text) {
         sheet.write_number(row, column, number)?;
@@ -149,5 +153,18 @@ mod tests {
         assert_eq!(written(&BooleanArray::from(vec![true])), ["b:1"]);
         let long = "x".repeat(MAX_TEXT + 1);
         assert_eq!(written(&StringArray::from(vec![long])), ["s:0"]);
+    }
+
+    #[test]
+    fn a_timestamp_has_the_day_of_the_session_time_zone() {
+        // 2026-09-30T22:00:00Z. Excel's day 46296 is 2026-10-01.
+        let in_zone = |zone: &str| {
+            written(
+                &TimestampMicrosecondArray::from(vec![1_790_805_600_000_000]).with_timezone(zone),
+            )
+        };
+        assert_eq!(in_zone("Europe/Berlin"), ["46296"]);
+        assert_eq!(in_zone("-10:00"), ["46295.5"]);
+        assert_eq!(in_zone("Mars/Olympus"), ["s:0"]);
     }
 }

@@ -372,3 +372,29 @@ fn a_malformed_variant_renders_as_null() {
     );
     assert_eq!(rows, ["[null]", "[null]"]);
 }
+
+#[test]
+fn timestamps_for_people_have_the_offset_of_the_session_time_zone() {
+    for (zone, seconds, expected) in [
+        ("Europe/Berlin", 1_790_805_600, "2026-10-01T00:00:00+02:00"),
+        // The hour that repeats at the end of summer time.
+        ("Europe/Berlin", 1_792_888_200, "2026-10-25T02:30:00+02:00"),
+        ("Europe/Berlin", 1_792_891_800, "2026-10-25T02:30:00+01:00"),
+        ("Africa/Monrovia", 0, "1969-12-31T23:15:30-00:44:30"),
+        ("IST", 0, "1970-01-01T05:30:00+05:30"),
+        ("Etc/UTC", 0, "1970-01-01T00:00:00Z"),
+        ("Mars/Olympus", 0, "1970-01-01T00:00:00Z"),
+    ] {
+        let times = TimestampMicrosecondArray::from(vec![seconds * 1_000_000]);
+        let times: ArrayRef = Arc::new(times.with_timezone(zone));
+        let nested = StructArray::try_from(vec![("at", Arc::clone(&times))]).unwrap();
+        let row = [
+            cells(&DataType::default(), &times),
+            cells(&DataType::default(), &nested),
+        ];
+        assert_eq!(
+            crate::testing::text(|out| write_json_row(out, &row, 0, RenderOptions::FOR_PEOPLE)),
+            format!(r#"["{expected}",{{"at":"{expected}"}}]"#)
+        );
+    }
+}

@@ -241,11 +241,11 @@ impl Writer<'_> {
         let long = || fixed(bytes).map(i64::from_le_bytes);
         match kind {
             11 => calendar::write_date(out, i32::from_le_bytes(fixed(bytes)?).into()),
-            12 => calendar::write_timestamp(out, long()?, Unit::Micros, true),
-            13 => calendar::write_timestamp(out, long()?, Unit::Micros, false),
+            12 => calendar::write_timestamp(out, long()?, Unit::Micros, Some(0)),
+            13 => calendar::write_timestamp(out, long()?, Unit::Micros, None),
             17 => calendar::write_time(out, long()?.saturating_mul(1_000)),
-            18 => calendar::write_timestamp(out, long()?, Unit::Nanos, true),
-            19 => calendar::write_timestamp(out, long()?, Unit::Nanos, false),
+            18 => calendar::write_timestamp(out, long()?, Unit::Nanos, Some(0)),
+            19 => calendar::write_timestamp(out, long()?, Unit::Nanos, None),
             _ => {
                 let uuid = uuid::Uuid::from_bytes(fixed(bytes)?);
                 out.extend_from_slice(uuid.to_string().as_bytes());

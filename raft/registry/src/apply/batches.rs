@@ -8,7 +8,7 @@ use libra_proto::registry::{
     AdmitDriver, BatchDriver, BatchLog, BatchRecord, BatchState, CancelBatch, EndBatch, Launch,
     LaunchBatch, Rejection, RejectionCode, StatementError, UpdateBatch, applied,
 };
-use libra_proto::types::{BatchId, ErrorClass};
+use libra_proto::types::{BatchId, ErrorClass, SECOND_LEVEL};
 
 use super::{Outcome, Step, done, malformed};
 use crate::batch_index::deadline_ms;
@@ -135,11 +135,17 @@ impl Step<'_> {
         }
         let replicas = self.registry.replicas_on(&command.log_nodes);
         let has_tables = !(command.reads.is_empty() && command.writes.is_empty());
+        let stores_changes = self.registry.feature_level() >= SECOND_LEVEL;
         self.registry.update_batch(id, |batch| {
             batch.driver = Some(driver);
             if has_tables {
                 batch.reads.clone_from(&command.reads);
                 batch.writes.clone_from(&command.writes);
+                if stores_changes {
+                    batch
+                        .lifecycle_changes
+                        .clone_from(&command.lifecycle_changes);
+                }
             }
             batch.usage = command.usage.or(batch.usage);
             if !replicas.is_empty() {

@@ -1,7 +1,7 @@
 //! Records what statements have consumed, and the progress of their streaming queries.
 
 use libra_proto::registry::{RecordUsage, StatementState, Usage};
-use libra_proto::types::JobId;
+use libra_proto::types::{JobId, SECOND_LEVEL};
 
 use super::{Outcome, Step, done};
 use crate::streams::note_running_total;
@@ -51,13 +51,19 @@ impl Step<'_> {
                 }
             }
             if !policies.is_empty() {
-                usage = usage.map(Usage::only_times);
+                usage = usage.map(Usage::with_counts_hidden);
+            }
+            let mut lifecycle_changes = entry.lifecycle_changes.clone();
+            if self.registry.feature_level() < SECOND_LEVEL {
+                lifecycle_changes.clear();
+                let _ = usage.as_mut().map(Usage::take_hidden_counts);
             }
             self.registry.update_statement(job, |statement| {
                 statement.usage = usage;
                 statement.reads = reads;
                 statement.policies = policies;
                 statement.writes.clone_from(&entry.writes);
+                statement.lifecycle_changes = lifecycle_changes;
                 statement.streams.clone_from(&entry.streams);
                 if entry.is_interim {
                     note_running_total(&mut statement.running_totals, usage, self.now);

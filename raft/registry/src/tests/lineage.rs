@@ -89,3 +89,29 @@ fn statement_deletion_is_delayed_until_lineage_can_be_recorded() {
     assert_eq!(retirable(&bench, 0), []);
     assert_eq!(retirable(&bench, 4_000), [JobId(1)]);
 }
+
+#[test]
+fn lifecycle_changes_and_hidden_counts_are_stored_only_from_the_second_level() {
+    for (level, expected) in [(1, (0, 0)), (2, (1, 7))] {
+        let mut bench = with_ended(1);
+        bench.registry.records.feature_level = level;
+        let statements = vec![StatementUsage {
+            job: 1,
+            usage: Some(Usage {
+                hidden_tasks: 7,
+                ..Usage::default()
+            }),
+            lifecycle_changes: vec![LifecycleChange::default()],
+            ..StatementUsage::default()
+        }];
+        bench.done(Kind::RecordUsage(RecordUsage { statements }));
+        let stored = bench.statement(1);
+        assert_eq!(
+            (
+                stored.lifecycle_changes.len(),
+                stored.usage.unwrap().hidden_tasks
+            ),
+            expected
+        );
+    }
+}

@@ -184,7 +184,7 @@ fn a_policy_is_rejected_if_it_exceeds_a_limit() {
 }
 
 #[test]
-fn a_statement_records_only_durations_as_usage_if_a_policy_applies() {
+fn the_counts_of_a_statement_are_hidden_if_a_policy_applies() {
     let report = |policies: &[&str], is_interim| {
         let usage = Usage {
             core_ms: 5,
@@ -206,15 +206,17 @@ fn a_statement_records_only_durations_as_usage_if_a_policy_applies() {
     bench.done(report(&["eu on t"], true));
     bench.done(ends(1, StatementState::Succeeded));
     bench.done(report(&[], false));
-    let times = Some(Usage {
+    let hidden = Some(Usage {
         core_ms: 5,
+        hidden_read_bytes: 99,
+        hidden_tasks: 3,
         ..Usage::default()
     });
     let statement = bench.statement(1);
     assert_eq!(statement.policies, ["eu on t"]);
     assert_eq!(
         (statement.usage, statement.running_totals[0].usage),
-        (times, times)
+        (hidden, hidden)
     );
 }
 

@@ -68,6 +68,9 @@ def long_texts():
     second = expect(tool("admin", "result", jobId=job_of(first), offset=re.search(r"offset (\d+)", first)[1]), "one text")
     assert f"'{literal}' AS a" in "".join(it.split("\n", 1)[1] for it in (first, second))
     expect(tool("admin", "query", sql="DESCRIBE EXTENDED wordy"), "cut at 7000 characters: SHOW CREATE TABLE")
+    struct = "struct<" + ",".join(f"f{it}:int" for it in range(70)) + ">"
+    expect(tool("admin", "execute", sql=f"CREATE TABLE wide_struct (s {struct}) USING parquet"), "succeeded")
+    expect(tool("admin", "describe", table="wide_struct"), struct)
 
 
 def arguments():

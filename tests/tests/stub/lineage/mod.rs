@@ -132,6 +132,7 @@ async fn run_writes(
         api.ended(&statement.job_id, TIME_LIMIT).await?;
         let operation = json!({
             "reads": ["spark_catalog.sales.orders"], "writes": [table], "tasks": 1, "readBytes": 987_654_321,
+            "lifecycleChanges": [{"table": table, "kind": "RENAME", "previousName": "spark_catalog.sales.draft"}],
         });
         operations.insert(statement.operation_id, operation);
         jobs.push(statement.job_id);
@@ -292,7 +293,16 @@ fn check_contents(runs: &Runs, ids: &[String]) -> Result<()> {
     );
     let table = |name| json!([{"namespace": "hive://metastore:9083", "name": name}]);
     assert_eq!(succeeded["inputs"], table("sales.orders"));
-    assert_eq!(succeeded["outputs"], table("sales.2026 sums"));
+    let mut outputs = succeeded["outputs"].clone();
+    let facets = outputs[0]
+        .as_object_mut()
+        .and_then(|it| it.remove("facets"))
+        .unwrap_or_default();
+    assert_eq!(outputs, table("sales.2026 sums"));
+    assert_eq!(
+        facets["lifecycleStateChange"]["previousIdentifier"],
+        table("sales.draft")[0]
+    );
     assert_eq!(succeeded["job"]["namespace"], "prod");
     let (facets, text) = (
         &succeeded["run"]["facets"],

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import jsonschema_rs
 from openlineage.client.event_v2 import InputDataset, Job, OutputDataset, Run, RunEvent, RunState
-from openlineage.client.facet_v2 import error_message_run, job_type_job, parent_run, sql_job
+from openlineage.client.facet_v2 import error_message_run, job_type_job, lifecycle_state_change_dataset, parent_run, sql_job
 from openlineage.client.serde import Serde
 
 SCHEMAS = [json.loads(it.read_text()) for it in Path(os.environ["LIBRA_TEST_LINEAGE_SCHEMAS"]).rglob("*.json")]
@@ -24,6 +24,7 @@ REGISTRY = jsonschema_rs.Registry([(it["$id"], it) for it in SCHEMAS])
 FACETS = {
     "errorMessage": error_message_run.ErrorMessageRunFacet,
     "jobType": job_type_job.JobTypeJobFacet,
+    "lifecycleStateChange": lifecycle_state_change_dataset.LifecycleStateChangeDatasetFacet,
     "parent": lambda run, job: parent_run.ParentRunFacet(parent_run.Run(**run), parent_run.Job(**job)),
     "sql": sql_job.SQLJobFacet,
 }
@@ -51,7 +52,7 @@ def check(event: dict) -> None:
         "run": Run(**event["run"] | {"facets": read_facets(event["run"]["facets"])}),
         "job": Job(**event["job"] | {"facets": read_facets(event["job"]["facets"])}),
         "inputs": [InputDataset(**it) for it in event["inputs"]],
-        "outputs": [OutputDataset(**it) for it in event["outputs"]],
+        "outputs": [OutputDataset(**it | {"facets": read_facets(it.get("facets", {}))}) for it in event["outputs"]],
     }
     read = RunEvent(**{key: it for key, it in event.items() if key != "schemaURL"} | parts)
     assert Serde.to_dict(read)["schemaURL"] == event["schemaURL"]

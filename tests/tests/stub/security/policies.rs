@@ -281,6 +281,7 @@ async fn long_statement_usage_is_hidden_if_a_row_filter_applies() -> Result<()> 
         .await?;
     let root = Client::with_token(cluster.api(1)?, BOOTSTRAP);
     let bob = Client::with_token(cluster.api(2)?, &token(cluster.node(1)?, "bob").await?);
+    let viewer = token(cluster.node(1)?, "vera --role viewer").await?;
     let (bound, free) = (submit(&bob, "hang").await?, submit(&root, "hang").await?);
     ask(&stub, "1", "CREATE", filter()).await?;
     let report = async |policies: &[&str], core_ms: u64| {
@@ -337,7 +338,14 @@ async fn long_statement_usage_is_hidden_if_a_row_filter_applies() -> Result<()> 
         assert_contains(&page, &[APPLIED, "reveal information about hidden rows"]);
         let list = root.get("statements").await?.to_string();
         assert_contains(&list, &[APPLIED]);
-        for text in [sum.to_string(), page, list, metrics(&root).await?] {
+        assert_eq!([&sum["readBytes"], &sum["tasks"]], [COUNT; 2]);
+        let own = bob.get("usage?by=pool").await?.to_string();
+        let viewed = Client::with_token(&api, &viewer)
+            .get("usage?by=user")
+            .await?
+            .to_string();
+        assert_contains(&viewed, &["bob"]);
+        for text in [own, viewed, page, list, metrics(&root).await?] {
             ensure!(!text.contains(&COUNT.to_string()), "{text}");
         }
     }

@@ -32,6 +32,7 @@ use super::privileges::{missing_of, table_path};
 use super::profile;
 use super::query::statements_with;
 use super::sessions::spark_page;
+use super::statement_log;
 use super::streams;
 use super::usage::consumed;
 use crate::Api;
@@ -60,7 +61,7 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
     let record = &*secrets::redact_statement(&statement.record);
     let row_options = RowOptions {
         rows,
-        options: RenderOptions::default(),
+        options: RenderOptions::FOR_PEOPLE,
     };
     let view = statement_with_rows(&visit.api, caller, &statement, row_options).await?;
     let may_change = caller.owns(&record.user);
@@ -122,6 +123,7 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
                 @if let Some(usage) = &statement.usage { " That saved " (duration(usage.saved_core_ms)) " of core time." }
             }
         } @else if has_run { (profile::section(statement.job(), profile.as_ref())) }
+        @if may_change && record.started_at_ms != 0 && !view.cache.hit { (statement_log::section(statement.job())) }
         @if let Some(reason) = &view.cache.miss_reason {
             p.muted #cache-miss { @if view.cache.hit { "Coordinator cache miss: " } @else { "Cache miss: " } (reason) "." }
         }
@@ -169,7 +171,7 @@ fn policies(statement: &StatementSnapshot) -> Markup {
         section.about #policies {
             h2 { "Policies" }
             (facts(&known))
-            p.muted { "Libra does not keep this statement's byte, task and step metrics, because they could reveal \
+            p.muted { "Libra does not show this statement's byte, task and step metrics, because they could reveal \
                 information about hidden rows." }
         }
     }
@@ -254,6 +256,9 @@ fn failure(error: &StatementError) -> Markup {
         section.failure {
             h2 { (error.error_class) " " span.muted { "SQLSTATE " (error.sql_state) } }
             pre { (error.message) }
+            @for cause in &error.causes {
+                pre { b { "Caused by " (cause.r#type) } "\n" (cause.message) }
+            }
         }
     }
 }

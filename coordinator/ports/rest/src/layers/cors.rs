@@ -7,7 +7,7 @@ use http::{HeaderValue, Method, header};
 use crate::Api;
 
 const REQUEST_HEADERS: &str = "Accept, Authorization, Content-Type, Idempotency-Key, Last-Event-ID, X-Libra-User, X-Request-Id, \
-     traceparent, tracestate, X-Libra-Pool, Mcp-Method, Mcp-Name, Mcp-Protocol-Version, Mcp-Session-Id";
+     Prefer, traceparent, tracestate, X-Libra-Pool, Mcp-Method, Mcp-Name, Mcp-Protocol-Version, Mcp-Session-Id";
 const RESPONSE_HEADERS: &str = "Libra-Applied-Index, Libra-Session-Moved, Libra-Session-Reset, Libra-Stale, Location, \
                               Retry-After, WWW-Authenticate, X-Request-Id, traceresponse, Mcp-Session-Id";
 

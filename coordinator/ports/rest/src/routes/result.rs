@@ -8,11 +8,11 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
-use http::header;
+use http::{HeaderValue, header};
 use libra_api::{ResultPage, Rows};
 use libra_proto::types::JobId;
 use libra_service::{Caller, OpenResult, ServiceError, unreadable};
-use libra_storage::{DownloadFormat, LineFormat, ResultReader};
+use libra_storage::{DownloadFormat, LineFormat, RenderOptions, ResultReader};
 use tokio::time::timeout;
 
 use super::present::{self, columns, render_options};
@@ -46,6 +46,8 @@ const MAX_ROWS: u64 = i64::MAX.unsigned_abs();
         ("follow" = Option<bool>, Query, description =
             "Stream the rows as they arrive, even if the statement is still running (not for JSON)"),
         ("bigint" = Option<String>, Query, description = "`string`: bigints as strings (JSON)"),
+        ("Prefer" = Option<String>, Header, description =
+            "`timezone=session`: timestamps in the session's time zone, with their offsets (JSON and JSON lines)"),
     ),
     responses(
         (status = 200, description = "The result", content(
@@ -64,7 +66,18 @@ pub(crate) async fn get(
     AnyHead(head): AnyHead,
 ) -> Result<Response, Problem> {
     let format = negotiate(head.headers(), &[JSON, CSV, ARROW, JSON_LINES])?;
-    in_format(&api, &head, &path, format).await
+    let mut response = in_format(&api, &head, &path, format).await?;
+    let varies = HeaderValue::from_static("accept, prefer");
+    response.headers_mut().append(header::VARY, varies);
+    Ok(response)
+}
+
+/// Whether the request has `Prefer: timezone=session`. It is no query parameter, because older nodes would refuse that.
+fn prefers_session_zone(head: &Head) -> bool {
+    let values = head.headers().get_all("prefer").iter();
+    values
+        .flat_map(|it| it.to_str().unwrap_or_default().split(','))
+        .any(|it| it.trim().eq_ignore_ascii_case("timezone=session"))
 }
 
 /// The result in one of the formats that [`get`] supports.
@@ -86,11 +99,15 @@ pub(crate) async fn in_format(
             .await
         }
         JSON_LINES => {
+            let options = RenderOptions {
+                in_session_zone: prefers_session_zone(head),
+                ..RenderOptions::default()
+            };
             rows(
                 api,
                 head,
                 path,
-                DownloadFormat::Lines(LineFormat::Json),
+                DownloadFormat::Lines(LineFormat::Json(options)),
                 JSON_LINES,
             )
             .await
@@ -117,7 +134,10 @@ async fn json(api: &Api, head: &Head, path: &StatementPath) -> Result<Response, 
     let mut query = head.query(&["offset", "limit", "bigint"]);
     let offset = query.number("offset", &(0..=MAX_ROWS), 0);
     let limit = query.number("limit", &(1..=10_000), 1000);
-    let options = render_options(&mut query);
+    let options = RenderOptions {
+        in_session_zone: prefers_session_zone(head),
+        ..render_options(&mut query)
+    };
     query.finish()?;
     let opened = open(api, head, path).await?;
     let job_id = opened.job.to_string();

@@ -47,7 +47,8 @@ export const cancel = (job) => ask(`/api/v1/statements/${job}/cancel`, { method:
 /** Reads rows of a result. Each value is a text, or null. */
 export async function rowsOf(job, offset, limit) {
   const bigint = JSON.rawJSON ? 'number' : 'string';
-  const response = await respond(`/api/v1/statements/${job}/result?${new URLSearchParams({ offset, limit, bigint })}`);
+  const headers = { Prefer: 'timezone=session' };
+  const response = await respond(`/api/v1/statements/${job}/result?${new URLSearchParams({ offset, limit, bigint })}`, { headers });
   return parseExactly(await response.text()).rows.map((row) => row.map(textOf));
 }
 

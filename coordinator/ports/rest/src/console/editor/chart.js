@@ -1,14 +1,15 @@
 // Draws the rows of a result as a bar or line chart, in SVG.
 
 import { counted, element, shape } from './dom.js';
-import { isNumeric, sorted } from './values.js';
+import { isNumeric, sorted, timeOf } from './values.js';
 
 /** The number of colours in `console.css`. */
 const MAX_SERIES = 8;
 const MAX_BARS = 100;
 /** With more points, a line has no dots and no tooltips. */
 const MAX_DOTS = 200;
-const MAX_LABEL_LENGTH = 24;
+/** A timestamp with its offset fits. */
+const MAX_LABEL_LENGTH = 25;
 
 const exact = new Intl.NumberFormat('en', { maximumSignificantDigits: 15 });
 const compact = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 6 });
@@ -16,11 +17,35 @@ const scientific = new Intl.NumberFormat('en', { notation: 'scientific' });
 const tickLabel = (value) => (value && (Math.abs(value) >= 1e15 || Math.abs(value) < 1e-5) ? scientific : compact).format(value);
 const shortened = (text) => (text.length > MAX_LABEL_LENGTH ? `${text.slice(0, MAX_LABEL_LENGTH - 1)}…` : text);
 
-/** The position of a number or a time on a continuous axis. Times without a zone count as UTC. */
-const coordinateOf = ({ kind }, text) => (kind === 'time' ? Date.parse(text.replace(/(T.*\d)$/, '$1Z')) : Number(text));
+/** The position of a number or a time on a continuous axis. */
+function coordinateOf({ kind }, text) {
+  if (kind !== 'time') return Number(text);
+  const { millis, fraction } = timeOf(text);
+  return millis + 1000 * fraction;
+}
+
+/** The columns that separate rows with the same X value. A sum of such rows can be false, for example for averages. */
+function separatingColumns(rows, columns, x, ys) {
+  const groups = (...keys) => new Set(rows.map((row) => JSON.stringify(keys.map(({ index }) => row[index])))).size;
+  let count = groups(x);
+  if (count === rows.length) return [];
+  // A number is a key, such as a year, if it precedes the Y columns or its values repeat. Otherwise it is another measure.
+  const keys = columns.filter((column) => column !== x && !ys.includes(column))
+    .map((column) => ({ column, values: groups(column) }))
+    .filter(({ column, values }) => !isNumeric(column) || column.index < ys[0]?.index || 2 * values <= rows.length)
+    .sort((a, b) => isNumeric(a.column) - isNumeric(b.column) || a.values - b.values);
+  const chosen = [];
+  for (const { column } of keys) {
+    const before = count;
+    count = groups(x, ...chosen, column);
+    if (count > before) chosen.push(column);
+    if (count === rows.length) break;
+  }
+  return chosen;
+}
 
 /** Groups the rows by their X value. Returns these values, the series with a sum for each of them, and notes for the reader. */
-function dataOf(rows, { isLine, x, ys, split }) {
+function dataOf(rows, { isLine, x, ys, splits }) {
   const notes = new Set();
   const isContinuous = isLine && x.kind !== 'text';
   const points = new Map();
@@ -36,13 +61,14 @@ function dataOf(rows, { isLine, x, ys, split }) {
       continue;
     }
     if (!points.has(label)) points.set(label, points.size);
+    const parts = splits.map(({ index }) => row[index]);
     for (const y of ys) {
-      const key = JSON.stringify([y.index, split && row[split.index]]);
+      const key = JSON.stringify([y.index, ...parts]);
       if (!series.has(key) && series.size === MAX_SERIES) {
         notes.add(`The chart shows the first ${MAX_SERIES} series.`);
         continue;
       }
-      const name = [split && (row[split.index] ?? 'null'), (!split || ys.length > 1) && y.name].filter(Boolean).join(', ');
+      const name = [...parts.map((part) => part ?? 'null'), (!parts.length || ys.length > 1) && y.name].filter(Boolean).join(', ');
       if (!series.has(key)) series.set(key, { name, values: [] });
       const [{ values }, at, value] = [series.get(key), points.get(label), Number(row[y.index] ?? NaN)];
       if (!Number.isFinite(value)) {
@@ -136,10 +162,11 @@ function drawing({ labels, series, coordinates }, { isLine, x }, place) {
 export function chartOf(columns) {
   const numeric = columns.filter(isNumeric);
   const firstX = columns.find(({ kind }) => kind === 'time') ?? columns.find((column) => !isNumeric(column)) ?? columns[0];
-  const firstY = numeric.find((column) => column !== firstX) ?? numeric[0];
+  const firstY = numeric.find(({ index }) => index > firstX.index) ?? numeric.find((column) => column !== firstX) ?? numeric[0];
   const options = (selected) => columns.map((column) => element('option', { value: column.index, selected: column === selected }, column.name));
   const xChoice = element('select', {}, options(firstX));
-  const splitChoice = element('select', {}, element('option', { value: '' }, 'none'), options());
+  const automatic = element('option', { value: 'automatic' }, 'automatic');
+  const splitChoice = element('select', {}, automatic, element('option', { value: '' }, 'none'), options());
   const yChoices = numeric.map((column) => element('input', { type: 'checkbox', checked: column === firstY }));
   const legend = element('p', { class: 'legend' });
   const plot = element('div', { class: 'plot' });
@@ -153,7 +180,11 @@ export function chartOf(columns) {
   function draw() {
     if (!shown || !plot.clientWidth) return;
     const ys = numeric.filter((_, at) => yChoices[at].checked);
-    const choice = { isLine: shown.view === 'Line chart', x: columns[xChoice.value], ys, split: columns[splitChoice.value] };
+    const x = columns[xChoice.value];
+    const splits = automatic.selected ? separatingColumns(shown.rows, columns, x, ys) : [columns[splitChoice.value]].filter(Boolean);
+    const names = automatic.selected && splits.map(({ name }) => name).join(', ');
+    automatic.textContent = names ? `automatic: ${shortened(names)}` : 'automatic';
+    const choice = { isLine: shown.view === 'Line chart', x, ys, splits };
     const data = dataOf(shown.rows, choice);
     legend.replaceChildren(
       ...data.series.map(({ name }, number) => element('span', { class: 'key', 'data-colour': number, title: name }, shortened(name))),

@@ -11,6 +11,16 @@ export function kindOf(type) {
 }
 export const isNumeric = ({ kind }) => kind === 'exact' || kind === 'float';
 
+/** The parts of a date or timestamp. `millis` counts whole seconds since 1970, and takes a time without a zone as UTC. */
+export function timeOf(text) {
+  const iso = text.replace(' ', 'T');
+  const [, whole = iso, fraction = '', zone, sign, hours = 0, minutes = 0, seconds = 0]
+    = iso.match(/^(.*T[\d:]+)(\.\d+)?(Z|([-+])(\d\d):(\d\d)(?::(\d\d))?)?$/) ?? [];
+  const offset = (sign === '-' ? -1000 : 1000) * (hours * 3600 + minutes * 60 + Number(seconds));
+  const millis = Date.parse(whole.includes('T') ? `${whole}Z` : whole) - offset;
+  return { local: whole + fraction, millis, fraction: Number(fraction), isInstant: Boolean(zone) && !Number.isNaN(millis) };
+}
+
 /** The form in which values of a kind are compared. Undefined if the text is no such value. */
 function keyOf(kind, text) {
   if (kind === 'exact') {
@@ -19,12 +29,15 @@ function keyOf(kind, text) {
     return whole === undefined ? undefined : BigInt(sign + whole + fraction.padEnd(MAX_SCALE, '0'));
   }
   if (kind === 'float') return Number.isNaN(Number(text)) && text !== 'NaN' ? undefined : Number(text);
-  // Without the `Z`, a time sorts before the same time with a fraction.
-  return kind === 'time' ? text.replace(' ', 'T').replace(/Z$/, '') : text;
+  return kind === 'time' ? timeOf(text) : text;
 }
 
 function compare(kind, a, b) {
   if (kind === 'text') return collator.compare(a, b);
+  if (kind === 'time') {
+    // A filter without an offset means the time as the table shows it.
+    return a.isInstant && b.isInstant ? a.millis - b.millis || a.fraction - b.fraction : (a.local > b.local) - (a.local < b.local);
+  }
   // As in Spark, NaN is greater than any other number.
   if (Number.isNaN(a) || Number.isNaN(b)) return Number.isNaN(a) - Number.isNaN(b);
   return (a > b) - (a < b);

@@ -393,6 +393,8 @@ public final class BatchDriver {
         progress.streams(),
         progress.reads(),
         progress.writes(),
+        progress.lifecycleChanges(),
+        Protocol.OLDEST_VERSION,
         Protocol.VERSION);
   }
 

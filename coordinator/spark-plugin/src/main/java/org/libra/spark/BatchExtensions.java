@@ -53,7 +53,7 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
         CheckProcedurePrivileges.addPrivilegesForProcedureCalls(plan, needs, session);
       }
       if (needs.hasTables() && !CallStack.isInDeltaOrIceberg()) {
-        BatchListener.recordTables(needs.tablesRead(), needs.tablesWritten());
+        BatchListener.recordTables(needs.lineage().ofAllowedPlan());
       }
     } catch (RuntimeException | LinkageError error) {
       // Only log the error: the list of tables is for the query history, and must not fail the

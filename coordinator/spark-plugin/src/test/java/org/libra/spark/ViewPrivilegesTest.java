@@ -250,7 +250,7 @@ class ViewPrivilegesTest {
                         needs.add(
                             ann.spark().sql(read("m")).queryExecution().analyzed(),
                             Caller.current());
-                        return needs.tablesRead();
+                        return Set.copyOf(needs.lineage().attempted().reads());
                       }));
       assertEquals(Set.of("spark_catalog.a.m", "spark_catalog.a.pay"), tables, mode);
     }

@@ -4,9 +4,7 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
-import java.util.LinkedHashSet;
 import java.util.List;
-import java.util.Set;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkContext$;
@@ -18,9 +16,11 @@ import org.apache.spark.scheduler.SparkListenerTaskEnd;
 import org.libra.spark.protocol.BatchMessages;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.MayBeAbsent;
+import org.libra.spark.protocol.OperationsReport.LifecycleChange;
 import org.libra.spark.protocol.OperationsReport.StreamProgress;
 import org.libra.spark.scheduling.usage.LatestProgress;
 import org.libra.spark.scheduling.usage.TaskUsage;
+import org.libra.spark.scheduling.usage.UsedTables;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
@@ -42,8 +42,7 @@ public final class BatchListener extends SparkListener {
   private static final int MAX_TABLES = 1_000;
 
   private static final TaskUsage USAGE = new TaskUsage();
-  private static final Set<String> READS = new LinkedHashSet<>();
-  private static final Set<String> WRITES = new LinkedHashSet<>();
+  private static final UsedTables TABLES = new UsedTables();
   private static final LatestProgress STREAMS = new LatestProgress();
   private static String applicationId = "";
   private static long writtenAt;
@@ -62,7 +61,8 @@ public final class BatchListener extends SparkListener {
       @MayBeAbsent BatchMessages.ResourceUsage usage,
       List<StreamProgress> streams,
       List<String> reads,
-      List<String> writes) {}
+      List<String> writes,
+      List<LifecycleChange> lifecycleChanges) {}
 
   /**
    * Reads the progress file in the batch's directory. If the program has started no Spark
@@ -72,15 +72,13 @@ public final class BatchListener extends SparkListener {
     try {
       return Json.read(Files.readString(directory.resolve(FILE)), Progress.class);
     } catch (IOException noApplication) {
-      return new Progress(null, null, null, List.of(), List.of(), List.of());
+      return new Progress(null, null, null, List.of(), List.of(), List.of(), List.of());
     }
   }
 
   /** Adds the tables that a plan reads and writes to the batch's progress file. */
-  public static synchronized void recordTables(Set<String> reads, Set<String> writes) {
-    boolean hasNewReads = READS.size() < MAX_TABLES && READS.addAll(reads);
-    boolean hasNewWrites = WRITES.size() < MAX_TABLES && WRITES.addAll(writes);
-    if (hasNewReads || hasNewWrites) {
+  public static synchronized void recordTables(UsedTables tables) {
+    if (TABLES.addAll(tables, MAX_TABLES)) {
       write();
     }
   }
@@ -140,8 +138,9 @@ public final class BatchListener extends SparkListener {
             uiUrl,
             USAGE.toResourceUsage(),
             STREAMS.toList(),
-            List.copyOf(READS),
-            List.copyOf(WRITES));
+            TABLES.reads(),
+            TABLES.writes(),
+            TABLES.lifecycleChanges());
     Path file = Path.of(directory, FILE);
     Path next = Path.of(directory, FILE + ".new");
     try {

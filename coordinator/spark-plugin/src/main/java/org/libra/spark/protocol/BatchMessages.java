@@ -31,7 +31,9 @@ public final class BatchMessages {
       List<OperationsReport.StreamProgress> streams,
       @JsonProperty("reads") List<String> tablesRead,
       @JsonProperty("writes") List<String> tablesWritten,
-      @JsonProperty("protocol") int protocolVersion) {}
+      List<OperationsReport.LifecycleChange> lifecycleChanges,
+      @JsonProperty("protocol") int oldestProtocol,
+      int newestProtocol) {}
 
   /** What the tasks of a program have consumed. */
   public record ResourceUsage(

@@ -41,9 +41,27 @@ public record OperationsReport(
       @MayBeAbsent @JsonProperty("waitsFor") LockWait lockWait,
       @JsonProperty("reads") List<String> tablesRead,
       @JsonProperty("writes") List<String> tablesWritten,
+      List<LifecycleChange> lifecycleChanges,
       List<String> policies,
       List<StreamProgress> streams,
       List<GrantMessages.Grant> missingPrivileges) {}
+
+  /**
+   * What has last happened to a table or view as a whole. A write of rows is no such change.
+   *
+   * @param previousName empty unless the table was renamed
+   */
+  public record LifecycleChange(String table, Kind kind, String previousName) {
+    /** The changes that OpenLineage knows. */
+    public enum Kind {
+      ALTER,
+      CREATE,
+      DROP,
+      OVERWRITE,
+      RENAME,
+      TRUNCATE
+    }
+  }
 
   /**
    * Explains why an operation is waiting for cores.

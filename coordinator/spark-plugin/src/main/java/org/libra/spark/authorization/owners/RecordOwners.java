@@ -146,12 +146,16 @@ public record RecordOwners(SparkSession session) implements PlanRule {
     }
   }
 
+  /** Returns the field by which a command says IF NOT EXISTS; empty if it does not say so. */
+  public static Optional<String> ifNotExistsFlag(LogicalPlan command) {
+    return IF_NOT_EXISTS.stream()
+        .filter(it -> Boolean.TRUE.equals(Plans.field(command, it)))
+        .findFirst();
+  }
+
   /** Returns false if the command says IF NOT EXISTS, and another user was faster. */
   private boolean runAndCreate(LogicalPlan command) {
-    Optional<String> flag =
-        IF_NOT_EXISTS.stream()
-            .filter(it -> Boolean.TRUE.equals(Plans.field(command, it)))
-            .findFirst();
+    Optional<String> flag = ifNotExistsFlag(command);
     try {
       run(flag.map(it -> CaseClass.copy(command, it, false)).orElse(command));
       return true;

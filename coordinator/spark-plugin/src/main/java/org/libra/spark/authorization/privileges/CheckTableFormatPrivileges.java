@@ -58,7 +58,8 @@ public record CheckTableFormatPrivileges(SparkSession session) implements PlanRu
         node -> {
           if (node instanceof CreateTableLikeCommand) {
             // Check now, because Delta replaces this command with one that omits the source table.
-            needs.add(node, caller);
+            // The new table is recorded when the command runs.
+            needs.lineage().withoutWrites(() -> needs.add(node, caller));
           } else if (node.getClass().getSimpleName().equals("CloneTableStatement")) {
             // Check now: outside Spark's own catalog, Delta creates the clone during analysis.
             UnresolvedRelation clone = Reflection.callGetterChain(node, "target");

@@ -100,14 +100,20 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
   }
 
   /**
-   * Records the tables for the query history, and then checks the privileges with {@link
-   * #refuseOwnPlan}.
+   * Checks the privileges with {@link #refuseOwnPlan}, and records the tables for the query
+   * history, also after a refusal.
    */
   public static void recordAndCheck(RequiredPrivileges needs, Grants grants) {
-    if (needs.hasTables() && !CallStack.isInDeltaOrIceberg()) {
-      OperationTracker.recordTables(needs.tablesRead(), needs.tablesWritten());
+    boolean isAllowed = false;
+    try {
+      refuse(needs, grants);
+      isAllowed = true;
+    } finally {
+      if (needs.hasTables() && !CallStack.isInDeltaOrIceberg()) {
+        PlanLineage lineage = needs.lineage();
+        OperationTracker.recordTables(isAllowed ? lineage.ofAllowedPlan() : lineage.attempted());
+      }
     }
-    refuse(needs, grants);
   }
 
   /**
@@ -116,7 +122,7 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
   public static void recordStream(LogicalPlan plan, SparkSession session) {
     RequiredPrivileges needs = new RequiredPrivileges(session, Grants.current());
     needs.add(plan, Caller.current());
-    OperationTracker.recordTables(needs.tablesRead(), needs.tablesWritten());
+    OperationTracker.recordTables(needs.lineage().attempted());
   }
 
   /**

@@ -1,14 +1,12 @@
 package org.libra.spark.authorization.privileges;
 
 import java.util.ArrayList;
-import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.function.Consumer;
 import java.util.function.Predicate;
 import java.util.regex.Pattern;
-import java.util.stream.Stream;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.catalyst.FunctionIdentifier;
@@ -63,6 +61,7 @@ import org.apache.spark.sql.execution.datasources.v2.StreamingDataSourceV2ScanRe
 import org.apache.spark.sql.execution.streaming.sources.WriteToMicroBatchDataSourceV1;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.Privilege;
+import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.grants.RequiredPrivilege;
@@ -135,8 +134,7 @@ public final class RequiredPrivileges {
   private final SparkSession session;
   private final Grants grants;
   private final Set<RequiredPrivilege> needs = new LinkedHashSet<>();
-  private final Set<Securable> reads = new HashSet<>();
-  private final Set<Securable> writes = new HashSet<>();
+  private final PlanLineage lineage;
 
   /**
    * Counts the calls of {@link #need}, to detect whether a lookup has required any privilege. The
@@ -157,37 +155,23 @@ public final class RequiredPrivileges {
     this.session = session;
     this.grants = grants;
     paths = new PathPrivileges(session, this);
+    lineage = new PlanLineage(session);
     uses = new TableUses(session, grants);
     catalogRules = new CatalogRules(session, grants, this);
   }
 
   public boolean hasTables() {
-    return !reads.isEmpty() || !writes.isEmpty();
+    return lineage.tables().findAny().isPresent();
   }
 
   /** Returns the tables and views that the plan reads or writes. */
   List<Securable> tables() {
-    return Stream.concat(reads.stream(), writes.stream())
-        .filter(it -> it.kind() == Securable.Kind.TABLE)
-        .toList();
+    return lineage.tables().filter(it -> it.kind() == Securable.Kind.TABLE).toList();
   }
 
-  /** Returns the names of the tables and views that the plan reads, directly or through views. */
-  public Set<String> tablesRead() {
-    return names(reads);
-  }
-
-  /** Returns the names of the tables and views that the plan writes, alters, creates or drops. */
-  public Set<String> tablesWritten() {
-    return names(writes);
-  }
-
-  private static Set<String> names(Set<Securable> tables) {
-    Set<String> names = new HashSet<>();
-    for (Securable table : tables) {
-      names.add(table.toString());
-    }
-    return names;
+  /** Returns what the plan does to tables. */
+  public PlanLineage lineage() {
+    return lineage;
   }
 
   public CatalogRules catalogRules() {
@@ -452,7 +436,8 @@ public final class RequiredPrivileges {
         || plan instanceof InsertIntoStatement
         || CommandTable.named(plan.getClass().getSimpleName()).has(Trait.STREAM)) {
       String name = plan.getClass().getSimpleName().replace("$", "");
-      uses.inCommand(plan, name, () -> addCommand(plan, name, caller));
+      lineage.inCommand(
+          plan, () -> uses.inCommand(plan, name, () -> addCommand(plan, name, caller)));
       return;
     }
     addRelation(plan, caller);
@@ -492,6 +477,7 @@ public final class RequiredPrivileges {
    */
   private void addView(View view, Caller caller) {
     if (view.isTempView()) {
+      noteView(view, false);
       add(view.child(), caller);
       addSettingsOfView(view, caller);
       String creator = view.desc().owner();
@@ -509,10 +495,17 @@ public final class RequiredPrivileges {
             : TableObjects.userOfView(view.desc());
     boolean hasOwner = owner != null && !owner.isEmpty();
     hasViewOfOthers |= hasOwner && !owner.equals(Caller.current().name());
+    noteView(view, hasViewOfOthers);
     Caller user = hasOwner ? grants.lookUpUser(owner) : caller;
     uses.inViewOf(user, () -> add(view.child(), user));
     addSettingsOfView(view, user);
     MetricViews.measuresOf(view).forEach(measure -> uses.inViewOf(user, () -> add(measure, user)));
+  }
+
+  private void noteView(View view, boolean isOfOtherUser) {
+    if (grants.hidesDataFrom(Caller.current())) {
+      RequestContext.disclosureOfThread().checkView(view.desc().qualifiedName(), isOfOtherUser);
+    }
   }
 
   /**
@@ -706,7 +699,7 @@ public final class RequiredPrivileges {
       addNewName(rename, caller);
     } else if (command instanceof AlterTableRenameCommand rename) {
       catalogRules.addNewName(rename, caller);
-      addNameInPolicy(rename, caller);
+      addNewName(rename, caller);
     } else if (command instanceof CreateTableLikeCommand like) {
       paths.addCopiedStorage(like, caller);
     } else if (command instanceof AlterTableSerDePropertiesCommand alter) {
@@ -818,7 +811,9 @@ public final class RequiredPrivileges {
     if (old == null) {
       return;
     }
-    for (Securable next : names.possibleNewNames(rename, old)) {
+    List<Securable> possible = names.possibleNewNames(rename, old);
+    lineage.addRename(old, possible.get(0));
+    for (Securable next : possible) {
       catalogRules.addNewName(next, old, caller);
       addNameInPolicy(old, next, caller);
       if (!next.parent().equals(old.parent())) {
@@ -845,13 +840,15 @@ public final class RequiredPrivileges {
                     caller));
   }
 
-  private void addNameInPolicy(AlterTableRenameCommand rename, Caller caller) {
+  private void addNewName(AlterTableRenameCommand rename, Caller caller) {
     if (!catalog().isTempView(rename.oldName())) {
       TableIdentifier old = catalog().qualifyIdentifier(rename.oldName());
       TableIdentifier next =
           new TableIdentifier(rename.newName().table(), old.database(), old.catalog());
-      addNameInPolicy(
-          TableObjects.inMetastore(old, null), TableObjects.inMetastore(next, null), caller);
+      Securable from = TableObjects.inMetastore(old, null);
+      Securable to = TableObjects.inMetastore(next, null);
+      lineage.addRename(from, to);
+      addNameInPolicy(from, to, caller);
     }
   }
 
@@ -1077,7 +1074,7 @@ public final class RequiredPrivileges {
     if (exists) {
       need(demand.privilege(), object, caller);
     } else if (demand.creates()) {
-      writes.add(object);
+      lineage.add(object, Privilege.CREATE);
       needToCreate(object, caller);
     }
   }
@@ -1142,8 +1139,10 @@ public final class RequiredPrivileges {
     CatalogTable table =
         CallStack.isInDeltaOrIceberg() ? null : TableObjects.inDirectory(directory, catalog());
     if (table != null) {
-      (privilege == Privilege.SELECT ? reads : writes)
-          .add(TableObjects.inMetastore(table.identifier(), null));
+      // A command on the directory leaves the table's definition as it is.
+      lineage.add(
+          TableObjects.inMetastore(table.identifier(), null),
+          privilege == Privilege.SELECT ? privilege : Privilege.MODIFY);
     }
   }
 
@@ -1249,7 +1248,7 @@ public final class RequiredPrivileges {
     needs.add(catalogRules.toCheck(need));
     uses.add(need);
     if (object.kind() == Securable.Kind.TABLE) {
-      (privilege == Privilege.SELECT ? reads : writes).add(object);
+      lineage.add(object, privilege);
     }
   }
 

@@ -5,7 +5,6 @@ import java.util.Comparator;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
-import java.util.Set;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.Securable;
@@ -20,7 +19,9 @@ import org.libra.spark.authorization.policies.rules.PolicyChecks;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
 import org.libra.spark.authorization.privileges.RequiredPrivileges;
 import org.libra.spark.common.Errors;
+import org.libra.spark.protocol.OperationsReport.LifecycleChange;
 import org.libra.spark.scheduling.usage.OperationTracker;
+import org.libra.spark.scheduling.usage.UsedTables;
 import org.libra.spark.write.locks.AddTableLocks;
 
 /**
@@ -140,7 +141,8 @@ final class OwnerChange {
   private void store(CatalogEntry entry) {
     entry.setOwner(newOwner, session);
     if (entry.table() != null) {
-      OperationTracker.recordTables(Set.of(), Set.of(entry.object().fullName()));
+      OperationTracker.recordTables(
+          new UsedTables().write(entry.object().fullName(), LifecycleChange.Kind.ALTER));
     }
   }
 

@@ -73,6 +73,12 @@ public record CommandEffects(
     /** It sets the directory of a schema. Spark resolves that against the warehouse. */
     SCHEMA_LOCATION,
     RENAMES,
+    /** It removes its table or view. */
+    DROPS,
+    /** It removes all rows of its table, unless it names a partition. */
+    TRUNCATES,
+    /** It changes only statistics. For lineage, it reads its target. */
+    ANALYZES,
     /** It reads and changes the rows of the relation in its field {@code target}. */
     READS_TARGET,
     /** It is guarded, but asks for its grant at once unless it appends to an existing table. */

@@ -151,7 +151,7 @@ public final class OperationTracker extends SparkListener {
   public static LockWaitScope beginLockWait(
       String table, Supplier<Collection<String>> blockingOperations) {
     LockWaitScope wait = new LockWaitScope(DriverContext.operationId(), table, blockingOperations);
-    change(wait.id, it -> it.wait = wait);
+    change(wait.id, it -> it.setWait(wait));
     return wait;
   }
 
@@ -172,13 +172,17 @@ public final class OperationTracker extends SparkListener {
     return ALL.containsKey(id) && !ALL.get(id).policies.isEmpty();
   }
 
+  static synchronized long lockWaitMs(String id) {
+    return ALL.containsKey(id) ? TimeUnit.NANOSECONDS.toMillis(ALL.get(id).lockWaitNanos()) : 0;
+  }
+
   static synchronized long coreWaitMs(String id) {
     return ALL.containsKey(id) ? ALL.get(id).coreWaitMs : 0;
   }
 
   /** Records the tables that the current thread's operation reads and writes. */
-  public static void recordTables(Set<String> reads, Set<String> writes) {
-    change(DriverContext.operationId(), it -> it.recordTables(reads, writes));
+  public static void recordTables(UsedTables tables) {
+    change(DriverContext.operationId(), it -> it.tables.addAll(tables, Integer.MAX_VALUE));
   }
 
   /** Records that policies apply to the current thread's operation. Call this before its jobs. */
@@ -293,12 +297,13 @@ public final class OperationTracker extends SparkListener {
     private final Map<Long, Task> running = new HashMap<>();
     private int runningTasks;
     private long coreWaitMs;
-    private final Set<String> reads = new TreeSet<>();
-    private final Set<String> writes = new TreeSet<>();
+    private final UsedTables tables = new UsedTables();
     private final Set<String> policies = new TreeSet<>();
     private final Set<RequiredPrivilege> missing = new LinkedHashSet<>();
     private final LatestProgress streams = new LatestProgress();
     private LockWaitScope wait;
+    private long waitBeganAt;
+    private long earlierWaitNanos;
 
     /** The sequence number of this operation's latest change. */
     private long change;
@@ -317,6 +322,16 @@ public final class OperationTracker extends SparkListener {
       BY_CHANGE.put(change, this);
     }
 
+    void setWait(LockWaitScope next) {
+      earlierWaitNanos = lockWaitNanos();
+      waitBeganAt = System.nanoTime();
+      wait = next;
+    }
+
+    long lockWaitNanos() {
+      return earlierWaitNanos + (wait == null ? 0 : System.nanoTime() - waitBeganAt);
+    }
+
     void taskRuns(long task, TaskUsage usage) {
       running.computeIfPresent(task, (id, known) -> new Task(known.startedAt(), usage));
     }
@@ -324,11 +339,6 @@ public final class OperationTracker extends SparkListener {
     void taskEnded(long task, TaskUsage usage) {
       running.remove(task);
       ended.add(usage);
-    }
-
-    void recordTables(Set<String> read, Set<String> written) {
-      reads.addAll(read);
-      writes.addAll(written);
     }
 
     void recordMissingPrivileges(List<RequiredPrivilege> needs) {
@@ -365,8 +375,9 @@ public final class OperationTracker extends SparkListener {
           usage.preemptedCoreMs,
           coreWaits.get(id),
           wait == null ? null : wait.report(),
-          List.copyOf(reads),
-          List.copyOf(writes),
+          tables.reads(),
+          tables.writes(),
+          tables.lifecycleChanges(),
           List.copyOf(policies),
           streams.toList(),
           missing.stream().map(RequiredPrivilege::toMessage).toList());
@@ -390,7 +401,7 @@ public final class OperationTracker extends SparkListener {
 
     @Override
     public void close() {
-      change(id, it -> it.wait = it.wait == this ? null : it.wait);
+      change(id, it -> it.setWait(it.wait == this ? null : it.wait));
     }
   }
 }

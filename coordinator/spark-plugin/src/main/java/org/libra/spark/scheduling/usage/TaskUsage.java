@@ -4,7 +4,10 @@ import org.apache.spark.TaskKilled;
 import org.apache.spark.executor.TaskMetrics;
 import org.apache.spark.scheduler.AccumulableInfo;
 import org.apache.spark.scheduler.SparkListenerTaskEnd;
+import org.apache.spark.util.AccumulatorContext;
+import org.apache.spark.util.AccumulatorV2;
 import org.libra.spark.protocol.BatchMessages;
+import scala.Option;
 
 /** The summed resource usage of a set of tasks. This class is not thread-safe. */
 public final class TaskUsage {
@@ -49,7 +52,7 @@ public final class TaskUsage {
     for (AccumulableInfo metric : metrics) {
       Object value = metric.update().getOrElse(() -> 0L);
       long amount = value instanceof Long ? (Long) value : 0;
-      switch (metric.name().getOrElse(() -> "")) {
+      switch (nameOf(metric)) {
         case "internal.metrics.input.bytesRead" -> usage.readBytes = amount;
         case "internal.metrics.output.bytesWritten" -> usage.writtenBytes = amount;
         case "internal.metrics.shuffle.write.bytesWritten" -> usage.shuffleBytes = amount;
@@ -58,6 +61,18 @@ public final class TaskUsage {
       }
     }
     return usage;
+  }
+
+  /**
+   * Spark restores the name of a task's metric when it deserializes a heartbeat. In local mode it
+   * never does.
+   */
+  private static String nameOf(AccumulableInfo metric) {
+    if (metric.name().isDefined()) {
+      return metric.name().get();
+    }
+    Option<AccumulatorV2<?, ?>> original = AccumulatorContext.get(metric.id());
+    return original.isDefined() ? original.get().name().getOrElse(() -> "") : "";
   }
 
   public void add(TaskUsage other) {

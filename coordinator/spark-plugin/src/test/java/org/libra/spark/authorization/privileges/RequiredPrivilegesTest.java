@@ -208,23 +208,4 @@ class RequiredPrivilegesTest {
       assertTrue(missing.contains("use the option fs.defaultfs"), sql + ": " + missing);
     }
   }
-
-  @ParameterizedTest(name = "{0}")
-  @CsvSource(
-      delimiter = '|',
-      textBlock =
-          """
-          SELECT * FROM s.by_alice                            | s.by_alice, s.t | -
-          INSERT INTO s.own SELECT * FROM s.u                 | s.u             | s.own
-          CREATE TABLE s.n USING parquet AS SELECT * FROM s.t | s.t             | s.n
-          DROP TABLE s.own                                    | -               | s.own
-          """)
-  void eachStatementReportsTheTablesItReadsAndWrites(String sql, String reads, String writes)
-      throws Exception {
-    RequiredPrivileges privileges = privilegesOf(sql);
-    assertEquals(
-        reads + " | " + writes,
-        list(privileges.tablesRead()) + " | " + list(privileges.tablesWritten()),
-        sql);
-  }
 }
