@@ -59,11 +59,13 @@ pub enum Safety {
     SessionReport,
     /// Snapshots have the revisions that invalidate the coordinator cache. Off: a node that reads one counts anew.
     ReplicatedRevision,
+    /// A session that is not open yet leaves a Spark server that is down. Off: it waits for that server.
+    UnopenedMove,
 }
 
 impl Safety {
     /// All safety mechanisms.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::EpochCheck,
         Self::SyncBeforeAck,
         Self::ReadIndex,
@@ -79,6 +81,7 @@ impl Safety {
         Self::ReassignOwnedIsWriter,
         Self::SessionReport,
         Self::ReplicatedRevision,
+        Self::UnopenedMove,
     ];
 
     /// The mechanism's name in the environment variable, on command lines and in reports.
@@ -99,6 +102,7 @@ impl Safety {
             Self::ReassignOwnedIsWriter => "reassign-owned-is-writer",
             Self::SessionReport => "session-report",
             Self::ReplicatedRevision => "replicated-revision",
+            Self::UnopenedMove => "unopened-move",
         }
     }
 

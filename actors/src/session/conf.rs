@@ -110,10 +110,8 @@ impl DefaultConf {
                     return Ok(incarnation);
                 }
                 Err(error) => match &error.kind {
-                    SparkErrorKind::Conf { key }
-                        if !own.contains_key(key) && self.leave_out(key) =>
-                    {
-                        self.warn(key, &error);
+                    SparkErrorKind::Conf { key } if !own.contains_key(key) => {
+                        self.leave_out(key, &error);
                     }
                     _ => return Err(error),
                 },
@@ -191,13 +189,11 @@ impl DefaultConf {
             .collect()
     }
 
-    /// Leaves this default setting out from now on. Returns false if the setting was already left out. In that case,
-    /// Spark has refused the key for another reason.
-    fn leave_out(&self, key: &str) -> bool {
-        self.refused.lock().insert(key.to_owned())
-    }
-
-    fn warn(&self, key: &str, error: &SparkError) {
+    /// Leaves this default setting out from now on. Sessions that open together all meet the refusal, but only the first warns.
+    fn leave_out(&self, key: &str, error: &SparkError) {
+        if !self.refused.lock().insert(key.to_owned()) {
+            return;
+        }
         let wanted = self.wanted.get(key).map_or("", String::as_str);
         let wanted = &*secrets::redact_setting(key, wanted);
         let reason = &*secrets::redact(&error.error.message);

@@ -4,16 +4,16 @@ use http::{HeaderMap, HeaderValue};
 use libra_proto::registry::StatementAccess;
 use libra_proto::spark::execute_plan_request::{RequestOption, request_option};
 use libra_proto::spark::{
-    ExecutePlanRequest, Plan, ReattachExecuteRequest, ReattachOptions, Relation,
+    ExecutePlanRequest, Plan, ReattachExecuteRequest, ReattachOptions, Relation, RelationCommon,
     ResultChunkingOptions, Sql, plan, relation,
 };
-use libra_proto::types::CacheRequest;
+use libra_proto::types::{CacheRequest, JobId};
 
 use super::error::{SparkError, SparkErrorKind};
 use super::plugin_calls::CACHE_HEADER;
 use super::poison::{self, Poisoned};
 use super::pushed_state::json_header;
-use super::session::{POOL_HEADER, SparkSession, USER_HEADER};
+use super::session::{POOL_HEADER, STATEMENT_HEADER, SparkSession, USER_HEADER};
 use super::stream::{self, ResponseStream};
 
 impl SparkSession {
@@ -35,7 +35,7 @@ impl SparkSession {
             ..Sql::default()
         };
         let access = StatementAccess::default();
-        self.execute_as("", &access, operation_id, sql, pool, None)
+        self.execute_as("", &access, (None, operation_id), sql, pool, None)
             .await
     }
 
@@ -45,7 +45,7 @@ impl SparkSession {
     ///
     /// If `user` is not empty and Spark has Libra's plug-in, `current_user()` returns `user` in the statement. The
     /// plug-in checks the user's privileges. `access` gives the user's groups and role. With `cache`, the plug-in may skip
-    /// the execution.
+    /// the execution. `job` marks the statement's lines in Spark's log.
     ///
     /// If the same statement is sent again with the same id, Spark does not run it again, but returns the
     /// responses of the first operation from the beginning.
@@ -59,7 +59,7 @@ impl SparkSession {
         &self,
         user: &str,
         access: &StatementAccess,
-        operation_id: &str,
+        (job, operation_id): (Option<JobId>, &str),
         sql: Sql,
         pool: &str,
         cache: Option<&CacheRequest>,
@@ -76,6 +76,9 @@ impl SparkSession {
             && !user.is_empty()
         {
             headers.insert(USER_HEADER, value);
+        }
+        if let Some(value) = job.and_then(|it| HeaderValue::try_from(it.to_string()).ok()) {
+            headers.insert(STATEMENT_HEADER, value);
         }
         if let Some(state) = self.client().state() {
             headers.extend([state.caller_header(access)]);
@@ -162,7 +165,10 @@ impl SparkSession {
 
     fn execute_request(&self, operation_id: &str, sql: Sql) -> ExecutePlanRequest {
         let root = Relation {
-            common: None,
+            common: self.has_distinct_plans.then(|| RelationCommon {
+                source_info: self.client_type().unwrap_or_default(),
+                plan_id: None,
+            }),
             rel_type: Some(relation::RelType::Sql(sql)),
         };
         let reattach = ReattachOptions { reattachable: true };

@@ -18,6 +18,7 @@ mod client;
 mod conf;
 mod context;
 mod details;
+mod diagnostics;
 mod error;
 mod execute;
 mod jobs;
@@ -41,6 +42,7 @@ mod warm_up;
 pub use address::{AddressError, ServerAddress};
 pub use client::{Client, ClientError};
 pub use context::Unusable;
+pub use diagnostics::{DriverLog, DriverLogLine};
 pub use error::{SparkError, SparkErrorKind, classify};
 pub use jobs::Jobs;
 pub use libra_proto::spark::get_status_response::operation_status::OperationState;
@@ -68,5 +70,5 @@ pub use streaming::{StreamState, started};
 /// If a client attaches to an operation before its thread runs, Spark 4 drops the operation for good
 /// (`EXECUTION_STATE_OPERATION_ORPHANED`). Clients cannot see whether the thread runs. The thread starts within a few
 /// milliseconds, on a busy machine within 50. So a client that did not send the operation itself must wait for this
-/// time before it attaches.
+/// time before it attaches. No time is enough for a server that was paused. There, only the plug-in helps (`OperationStarts`).
 pub const MAX_OPERATION_START_TIME: Duration = Duration::from_millis(500);

@@ -28,6 +28,8 @@ use super::ui;
 pub const POOL_HEADER: &str = "libra-pool";
 /// The request header with the user of a statement, for Libra's plug-in in Spark's driver.
 pub const USER_HEADER: &str = "libra-user";
+/// The request header with the id of a statement, which the plug-in adds to Spark's log lines.
+pub(super) const STATEMENT_HEADER: &str = "libra-statement";
 
 /// The request header that asks Libra's plug-in to cancel the operation's jobs instead of interrupting its
 /// thread.
@@ -49,6 +51,8 @@ pub struct SparkSession {
     client: Client,
     incarnation: Arc<Incarnation>,
     client_type: Arc<str>,
+    /// Whether its plans name their sender; see [`Self::with_distinct_plans`].
+    pub(super) has_distinct_plans: bool,
 }
 
 impl Client {
@@ -58,6 +62,7 @@ impl Client {
             client: self.clone(),
             incarnation: Arc::new(incarnation.clone()),
             client_type: self.client_type().into(),
+            has_distinct_plans: false,
         }
     }
 }
@@ -68,6 +73,14 @@ impl SparkSession {
     pub fn with_owner(mut self, node: NodeId, epoch: Epoch) -> Self {
         let agent = self.client.client_type();
         self.client_type = format!("{agent} node/{} epoch/{}", node.0, epoch.0).into();
+        self
+    }
+
+    /// Makes its plans differ from those of other owners, in a field that Spark only compares. If another owner has sent the
+    /// operation, Spark then answers `OPERATION_ALREADY_EXISTS` and does not attach. So such a request is safe within
+    /// [`MAX_OPERATION_START_TIME`](super::MAX_OPERATION_START_TIME).
+    pub fn with_distinct_plans(mut self) -> Self {
+        self.has_distinct_plans = true;
         self
     }
 

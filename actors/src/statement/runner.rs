@@ -153,7 +153,7 @@ impl Runner {
         // sent before.
         let at_once = self.fresh && !self.intents.borrow().any();
         // Boxed, because these futures are large, and this function's future would contain them more than once.
-        let (mut opening, mut sending) = (opening, Box::pin(self.execute()));
+        let (mut opening, mut sending) = (opening, Box::pin(self.execute(&self.spark)));
         let mut answer = None;
         let opened = if at_once {
             tokio::select! {
@@ -318,7 +318,15 @@ impl Runner {
         }
         let operation = &self.statement.operation_id;
         match action {
-            Action::Execute => self.read(self.execute(), writer, machine, begun).await,
+            Action::Execute => {
+                self.read(self.execute(&self.spark), writer, machine, begun)
+                    .await
+            }
+            Action::ExecuteIfMissing => {
+                let spark = self.spark.clone().with_distinct_plans();
+                self.read(self.execute(&spark), writer, machine, begun)
+                    .await
+            }
             Action::Reattach => {
                 let last = writer.stored().last_response_id.clone();
                 let attached = self.spark.reattach(operation, last.as_deref());
@@ -358,7 +366,7 @@ impl Runner {
     ///
     /// Tests can switch the use of this id off ([`Safety::OperationIdFirst`]): then the statement is sent with a new
     /// random id.
-    async fn execute(&self) -> SendResult {
+    async fn execute(&self, spark: &SparkSession) -> SendResult {
         failpoint::hit("committed-not-sent");
         let statement = &self.statement;
         let random_id =
@@ -379,9 +387,9 @@ impl Runner {
         let sql = with_parameters(statement.code.clone(), &parameters)
             .map_err(|mistake| SparkError::rejected(&mistake.allowed))?;
         let cache = self.ports.registry.cache_request(statement);
-        let sent = self
-            .spark
-            .execute_as(user, &access, operation, sql, pool, cache.as_ref())
+        let ids = (Some(self.job()), operation.as_str());
+        let sent = spark
+            .execute_as(user, &access, ids, sql, pool, cache.as_ref())
             .instrument(spans::execute(statement))
             .await;
         failpoint::hit("sent-not-answered");
@@ -539,6 +547,10 @@ impl Runner {
 fn calls_spark(action: &Action) -> bool {
     matches!(
         action,
-        Action::Execute | Action::Reattach | Action::AskStatus | Action::Poison
+        Action::Execute
+            | Action::ExecuteIfMissing
+            | Action::Reattach
+            | Action::AskStatus
+            | Action::Poison
     )
 }

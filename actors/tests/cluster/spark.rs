@@ -253,7 +253,12 @@ impl SparkConnectService for Service {
     ) -> Result<Response<Responses>, Status> {
         let request = request.into_inner();
         let operation = request.operation_id.unwrap_or_default();
-        let sql = match request.plan.and_then(|plan| plan.op_type) {
+        let plan = request.plan.and_then(|plan| plan.op_type);
+        let differs = matches!(&plan, Some(plan::OpType::Root(root)) if root.common.is_some());
+        if differs && self.inner.lock().unwrap().known.contains(&operation) {
+            return Err(spark_error("INVALID_HANDLE.OPERATION_ALREADY_EXISTS"));
+        }
+        let sql = match plan {
             Some(plan::OpType::Root(root)) => match root.rel_type {
                 Some(relation::RelType::Sql(sql)) => sql.query,
                 _ => String::new(),
@@ -262,6 +267,9 @@ impl SparkConnectService for Service {
         };
         let is_poison = sql.contains("libra-poison-");
         let mut inner = self.note(Call::Execute(operation.clone(), sql));
+        if inner.lost {
+            return Err(spark_error("INVALID_HANDLE.SESSION_NOT_FOUND"));
+        }
         inner.known.insert(operation.clone());
         if is_poison {
             // The poison has run to its end.

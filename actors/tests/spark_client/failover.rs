@@ -59,3 +59,37 @@ async fn real_reattaching_to_a_poisoned_operation_returns_an_error() {
     let error = read(found).await.err().map(|error| error.kind);
     assert_eq!(error, Some(SparkErrorKind::OperationPoisoned));
 }
+
+#[tokio::test]
+async fn real_a_distinct_plan_starts_a_missing_operation_and_attaches_to_no_other() {
+    let old = open().await.spark;
+    let new = old.clone().with_distinct_plans();
+    for (first, second) in [(&old, &new), (&new, &old)] {
+        let operation = id();
+        let stream = first.execute(&operation, "SELECT 5", "").await.unwrap();
+        let error = second
+            .execute(&operation, "SELECT 5", "")
+            .await
+            .unwrap_err();
+        assert_eq!(error.kind, SparkErrorKind::OperationAlreadyExists);
+        assert_eq!(read(stream).await.unwrap().rows, 1);
+    }
+}
+
+/// A server that was paused gets a request and its retries at the same moment. This needs the plug-in.
+#[tokio::test]
+async fn real_attaching_while_an_operation_starts_does_not_orphan_it() {
+    let spark = open().await.spark;
+    for _ in 0..20 {
+        let operation = id();
+        // Each request disconnects the one before it.
+        let send = || spark.execute(&operation, "SELECT 5", "");
+        let attach = || spark.reattach(&operation, None);
+        let answers: [_; 6] =
+            tokio::join!(send(), attach(), send(), attach(), send(), attach()).into();
+        let errors = answers.map(Result::err);
+        let stream = attach().await.unwrap_or_else(|_| panic!("{errors:?}"));
+        assert_eq!(read(stream).await.unwrap().rows, 1);
+        spark.release(&operation).await.unwrap();
+    }
+}

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::request::parameters_schema;
-use crate::{Rows, StatementResult, Stream, Timestamp, Usage};
+use crate::{Cause, Rows, StatementResult, Stream, Timestamp, Usage};
 
 /// A statement, with its state and its result.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
@@ -187,6 +187,7 @@ pub struct WaitingFor {
     /// With `spark-unreachable`: why Libra cannot use a Spark server that accepts connections, and what helps. With
     /// `table`: which server or batch has the lock. With `core`: why preemption spares the tasks that hold the cores.
     /// With `server-starting`, `group-at-max` and `no-capacity`: the server, the limit, or why the last start has failed.
+    /// With `slot`: that its Spark server was lost, and another statement runs again first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
@@ -228,6 +229,9 @@ pub struct Error {
     /// The parts of the statement's text that caused the error.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub query_context: Vec<QueryContext>,
+    /// The exceptions that have led to the error, the outermost first. The last one is the root cause.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub causes: Vec<Cause>,
 }
 
 /// The part of a statement, or of a view's definition, that caused an error.
@@ -372,11 +376,16 @@ impl Statement {
 impl Error {
     /// Converts an error in the registry, and hides the secrets in its message.
     pub fn of(error: &registry::StatementError) -> Self {
+        let cause = |cause: &registry::ErrorCause| Cause {
+            class: cause.r#type.clone(),
+            message: secrets::redact(&cause.message).into_owned(),
+        };
         Self {
             error_class: error.error_class.clone(),
             sql_state: error.sql_state.clone(),
             message: secrets::redact(&error.message).into_owned(),
             query_context: error.query_context.iter().map(QueryContext::of).collect(),
+            causes: error.causes.iter().map(cause).collect(),
         }
     }
 }

@@ -13,6 +13,8 @@ use super::state::Registry;
 pub enum WaitReason {
     /// The statement's session runs statements in order, and this earlier one comes first.
     EarlierStatement(JobId),
+    /// The statement has lost its Spark server, and another such statement runs again first.
+    OtherRetry,
     /// The statement's pool is paused.
     PoolPaused,
     /// The statement's session has no Spark session yet.
@@ -53,7 +55,7 @@ struct Turn {
 }
 
 impl Registry {
-    /// Returns why each queued statement in `statements` waits. Statements in other states are left out.
+    /// Returns why each queued statement in `statements` waits, and each one that waits to run again. Others are left out.
     ///
     /// The cost depends on the length of the queues, not on the number of statements.
     pub fn waiting<'a>(
@@ -69,12 +71,12 @@ impl Registry {
                 let queue = (statement.server.as_str(), statement.pool.as_str());
                 let wanted = queues.entry(queue).or_default();
                 wanted.insert(JobId(statement.job), statement);
+            } else if statement.waits_again {
+                waiting.insert(JobId(statement.job), self.waiting_again(statement));
             }
         }
         for ((server, pool), wanted) in queues {
-            let is_at_limit = self
-                .pool(pool)
-                .is_some_and(|pool| self.room_to_assign(server, pool) == 0);
+            let is_at_limit = self.is_pool_full(server, pool);
             for (job, ahead) in self.start_order(server, pool).into_iter().zip(0..) {
                 if let Some(statement) = wanted.get(&job) {
                     let reason = self.wait_reason(statement, is_at_limit);
@@ -83,6 +85,27 @@ impl Registry {
             }
         }
         waiting
+    }
+
+    fn is_pool_full(&self, server: &str, pool: &str) -> bool {
+        self.pool(pool)
+            .is_some_and(|pool| self.room_to_assign(server, pool) == 0)
+    }
+
+    /// Why a statement that had started waits for a slot again. It has no place in the queue.
+    fn waiting_again(&self, statement: &StatementRecord) -> Waiting {
+        let reason = if statement.waits_for_turn {
+            WaitReason::OtherRetry
+        } else {
+            self.wait_reason(
+                statement,
+                self.is_pool_full(&statement.server, &statement.pool),
+            )
+        };
+        Waiting {
+            reason,
+            ahead: statement.waits_for_turn.into(),
+        }
     }
 
     /// The oldest statement of a session that has not ended.

@@ -131,8 +131,12 @@ mod tests {
 
     #[test]
     fn every_safety_check_has_a_case_that_detects_its_absence() {
-        // The stub of `cluster` has no guarded writes. The simulation notices these two.
-        let of_writes = [Safety::WriteGate, Safety::CommitBarrier];
+        // The stub of `cluster` has no guarded writes, and always comes back. The simulation notices these.
+        let of_simulation = [
+            Safety::WriteGate,
+            Safety::CommitBarrier,
+            Safety::UnopenedMove,
+        ];
         // `libra-chaos coordinator-cache --without-rules` notices these.
         let of_cache = [
             Safety::RevisionAtEnd,
@@ -141,7 +145,7 @@ mod tests {
             Safety::SessionReport,
             Safety::ReplicatedRevision,
         ];
-        let is_elsewhere = |it: &Safety| of_writes.contains(it) || of_cache.contains(it);
+        let is_elsewhere = |it: &Safety| of_simulation.contains(it) || of_cache.contains(it);
         for safety in Safety::ALL.into_iter().filter(|it| !is_elsewhere(it)) {
             let name = safety.name();
             assert!(CASES.iter().any(|case| case.off == name), "{name}");

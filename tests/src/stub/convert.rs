@@ -37,6 +37,11 @@ pub(super) fn execute(request: spark::ExecutePlanRequest) -> Execute {
             .and_then(|bytes| u64::try_from(bytes).ok())
             .unwrap_or(CHUNK_BYTES)
     });
+    let root = request.plan.as_ref().and_then(|it| it.op_type.as_ref());
+    let source_info = match root {
+        Some(plan::OpType::Root(root)) => root.common.clone().unwrap_or_default().source_info,
+        _ => String::new(),
+    };
     let code = request.plan.and_then(code);
     Execute {
         caller: caller(
@@ -47,6 +52,7 @@ pub(super) fn execute(request: spark::ExecutePlanRequest) -> Execute {
         operation_id: request.operation_id,
         statement: code.as_deref().map(compile),
         code: code.unwrap_or_default().into(),
+        source_info,
         reattachable,
         chunk_bytes,
         tags: request.tags,

@@ -85,6 +85,7 @@ impl Machine {
     /// Handles an event, and returns the next action.
     pub fn on(&mut self, event: Event, now: Now) -> Action {
         match event {
+            Event::Begin if self.may_send_at_takeover(now) => Action::ExecuteIfMissing,
             Event::Begin | Event::Waited => self.attempt(now),
             Event::Attached => {
                 self.on_answer();
@@ -345,6 +346,17 @@ impl Machine {
                 None => self.poison(forgotten()),
             },
         }
+    }
+
+    /// A query that has only just started was probably accepted after its owner's death, and never sent. It is too early to
+    /// attach and find out. A write waits for that: a refusal of its second request would not say what the first one does.
+    fn may_send_at_takeover(&self, now: Now) -> bool {
+        self.has_sent()
+            && now.running_for_ms < MAX_OPERATION_START_MS
+            && self.recovery.only_reads
+            && !self.recovery.stored_whole
+            && !self.intents.any()
+            && self.may_send_again(now)
     }
 
     fn may_send_again(&self, now: Now) -> bool {

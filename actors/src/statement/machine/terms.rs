@@ -198,6 +198,8 @@ pub enum End {
 pub enum Action {
     /// Send the statement to Spark, with the operation id that is committed in the registry.
     Execute,
+    /// Like [`Action::Execute`], but if Spark has the operation, fail with [`Failure::AlreadyThere`] and do not attach.
+    ExecuteIfMissing,
     /// Attach to the operation in Spark, and continue after the last stored response.
     Reattach,
     Read,

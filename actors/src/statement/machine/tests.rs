@@ -99,6 +99,41 @@ fn a_new_owner_delays_reattaching_if_the_statement_was_just_sent() {
 }
 
 #[test]
+fn a_new_owner_sends_a_query_that_has_just_started_at_once_if_it_cannot_run_twice() {
+    let query = RecoveryState {
+        only_reads: true,
+        ..RECOVERED
+    };
+    let early = Now {
+        monotonic_ms: 0,
+        running_for_ms: 20,
+    };
+    let mut sent = machine(query);
+    assert_eq!(sent.on(Event::Begin, early), Action::ExecuteIfMissing);
+    sent.on(Event::Failed(Failure::AlreadyThere), early);
+    assert!(matches!(sent.on(Event::Waited, early), Action::Wait { .. }));
+    assert_eq!(sent.on(Event::Waited, at(0)), Action::Reattach);
+
+    let mut cancelled = machine(query);
+    cancelled.set_intents(CANCEL);
+    let seen = machine(RecoveryState {
+        seen: true,
+        ..query
+    });
+    let forgetful = machine(RecoveryState {
+        remembers_operations: false,
+        ..query
+    });
+    for mut machine in [cancelled, seen, forgetful] {
+        let action = machine.on(Event::Begin, early);
+        assert!(
+            matches!(action, Action::Wait { .. } | Action::Reattach),
+            "{machine:?}"
+        );
+    }
+}
+
+#[test]
 fn a_new_statement_succeeds_when_spark_reports_completion() {
     let mut machine = machine(FRESH);
     assert_eq!(machine.on(Event::Begin, at(0)), Action::Execute);
@@ -557,11 +592,13 @@ fn possible(action: &Action, choice: usize) -> Event {
     ];
     let silent = || Event::Failed(silence[choice % silence.len()].clone());
     match action {
-        Action::Execute | Action::Reattach | Action::Read => match choice % 11 {
-            0 => Event::Attached,
-            1 => Event::StreamEnded,
-            other => Event::Failed(failures[other - 2].clone()),
-        },
+        Action::Execute | Action::ExecuteIfMissing | Action::Reattach | Action::Read => {
+            match choice % 11 {
+                0 => Event::Attached,
+                1 => Event::StreamEnded,
+                other => Event::Failed(failures[other - 2].clone()),
+            }
+        }
         Action::AskStatus => match choice % 5 {
             0 => Event::Status(KnownStatus::Running),
             3 => Event::Status(KnownStatus::Ending),

@@ -1,6 +1,6 @@
 //! Handles one call of a client, from the request to the response.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -285,11 +285,7 @@ impl Connect {
             call.is_unsent &= classify(&loss) != SparkErrorKind::Unreachable;
             let lost = Arc::clone(&call.upstream);
             if !is_about_connection(&loss) {
-                let reason = loss.message().to_owned();
-                self.services
-                    .sessions
-                    .continue_client_session(&lost.id, &lost.incarnation, reason)
-                    .await;
+                self.continue_session(&lost, &loss).await;
             }
             // Each attempt commits a change to the registry, so no attempt is made while the server refuses
             // connections.
@@ -437,9 +433,34 @@ impl Connect {
             let frames = stream::iter(parts).map(Frame::data).map(Ok::<_, Status>);
             Ok(Some((frames, (None, rest, call))))
         });
-        let request = call.request(Body::new(StreamBody::new(messages.try_flatten())), None);
-        let response = call.upstream.client.forward(request).await?;
-        Ok(call.upstream.with_public_ids(response))
+        // A bad message breaks the call to Spark, too. Its sender must not be told to repeat it.
+        let refusal = Arc::new(OnceLock::new());
+        let noted = Arc::clone(&refusal);
+        let frames = messages.try_flatten().inspect_err(move |status: &Status| {
+            noted.get_or_init(|| status.clone());
+        });
+        let request = call.request(Body::new(StreamBody::new(frames)), None);
+        let response = client.forward(request).await.map_err(Failure::from);
+        if let Some(refusal) = refusal.get() {
+            return Err(refusal.clone().into());
+        }
+        // Libra does not keep the messages, so the client has to send them again. That only replaces the same files.
+        let upstream = &call.upstream;
+        if let Some(loss) =
+            loss_in(&response).filter(|it| upstream.keeps_state && !is_about_connection(it))
+        {
+            self.continue_session(upstream, &loss).await;
+            return Err(session_moves().into());
+        }
+        Ok(upstream.with_public_ids(explain_loss(response, upstream, None)?))
+    }
+
+    /// Gives a session another Spark session, because Spark has answered with `loss` that it lacks the present one.
+    async fn continue_session(&self, lost: &Upstream, loss: &Status) {
+        self.services
+            .sessions
+            .continue_client_session(&lost.id, &lost.incarnation, loss.message().to_owned())
+            .await;
     }
 
     /// Cancels the operations that the client selects, here and in Spark. Spark does not know the queued operations,

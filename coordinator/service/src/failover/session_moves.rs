@@ -3,9 +3,10 @@
 //!
 //! A server has ended if it refuses connections: nobody listens at its port. A server that only gives no answer may still
 //! run statements, so its sessions wait until it is drained or its termination is confirmed. Sessions with guarded writes
-//! move after a timeout.
+//! move after a timeout, and so do sessions that are not open yet.
 //!
-//! **Invariant:** only sessions whose state is in the registry move. `apply` decides what happens to their statements.
+//! **Invariant:** no state is lost in silence. An open session whose state is not in the registry is reset before it moves.
+//! `apply` decides what happens to the statements.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -17,10 +18,12 @@ use libra_actors::spark::{
     Client, ClientOptions, MAX_OPERATION_START_TIME, OperationState, SparkErrorKind, SparkSession,
 };
 use libra_proto::registry::{
-    Incarnation, ResetSession, SessionRecord, SessionState, StatementRecord, command,
+    FailSession, Incarnation, PlaceSession, ResetSession, SessionRecord, SessionState,
+    StatementRecord, command,
 };
+use libra_proto::safety::{self, Safety};
 use libra_proto::sql::may_change_session;
-use libra_proto::types::{JobId, SessionId, suspended_server_name};
+use libra_proto::types::{ErrorClass, JobId, SECOND_LEVEL, SessionId, suspended_server_name};
 use libra_raft::registry::Registry;
 use libra_storage::live::LiveStatuses;
 use tokio::time::{sleep, timeout};
@@ -34,7 +37,10 @@ use crate::{BackgroundService, GroupLoad, RaftRegistry, ServerDirectory, move_bl
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a server must refuse connections before its sessions continue elsewhere.
 const MIN_REFUSAL: Duration = Duration::from_millis(1_500);
-/// How long a drained server must be down before its sessions continue elsewhere without its help.
+/// How long a server without the plug-in must refuse connections before its sessions give up their state. A node that
+/// alone is refused has passed them on by then.
+const MIN_REFUSAL_FOR_RESET: Duration = Duration::from_secs(10);
+/// How long a server must be down before sessions leave without its help: all if it is drained, else those that are not open.
 const MIN_SILENCE: Duration = Duration::from_secs(10);
 /// How long a server must be down before its guarded writes continue elsewhere. The gate makes that safe.
 const MIN_SILENCE_FOR_WRITES: Duration = Duration::from_secs(60);
@@ -115,7 +121,7 @@ impl Servers {
             self.continue_restarted(&server).await;
         }
         for server in now {
-            let since = self
+            let since = *self
                 .refusing
                 .entry(server.clone())
                 .or_insert_with(Instant::now);
@@ -127,6 +133,10 @@ impl Servers {
                     self.continue_session(&view, &other, &reason).await;
                 }
                 self.end_left_behind(&server, &reason).await;
+                if since.elapsed() >= MIN_REFUSAL_FOR_RESET {
+                    self.reset_unkept(&server, &reason).await;
+                }
+                self.move_unopened(&server, &reason).await;
             }
         }
         let down: BTreeSet<String> = self
@@ -153,6 +163,10 @@ impl Servers {
             } else if since.elapsed() >= MIN_SILENCE_FOR_WRITES {
                 self.move_guarded_writes(server).await;
             }
+            if since.elapsed() >= MIN_SILENCE {
+                self.move_unopened(server, &format!("{server} is down"))
+                    .await;
+            }
         }
         self.start_moves();
     }
@@ -162,16 +176,25 @@ impl Servers {
         Client::new(&address, self.options).ok()
     }
 
-    /// This node's sessions that are on the server and whose state Libra keeps.
-    fn all_sessions(&self, server: &str) -> Vec<SessionView> {
+    /// This node's starting and open sessions on the server for which `matches` holds.
+    fn sessions_where(
+        &self,
+        server: &str,
+        matches: impl Fn(&SessionRecord) -> bool,
+    ) -> Vec<SessionView> {
         let owned = self.registry.owned_sessions();
         let views = owned.iter().filter_map(|id| self.registry.session(id));
-        let is_kept = |SessionView { session, .. }: &SessionView| {
+        let is_wanted = |SessionView { session, .. }: &SessionView| {
             session.server == server
-                && session.keeps_state
+                && matches(session)
                 && matches!(session.state(), SessionState::Starting | SessionState::Open)
         };
-        views.filter(is_kept).collect()
+        views.filter(is_wanted).collect()
+    }
+
+    /// This node's sessions that are on the server and whose state Libra keeps.
+    fn all_sessions(&self, server: &str) -> Vec<SessionView> {
+        self.sessions_where(server, |it| it.keeps_state)
     }
 
     /// Like [`Self::all_sessions`], but without open sessions that have runners. A runner knows whether Spark has received
@@ -245,6 +268,71 @@ impl Servers {
             self.continue_session(&view, &other, &reason).await;
         }
         self.end_left_behind(server, &reason).await;
+        self.reset_unkept(server, &reason).await;
+    }
+
+    /// Whether all nodes can move a session whose state is not in the registry.
+    fn can_place(&self) -> bool {
+        self.registry.view(Registry::feature_level) >= SECOND_LEVEL
+    }
+
+    /// Moves the sessions that wait to be opened on a server that is down. They run nothing there, so they lose nothing.
+    async fn move_unopened(&self, server: &str, reason: &str) {
+        if safety::is_off(Safety::UnopenedMove) {
+            return;
+        }
+        for view in self.sessions_where(server, |it| it.state() == SessionState::Starting) {
+            let Some(other) = self.directory.other_than(server, &[]) else {
+                return;
+            };
+            let session = &view.session;
+            if session.keeps_state {
+                self.continue_session(&view, &other, reason).await;
+            } else if self.can_place() {
+                // Unlike a reset, this ends no statement if the session has opened meanwhile.
+                let place = command::Kind::PlaceSession(PlaceSession {
+                    session_id: session.session_id.clone(),
+                    epoch: session.epoch,
+                    server: other,
+                });
+                let proposed = self.registry.propose(place).await;
+                tracing::debug!(
+                    session_id = session.session_id,
+                    reason,
+                    ?proposed,
+                    "session leaves before it is open"
+                );
+            }
+        }
+    }
+
+    /// Treats the open sessions whose state only this lost server had as after its restart. Then they can move.
+    async fn reset_unkept(&self, server: &str, reason: &str) {
+        if !self.can_place() {
+            return;
+        }
+        for view in self.sessions_where(server, |it| {
+            it.state() == SessionState::Open && !it.keeps_state
+        }) {
+            let session = &view.session;
+            // A client knows the ids of its Spark session, and accepts no other.
+            let command = match session.client {
+                Some(_) => command::Kind::FailSession(FailSession {
+                    session_id: session.session_id.clone(),
+                    epoch: session.epoch,
+                    error: Some(ErrorClass::SessionReset.error(reason)),
+                    ..FailSession::default()
+                }),
+                None => command::Kind::ResetSession(reset_of(&view, "", reason)),
+            };
+            let proposed = self.registry.propose(command).await;
+            tracing::debug!(
+                session_id = session.session_id,
+                reason,
+                ?proposed,
+                "Spark session lost"
+            );
+        }
     }
 
     /// Begins to move the sessions of drained servers, and those that the leader wants elsewhere.

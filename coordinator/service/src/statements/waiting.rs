@@ -1,5 +1,6 @@
-//! Finds out what statements wait for. For a queued statement, the reason comes from the registry and the state of the
-//! Spark servers. For a running statement, the reason comes from Libra's plug-in in Spark: the statement can wait for
+//! Finds out what statements wait for. For a statement that is queued or waits to run again, the reason comes from the
+//! registry and the state of the Spark servers.
+//! For a running statement, the reason comes from Libra's plug-in in Spark: the statement can wait for
 //! a table, or for a core.
 
 use std::collections::BTreeMap;
@@ -15,6 +16,9 @@ use crate::spark::group_load::GroupLoad;
 use crate::writes::locks::{describe_wait, waiting_for_recovery};
 use crate::{BackgroundService, StatementService};
 
+const OTHER_RETRY: &str = "its Spark server was lost, and another statement runs again first. \
+    They run one at a time, because one of them may have ended that server";
+
 impl StatementService {
     /// Finds out what the statements in `records` wait for. Those that wait for nothing are left out. Reads each queue
     /// only once.
@@ -27,6 +31,9 @@ impl StatementService {
         let queued = registry.waiting(records.iter().copied()).into_iter();
         let mut groups = BTreeMap::new();
         let queued = queued.map(|(job, waiting)| {
+            if waiting.reason == registry::WaitReason::OtherRetry {
+                return (job, waiting_for_other_retry());
+            }
             let is_paused = waiting.reason == registry::WaitReason::PoolPaused;
             let statement = registry.statement(job).filter(|_| !is_paused);
             let defect = statement.and_then(|it| self.servers.describe_defect(&it.server));
@@ -39,7 +46,7 @@ impl StatementService {
                 registry::WaitReason::PoolPaused => WaitReason::PoolPaused,
                 _ if defect.is_some() => WaitReason::SparkUnreachable,
                 _ if self.is_server_unreachable(registry, job) => WaitReason::SparkUnreachable,
-                registry::WaitReason::Slot => WaitReason::Slot,
+                registry::WaitReason::Slot | registry::WaitReason::OtherRetry => WaitReason::Slot,
                 registry::WaitReason::PoolLimit => WaitReason::PoolLimit,
                 registry::WaitReason::SessionStarting => WaitReason::SessionStarting,
             };
@@ -84,6 +91,7 @@ impl StatementService {
                 .or_else(|| self.waiting_for_core(registry, record))?;
             Some((JobId(record.job), waiting_for))
         });
+        // If both have a statement, the later reason wins.
         queued.chain(running).collect()
     }
 
@@ -220,6 +228,15 @@ impl BackgroundService {
     /// The number of running statements whose tasks all wait for cores, by pool.
     pub fn statements_waiting_for_core(&self) -> BTreeMap<String, u64> {
         self.view(|registry| self.pools.count_core_waits(registry))
+    }
+}
+
+fn waiting_for_other_retry() -> WaitingFor {
+    WaitingFor {
+        reason: WaitReason::Slot.into(),
+        ahead: 1,
+        message: OTHER_RETRY.to_owned(),
+        ..WaitingFor::default()
     }
 }
 

@@ -5,7 +5,7 @@ use libra_proto::registry::{
     SessionStateRecord, Submit, TakeUploads,
 };
 use libra_proto::types::{
-    UPLOAD_OBJECT, group_name, session_of_server, stored_group, suspended_server_name,
+    SECOND_LEVEL, UPLOAD_OBJECT, group_name, session_of_server, stored_group, suspended_server_name,
 };
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -30,16 +30,21 @@ impl Step<'_> {
             return Err(refuse_ended(session));
         }
         self.check_takes_sessions(&command.server, session.group())?;
-        let (now, is_suspended) = (self.now, session.is_suspended());
+        let has_nothing_there = session.state() == SessionState::Starting
+            && !session.keeps_state
+            && session_of_server(&session.server).is_none();
+        let moves_now = session.is_suspended()
+            || has_nothing_there && self.registry.feature_level() >= SECOND_LEVEL;
+        let now = self.now;
         self.registry.update_session(id, |session| {
             session.placed_at_ms = now;
-            session.move_target = if is_suspended {
+            session.move_target = if moves_now {
                 String::new()
             } else {
                 command.server.clone()
             };
         });
-        if is_suspended {
+        if moves_now {
             self.set_server_of(id, &command.server);
         }
         self.session_changed(id);

@@ -340,3 +340,43 @@ fn a_user_is_limited_to_a_share_of_session_state_storage() {
     assert_eq!((0..10).filter(|n| is_kept("greedy", *n)).count(), 6);
     assert!(is_kept("modest", 0));
 }
+
+#[test]
+fn a_placement_moves_a_session_at_once_only_if_it_is_not_open_and_all_nodes_can_do_that() {
+    for (level, id, server) in [(2, "b", OTHER), (1, "b", SERVER), (2, "a", SERVER)] {
+        let mut bench = bench();
+        bench.registry.records.feature_level = level;
+        bench.done(create("b", "spark-b"));
+        bench.done(submit(id, "write"));
+        bench.done(Kind::PlaceSession(PlaceSession {
+            session_id: id.to_owned(),
+            epoch: 1,
+            server: OTHER.to_owned(),
+        }));
+        assert_eq!(bench.session(id).server, server, "{id} at level {level}");
+        assert_eq!(bench.statement(1).server, server);
+        assert!(bench.session(id).resets.is_empty() && !bench.state(1).has_ended());
+        // The new epoch refuses a late answer of the old server.
+        assert_eq!(bench.session(id).epoch > 1, server == OTHER);
+    }
+}
+
+#[test]
+fn a_query_that_waits_to_run_again_reports_why() {
+    use crate::WaitReason::{OtherRetry, SessionStarting, Slot};
+    let reasons = |bench: &Bench| {
+        let waiting = bench
+            .registry
+            .waiting([1, 2].map(|job| bench.statement(job)));
+        [1, 2].map(|job| waiting.get(&JobId(job)).map(|it| it.reason))
+    };
+    let mut bench = bench();
+    bench.done(query("first"));
+    bench.done(query("second"));
+    bench.done(Kind::ResetSession(move_to(OTHER)));
+    assert_eq!(reasons(&bench), [Some(SessionStarting); 2]);
+    bench.done(open_moved(""));
+    assert_eq!(reasons(&bench), [Some(Slot); 2]);
+    bench.done(start(&[1]));
+    assert_eq!(reasons(&bench), [None, Some(OtherRetry)]);
+}

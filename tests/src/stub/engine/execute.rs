@@ -15,8 +15,10 @@ pub struct Execute {
     pub caller: Caller,
     /// The client's operation id. Generated if `None`.
     pub operation_id: Option<String>,
-    /// Text of the statement. Two plans are equal if their texts are.
+    /// Text of the statement.
     pub code: Arc<str>,
+    /// A remark in the plan. Two plans are equal if their texts and remarks are.
+    pub source_info: String,
     /// The compiled statement. `None` for a plan without SQL.
     pub statement: Option<Statement>,
     /// Whether clients can reattach to the operation.
@@ -61,10 +63,10 @@ impl Engine {
             return self.run(now, key, id, request);
         }
         if let Some(no) = self.find(&key, &id) {
-            let same = self
-                .operations
-                .get(&no)
-                .is_some_and(|operation| operation.request.plan == request.code);
+            let same = self.operations.get(&no).is_some_and(|operation| {
+                operation.request.plan == request.code
+                    && operation.request.source_info == request.source_info
+            });
             if !same {
                 let error = SparkError::handle("OPERATION_ALREADY_EXISTS", &id);
                 return Err(self.fail(&key, error));
@@ -104,6 +106,7 @@ impl Engine {
             session: key.clone(),
             id: id.clone(),
             plan: request.code,
+            source_info: request.source_info,
             script,
             reattachable: request.reattachable,
             chunk_bytes: request

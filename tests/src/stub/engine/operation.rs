@@ -32,6 +32,7 @@ pub(super) struct Request {
     pub(super) session: SessionKey,
     pub(super) id: String,
     pub(super) plan: Arc<str>,
+    pub(super) source_info: String,
     pub(super) script: Arc<Script>,
     pub(super) reattachable: bool,
     pub(super) chunk_bytes: Option<u64>,

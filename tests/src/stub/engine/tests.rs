@@ -27,6 +27,7 @@ fn request(id: &str, sql: &str) -> Execute {
         caller: caller(),
         operation_id: Some(id.into()),
         code: sql.into(),
+        source_info: String::new(),
         statement: Some(compile(sql)),
         reattachable: true,
         chunk_bytes: None,

@@ -8,12 +8,14 @@ use libra_tests::harness::Libra;
 use libra_tests::stub::conformance::probe::new_id;
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
+use prost::Message as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy};
 use tokio::net::{TcpListener, TcpStream};
-use tonic::Code;
+use tonic::client::Grpc;
 use tonic::transport::Endpoint;
+use tonic::{Code, Request, Status};
 
-use crate::support::sql_request;
+use crate::support::{Bytes, sql_request};
 
 /// The proxy closes a connection when a request contains this table name.
 const TABLE: &str = "unanswered";
@@ -37,6 +39,31 @@ async fn forward(mut node: TcpStream, spark: SocketAddr) -> Result<()> {
         ended = requests => ended,
         _ = copy(&mut from_spark, &mut to_node) => Ok(()),
     }
+}
+
+/// The fields of Spark's `AddArtifactsRequest` that name a file.
+#[derive(prost::Message)]
+struct Upload {
+    #[prost(string, tag = "1")]
+    session_id: String,
+    /// Has a name in field 1, like Spark's `BeginChunkedArtifact`.
+    #[prost(message, optional, tag = "4")]
+    name: Option<String>,
+}
+
+/// Uploads an empty file in a new session, and returns the error.
+async fn upload(node: &Endpoint, name: &str) -> Result<Status> {
+    let upload = Upload {
+        session_id: new_id(),
+        name: Some(name.to_owned()),
+    };
+    let mut client = Grpc::new(node.connect().await?);
+    client.ready().await?;
+    let path = "/spark.connect.SparkConnectService/AddArtifacts".parse()?;
+    let answer = client
+        .unary(Request::new(upload.encode_to_vec()), path, Bytes)
+        .await;
+    answer.err().context("Spark has answered")
 }
 
 #[tokio::test]
@@ -74,6 +101,13 @@ async fn a_broken_call_is_retryable_unless_a_retry_could_duplicate_a_write() -> 
         ensure!(
             error.code() == code && error.message().contains(words),
             "{sql}, can reattach: {can_reattach}: {error}"
+        );
+    }
+    for name in ["files", "forward_to_fs"].map(|it| format!("{it}/{TABLE}")) {
+        let error = upload(&endpoint, &name).await?;
+        ensure!(
+            error.code() == Code::Unavailable && error.message().contains("no connection to Spark"),
+            "{name}: {error}"
         );
     }
     Ok(())

@@ -2,6 +2,7 @@
 
 mod admin;
 mod client;
+mod codec;
 
 use anyhow::Result;
 use libra_proto::spark::execute_plan_request::{RequestOption, request_option};
@@ -15,6 +16,7 @@ use libra_tests::stub::server::StubSpark;
 
 pub(crate) use admin::Admin;
 pub(crate) use client::Client;
+pub(crate) use codec::Bytes;
 
 /// Starts a stub in this process, and one node with these settings in front of it.
 pub(crate) async fn one_node(settings: &[(&str, &str)]) -> Result<(StubSpark, Libra)> {

@@ -11,7 +11,8 @@ use clap::{Parser, Subcommand};
 use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
 use libra_whitebox::bench::{
-    cluster, failover, policies, reservations, result_cache, scale, start, thrift, warehouse,
+    cluster, failover, insights, policies, reservations, result_cache, scale, start, thrift,
+    warehouse,
 };
 use tokio::runtime::Runtime;
 
@@ -25,7 +26,7 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Benchmark {
-    /// How long statements stand still when nodes die, on the stub.
+    /// How long statements stand still when nodes die, on the stub or on real Spark.
     Failover(failover::Options),
     /// Short queries while long tasks hold all cores, with and without reservations.
     Reservations(reservations::Options),
@@ -35,6 +36,8 @@ enum Benchmark {
     ResultCache(result_cache::Options),
     /// TPC-H under a row filter and two masks, beside a view.
     Policies(policies::Options),
+    /// Slow queries before and after the advice of their profiles, and ten healthy queries.
+    Insights(insights::Options),
     /// Hive's JDBC driver on Libra and on Spark's Thrift Server. Needs SPARK_HOME and Maven.
     Thrift,
     /// From the launch of a Spark server to its first answer, with and without the class archive.
@@ -71,6 +74,7 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
         Benchmark::Thrift => thrift::run().boxed_local(),
         Benchmark::ResultCache(options) => result_cache::run(options).boxed_local(),
         Benchmark::Policies(options) => policies::run(options).boxed_local(),
+        Benchmark::Insights(options) => insights::run(options).boxed_local(),
         Benchmark::Agents(options) => reservations::run_beside_agents(options).boxed_local(),
         Benchmark::Reservations(options) => reservations::run(options).boxed_local(),
         Benchmark::Scale(options) => scale::run(options).boxed_local(),

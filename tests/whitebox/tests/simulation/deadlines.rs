@@ -3,9 +3,15 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use libra_coordinator::crash_report;
+use libra_proto::peer::leases_client::LeasesClient;
 use libra_proto::registry::{StatementRecord, StatementState};
+use libra_proto::types::{JobId, NodeId};
 use tokio::time::Instant;
+use tonic::transport::Endpoint;
 
+use super::net;
+use super::node::address;
 use super::scenarios::others;
 use super::world::World;
 
@@ -15,6 +21,8 @@ const CANCEL: Duration = Duration::from_millis(500);
 const ELECTION: Duration = Duration::from_millis(1_500);
 /// From the death of a node until its sessions have new owners.
 const FAILOVER: Duration = Duration::from_millis(2_500);
+/// From the report of a crash to the result of a short query.
+const TAKEOVER: Duration = Duration::from_millis(200);
 /// From the death of Spark's driver until its statement has failed.
 const SPARK_LOSS: Duration = Duration::from_secs(5);
 /// A request waits 2 s for a leader.
@@ -81,4 +89,26 @@ pub(crate) async fn cancels_and_failovers_meet_their_guaranteed_deadlines(
     let read = world.read(last, job).await?;
     ensure!(read.is_err(), "a read without a quorum: {read:?}");
     within("the refusal", since, REFUSAL)
+}
+
+/// The query starts under the dead owner, so the next one cannot know that it was never sent.
+pub(crate) async fn a_query_accepted_after_a_crash_does_not_wait_at_the_new_owner(
+    world: World,
+) -> Result<()> {
+    let (leader, owner, session) = world.session_of_follower().await?;
+    let report = world.at(owner, move |inside| async move {
+        crash_report(&inside.service, NodeId(leader))
+    });
+    let report = report.await?;
+    world.crash(owner).await;
+    let record = world.submit(leader, &session, "SELECT 5").await??;
+    ensure!(record.state() == StatementState::Running, "{record:?}");
+    let endpoint = Endpoint::from_shared(format!("http://{}", address(leader)))?;
+    LeasesClient::new(net::channel(&endpoint))
+        .report_crash(report)
+        .await?;
+    let since = Instant::now();
+    world.succeeds(leader, JobId(record.job)).await?;
+    within("the query", since, TAKEOVER)?;
+    world.ran_once("SELECT 5")
 }

@@ -94,6 +94,7 @@ async fn random_run(world: &World, faults: &[Fault]) -> Result<()> {
         world.ran_once(word)?;
     }
     world.tell(format!("{} statements were accepted", accepted.len()));
+    world.all_statements_end(leader).await?;
     world.owners_ended_in_their_epochs(leader).await?;
     world.until_registries_equal(&NODES).await
 }

@@ -204,6 +204,7 @@ impl Script {
         }
         sleep(2 * MAX_REQUEST_TIME).await;
         self.check_rows()?;
+        self.world.all_statements_end(NODES[0]).await?;
         let is_free = || self.world.look(NODES[0], |it| it.locks().count() == 0);
         self.world.until("no lock is left", is_free).await?;
         let counts = self.counts.take();

@@ -13,7 +13,6 @@ use libra_proto::types::{ErrorClass, JobId, SessionId};
 use libra_raft::registry::Registry;
 use tokio::time::{Instant, sleep};
 
-use super::spark;
 use super::world::{NODES, World};
 
 /// Duration of the load. Servers die during this time.
@@ -38,20 +37,7 @@ pub(crate) async fn sessions_keep_their_state_when_spark_servers_die(world: Worl
             settings.statement_delay_ms = STATEMENT_MS;
         });
     }
-    let second = format!("sc://{}:{}", spark::HOST, spark::SECOND_PORT);
-    let added = world.call(leader, move |service, caller| async move {
-        service
-            .servers
-            .add_server(
-                &caller,
-                libra_proto::admin::AddServerRequest {
-                    connection: second,
-                    ..Default::default()
-                },
-            )
-            .await
-    });
-    added.await??;
+    world.add_second_server(leader).await?;
     let until = Instant::now() + LOAD_DURATION;
     let clients = SESSIONS.map(|session| work(&world, session, until));
     let (writes, (), ()) = tokio::try_join!(
@@ -67,6 +53,7 @@ pub(crate) async fn sessions_keep_their_state_when_spark_servers_die(world: Worl
         );
     }
     let leader = world.leader_among(&NODES).await?;
+    world.all_statements_end(leader).await?;
     let mut all_moves = 0;
     for session in SESSIONS {
         let id: SessionId = session.parse()?;

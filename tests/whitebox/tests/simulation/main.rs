@@ -12,6 +12,7 @@ mod leaders;
 mod lost_spark;
 mod net;
 mod node;
+mod progress;
 mod safeties;
 mod scenarios;
 mod seeds;
@@ -53,6 +54,11 @@ scripts! {
 }
 
 scripts! {
+    progress::SETUP, seeds: 1;
+    progress::statements_end_in_sessions_of_each_state_if_their_server_stays_dead,
+}
+
+scripts! {
     guarded_writes::FIXED, seeds: 1;
     guarded_writes::writes_survive_a_killed_server,
     guarded_writes::long_writes_survive_random_faults_of_fixed_servers,
@@ -76,6 +82,7 @@ scripts! {
     cancels::a_pending_cancellation_completes_after_a_failover,
     cancels::the_next_owner_does_not_mistake_a_fencing_query_for_the_statement,
     deadlines::cancels_and_failovers_meet_their_guaranteed_deadlines,
+    deadlines::a_query_accepted_after_a_crash_does_not_wait_at_the_new_owner,
     leaders::a_leadership_transfer_fails_if_its_target_is_unreachable,
     leaders::one_cluster_forms_despite_power_cuts,
     leaders::the_queue_and_idempotency_keys_survive_a_leader_crash,

@@ -61,6 +61,10 @@ pub(crate) fn test_for(safety: Safety) -> Option<(&'static str, &'static str)> {
         Safety::WriteGate | Safety::CommitBarrier => {
             ("writes_survive_a_killed_server", "has taken effect twice")
         }
+        Safety::UnopenedMove => (
+            "statements_end_in_sessions_of_each_state_if_their_server_stays_dead",
+            "is queued in the session unopened",
+        ),
         // They need the plug-in: `libra-chaos coordinator-cache --without-rules`.
         Safety::RevisionAtEnd
         | Safety::BatchIsWriter

@@ -6,11 +6,13 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use futures::StreamExt as _;
 use libra_api::SubmitRequest;
+use libra_proto::admin::AddServerRequest;
 use libra_proto::registry::{StatementRecord, StatementSource, StatementState};
 use libra_proto::types::{JobId, SessionId};
 use libra_service::{ServiceError, Submission};
 
 use super::scenarios::others;
+use super::spark;
 use super::world::{NODES, World};
 
 /// A statement as the REST port submits it, with this Idempotency-Key.
@@ -27,6 +29,19 @@ pub(crate) fn submission(session: &str, code: &str, key: &str) -> Result<Submiss
 }
 
 impl World {
+    /// Adds the second fixed Spark server, through node `at`.
+    pub(crate) async fn add_second_server(&self, at: u64) -> Result<()> {
+        let request = AddServerRequest {
+            connection: format!("sc://{}:{}", spark::HOST, spark::SECOND_PORT),
+            ..AddServerRequest::default()
+        };
+        let added = self.call(at, |service, caller| async move {
+            service.servers.add_server(&caller, request).await
+        });
+        added.await??;
+        Ok(())
+    }
+
     /// Submits a statement once, to node `at`.
     pub(crate) async fn submit(
         &self,

@@ -141,6 +141,9 @@ pub(crate) fn waiting(statement: &StatementSnapshot) -> Option<Cow<'static, str>
         WaitReason::NoCapacity => {
             return with_message("Spark's cluster has no capacity for a server");
         }
+        WaitReason::Slot | WaitReason::SparkUnreachable if !waiting_for.message.is_empty() => {
+            return Some(waiting_for.message.clone().into());
+        }
         WaitReason::Unspecified | WaitReason::Slot => "all slots are taken",
         WaitReason::PoolLimit => "its pool has reached its limit of running statements",
         WaitReason::EarlierStatement => "an earlier statement of its session has not ended",
@@ -149,9 +152,6 @@ pub(crate) fn waiting(statement: &StatementSnapshot) -> Option<Cow<'static, str>
         }
         WaitReason::PoolPaused => "an administrator has paused its pool",
         WaitReason::SessionStarting => "its session is starting",
-        WaitReason::SparkUnreachable if !waiting_for.message.is_empty() => {
-            return Some(waiting_for.message.clone().into());
-        }
         WaitReason::SparkUnreachable => "Spark does not answer; Libra keeps retrying",
     };
     Some(why.into())

@@ -11,12 +11,11 @@ use libra_tests::harness::{Api, Certificates, Libra, until};
 use libra_tests::scene::TIME_LIMIT;
 use reqwest::Method;
 use tonic::client::Grpc;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::{Request, thrift};
-use crate::support::{Client, execute_request};
+use crate::support::{Bytes, Client, execute_request};
 
 /// 20 KiB, as long as the tokens of some identity providers. All ports must accept it.
 pub(crate) static BOOTSTRAP: LazyLock<String> = LazyLock::new(|| "x".repeat(20 << 10));
@@ -404,44 +403,4 @@ fn answer_of(asked: &Result<(), Status>) -> Answer {
     };
     let text = format!("{:?}: {}", status.code(), status.message());
     Answer { kind, text }
-}
-
-/// Sends messages that are already encoded, and ignores the content of responses.
-#[derive(Debug, Clone, Copy, Default)]
-struct Bytes;
-
-impl Codec for Bytes {
-    type Encode = Vec<u8>;
-    type Decode = ();
-    type Encoder = Self;
-    type Decoder = Self;
-
-    fn encoder(&mut self) -> Self {
-        Self
-    }
-
-    fn decoder(&mut self) -> Self {
-        Self
-    }
-}
-
-impl Encoder for Bytes {
-    type Item = Vec<u8>;
-    type Error = Status;
-
-    fn encode(&mut self, message: Vec<u8>, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        bytes::BufMut::put_slice(buffer, &message);
-        Ok(())
-    }
-}
-
-impl Decoder for Bytes {
-    type Item = ();
-    type Error = Status;
-
-    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<()>, Status> {
-        let length = bytes::Buf::remaining(buffer);
-        bytes::Buf::advance(buffer, length);
-        Ok(Some(()))
-    }
 }

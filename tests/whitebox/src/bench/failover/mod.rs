@@ -10,6 +10,7 @@
 //! **Invariant:** all times begin at the kill, on one clock. The stub's ledger counts the
 //! executions.
 
+mod new_query;
 mod round;
 
 use anyhow::{Result, bail, ensure};
@@ -87,6 +88,13 @@ pub struct Options {
         default_value = "crash,together,stop"
     )]
     pub ends: Vec<End>,
+    /// Measures on real Spark how long a query takes that is sent right after the crash of its session's owner. Needs
+    /// SPARK_HOME.
+    #[arg(long, conflicts_with_all = ["roles", "ends"])]
+    pub new_query: bool,
+    /// Starts that Spark without Libra's plug-in.
+    #[arg(long, requires = "new_query")]
+    pub without_plugin: bool,
 }
 
 /// Runs the benchmark.
@@ -95,6 +103,9 @@ pub struct Options {
 /// If a process does not start, a statement is lost, or one ran twice.
 pub async fn run(options: &Options) -> Result<Report> {
     ensure!(options.kills > 0, "--kills is 0; it must be at least 1");
+    if options.new_query {
+        return Box::pin(new_query::run(options)).await;
+    }
     let mut report = Report::begin("failover")?;
     let stub = stub().await?;
     let mut sides = Vec::new();

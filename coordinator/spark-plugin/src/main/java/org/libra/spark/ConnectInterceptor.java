@@ -3,6 +3,7 @@ package org.libra.spark;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.UUID;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
@@ -26,7 +27,9 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.protocol.calls.CoordinatorCallHandler;
 import org.libra.spark.protocol.calls.PushedPoolsAndPrivileges;
+import org.libra.spark.scheduling.diagnostics.CauseRecordingCall;
 import org.libra.spark.session.ClearOwnCache;
+import org.libra.spark.session.OperationStarts;
 import org.libra.spark.session.SessionStates;
 import org.libra.spark.session.settings.HideCatalogSettings;
 import org.libra.spark.session.settings.RenamedSettings;
@@ -140,9 +143,12 @@ final class ConnectInterceptor implements ServerInterceptor {
     boolean cancelJobs = headers.containsKey(Protocol.CANCEL_JOBS_ONLY_HEADER);
     HideCatalogSettings.InResponses<Q, A> hidingCall = new HideCatalogSettings.InResponses<>(call);
     RedactingServerCall<Q, A> redactingCall = new RedactingServerCall<>(hidingCall);
+    CauseRecordingCall<Q, A> recordingCall = new CauseRecordingCall<>(redactingCall);
     IgnoreCommitProtocolSetting.WarningServerCall<Q, A> notingCall =
-        new IgnoreCommitProtocolSetting.WarningServerCall<>(redactingCall);
+        new IgnoreCommitProtocolSetting.WarningServerCall<>(recordingCall);
     return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
+      private Object lastMessage;
+      private Q received;
       private ExecutePlanRequest execution;
       private ConfigRequest config;
       private RunningStreams.Stream stream;
@@ -189,9 +195,11 @@ final class ConnectInterceptor implements ServerInterceptor {
               new Metadata());
           return;
         }
+        received = message;
         hidingCall.onRequest(message, caller);
         SessionSettings.onRequest(message, headers);
         ResultCache.onRequest(message, headers, pool);
+        lastMessage = message;
         super.onMessage(message);
       }
 
@@ -215,9 +223,8 @@ final class ConnectInterceptor implements ServerInterceptor {
         }
         forgetJobProperties();
         RequestContext context = createContext();
-        if (execution == null
-            || execution.getRequestOptionsList().stream()
-                .noneMatch(it -> it.getReattachOptions().getReattachable())) {
+        recordingCall.onRequest(received, context);
+        if (execution == null || !OperationStarts.isReattachable(execution)) {
           // Spark blocks this listener until it has the answer, so onCancel would come too late.
           context.cancelWhen(Context.current()::isCancelled);
         }
@@ -227,7 +234,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         context.serve(
             () -> {
               if (config == null || !StableSettings.failCallIfInUse(call, config)) {
-                super.onHalfClose();
+                OperationStarts.inTurn(lastMessage, super::onHalfClose);
               }
             });
       }
@@ -243,6 +250,10 @@ final class ConnectInterceptor implements ServerInterceptor {
           properties.put(
               DriverContext.GUARDED_PROPERTY, caller.retriedAfterServerLoss() ? "true" : null);
           properties.put(DriverContext.OPERATION_ID_PROPERTY, execution.getOperationId());
+          // The query of a Spark Connect client can arrive before its statement has an id.
+          properties.put(
+              DriverContext.STATEMENT_PROPERTY,
+              Objects.toString(headers.get(Protocol.STATEMENT_HEADER), execution.getOperationId()));
           properties.put(DriverContext.SESSION_ID_PROPERTY, execution.getSessionId());
           properties.put(
               DriverContext.SESSION_USER_PROPERTY, execution.getUserContext().getUserId());
