@@ -1,11 +1,13 @@
 //! Converts a Spark error to a [`StatementError`]. Reads the `ErrorInfo` detail of the gRPC status, and the response to
 //! `FetchErrorDetails`.
 //!
-//! **Invariant:** an error never contains more than [`MAX_BYTES`] of text.
+//! **Invariant:** an error never contains more than [`MAX_BYTES`] of text, beside [`MAX_CAUSES`] causes of
+//! [`MAX_CAUSE_BYTES`].
 
 use std::collections::BTreeMap;
 
-use libra_proto::registry::{QueryContext, StatementError};
+use libra_proto::registry::{ErrorCause, QueryContext, StatementError};
+use libra_proto::secrets::redact;
 use libra_proto::spark::FetchErrorDetailsResponse;
 use libra_proto::spark::fetch_error_details_response::{Error, SparkThrowable};
 use tonic::{Code, Status};
@@ -17,8 +19,10 @@ pub(super) const MAX_BYTES: usize = 64 << 10;
 const DOMAIN: &str = "org.apache.spark";
 /// The SQLSTATE of errors for which Spark sends none.
 const NO_SQL_STATE: &str = "HY000";
-/// Maximum number of causes that are searched for an error class.
-const MAX_CAUSES: usize = 16;
+/// Maximum number of causes that are kept, and that are searched for an error class.
+const MAX_CAUSES: usize = 8;
+/// Maximum length of the type of a cause, and of its message, in bytes.
+const MAX_CAUSE_BYTES: usize = 4 << 10;
 
 /// The error class of a status from Spark itself; `None` for any other status.
 pub(super) fn spark_class(status: &Status) -> Option<String> {
@@ -40,6 +44,7 @@ pub(super) fn from_status(status: &Status) -> Option<StatementError> {
                 .unwrap_or_else(|| NO_SQL_STATE.to_owned()),
             message,
             query_context: Vec::new(),
+            causes: Vec::new(),
             message_parameters: parameters(info.metadata.get("messageParameters")),
         },
         None => {
@@ -67,7 +72,7 @@ pub(super) fn error_id(status: &Status) -> Option<String> {
     spark_info(status)?.metadata.remove("errorId")
 }
 
-/// Adds the details from `FetchErrorDetails`: the whole message, the parameters and the contexts.
+/// Adds the details from `FetchErrorDetails`: the whole message, the causes, the parameters and the contexts.
 pub(super) fn complete(error: &mut StatementError, response: FetchErrorDetailsResponse) {
     let mut errors = response.errors;
     let Some(root) = response
@@ -81,6 +86,7 @@ pub(super) fn complete(error: &mut StatementError, response: FetchErrorDetailsRe
     {
         error.message = message.to_owned();
     }
+    error.causes = stored_causes(causes_of(&errors, root));
     if let Some(throwable) = first_with_class(&mut errors, root) {
         error.error_class = throwable.error_class.unwrap_or_default();
         error.sql_state = throwable
@@ -90,6 +96,31 @@ pub(super) fn complete(error: &mut StatementError, response: FetchErrorDetailsRe
         error.message_parameters = throwable.message_parameters.into_iter().collect();
     }
     limit(error);
+}
+
+/// The causes of the error at index `root`. Spark lists each cause after its error, so the chain has no circle.
+fn causes_of(errors: &[Error], root: usize) -> impl Iterator<Item = ErrorCause> {
+    let next = |index: &usize| {
+        let cause = usize::try_from(errors.get(*index)?.cause_idx?).ok()?;
+        (cause > *index).then_some(cause)
+    };
+    let chain = std::iter::successors(Some(root), next).skip(1);
+    chain
+        .filter_map(|index| errors.get(index))
+        .map(|it| ErrorCause {
+            r#type: it.error_type_hierarchy.first().cloned().unwrap_or_default(),
+            message: it.message.clone(),
+        })
+}
+
+/// Redacts and shortens causes. A cause can quote the server's secrets, which not even the statement's user may see.
+pub(super) fn stored_causes(causes: impl IntoIterator<Item = ErrorCause>) -> Vec<ErrorCause> {
+    let cut = |text: &str| text[..text.floor_char_boundary(MAX_CAUSE_BYTES)].to_owned();
+    let stored = |cause: ErrorCause| ErrorCause {
+        r#type: cut(&cause.r#type),
+        message: cut(&redact(cause.message.trim())),
+    };
+    causes.into_iter().take(MAX_CAUSES).map(stored).collect()
 }
 
 /// Cuts a text to [`MAX_BYTES`], at the end of a character.

@@ -110,6 +110,34 @@ fn a_truncated_error_is_completed_from_the_fetched_details() {
 }
 
 #[test]
+fn fetched_causes_are_kept_in_order_without_secrets_and_within_their_limit() {
+    let mut error = StatementError::default();
+    let cause = |class: &str, message: &str, next| Error {
+        error_type_hierarchy: vec![class.to_owned(), "Throwable".to_owned()],
+        ..fetched_error(message, next, None)
+    };
+    let answer = FetchErrorDetailsResponse {
+        root_error_idx: Some(0),
+        errors: vec![
+            cause("Top", "failed", Some(1)),
+            cause("Outer", &"x".repeat(MAX_BYTES), Some(2)),
+            cause("Root", "no route to https://ann:hunter2@host/", None),
+        ],
+        ..FetchErrorDetailsResponse::default()
+    };
+    complete(&mut error, answer);
+    let [outer, root] = &error.causes[..] else {
+        panic!("{error:?}");
+    };
+    assert_eq!(
+        (&*outer.r#type, outer.message.len()),
+        ("Outer", MAX_CAUSE_BYTES)
+    );
+    assert_eq!(root.r#type, "Root");
+    assert!(root.message.starts_with("no route") && !root.message.contains("hunter2"));
+}
+
+#[test]
 fn malformed_error_details_leave_the_original_error_unchanged() {
     let first = from_status(&spark_status(Code::Internal, "m", &[("errorClass", "X")])).unwrap();
     for (root, errors) in [

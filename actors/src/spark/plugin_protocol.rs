@@ -8,7 +8,9 @@ use std::time::Duration;
 use libra_proto::spark::config_request::operation::OpType;
 use libra_proto::spark::config_request::{GetWithDefault, Operation};
 use libra_proto::spark::{ConfigRequest, KeyValue};
-use libra_proto::types::{CommitQuery, LockAnswer, PLUGIN_PROTOCOL};
+use libra_proto::types::{
+    CommitQuery, LockAnswer, PLUGIN_PROTOCOL, PREVIOUS_PLUGIN_PROTOCOL, PluginFeature,
+};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -16,14 +18,15 @@ use tonic::Request;
 use tonic::metadata::MetadataValue;
 
 use super::client::{Client, Rpc, user_context};
-use super::error::SparkError;
+use super::error::{SparkError, SparkErrorKind};
 use super::pushed_state::{GrantMessage, PushedState};
 use super::session_messages::{ChangesRequest, Open};
 
 /// Id of the Spark session for calls that are about the server. All nodes use the same id, so that these calls leave
 /// only one session in Spark.
 pub(super) const PROBE_SESSION: &str = "6c696272-6100-4000-8000-70726f626500";
-/// The request header that makes the plug-in answer a call itself. Its value is [`PLUGIN_PROTOCOL`].
+/// The request header that makes the plug-in answer a call itself. Its value is the protocol version that the call
+/// needs. A plug-in refuses a version that it does not know, so it never ignores a feature.
 pub(super) const CALL_HEADER: &str = "libra-call";
 pub(super) const CALL_KEY: &str = "libra.call";
 /// Spark itself answers with the requested key. So neither the default value nor a setting can pass for a result.
@@ -50,6 +53,8 @@ pub(super) enum Call<'a> {
     RunningTasks,
     /// With the id of an operation.
     Profile(&'a str),
+    ErrorCauses(StatementKey<'a>),
+    StatementLog(StatementKey<'a>),
     StoppedWrite(OperationKey<'a>),
     CacheReport(OperationKey<'a>),
     NextGrantRequest,
@@ -67,10 +72,28 @@ pub(super) enum Call<'a> {
     SessionChanges(&'a ChangesRequest),
 }
 
+impl Call<'_> {
+    /// The feature to which the call belongs, if a plug-in of the previous protocol lacks it.
+    fn feature(&self) -> Option<PluginFeature> {
+        match self {
+            Self::ErrorCauses(_) => Some(PluginFeature::CauseMessages),
+            Self::StatementLog(_) => Some(PluginFeature::StatementLog),
+            _ => None,
+        }
+    }
+}
+
 /// The ids of a Spark session and of one of its operations.
 #[derive(Clone, Copy, Serialize)]
 pub(super) struct OperationKey<'a> {
     pub(super) session: &'a str,
+    pub(super) operation: &'a str,
+}
+
+/// Names a statement. Clients of Spark Connect choose their ids, so an id alone could be that of another user.
+#[derive(Clone, Copy, Serialize)]
+pub(super) struct StatementKey<'a> {
+    pub(super) user: &'a str,
     pub(super) operation: &'a str,
 }
 
@@ -89,10 +112,38 @@ pub struct GrantAnswer {
 }
 
 impl Client {
-    /// Calls the plug-in, and returns its result. `None` if Spark has no plug-in. `limit` includes retries.
+    /// Calls the plug-in, and returns its result. `None` if Spark has no plug-in. `limit` includes retries. If the plug-in
+    /// lacks the call's feature, the error names it, and has the kind [`SparkErrorKind::Unimplemented`].
     pub(super) async fn call_plugin<T: DeserializeOwned>(
         &self,
         call: Call<'_>,
+        limit: Duration,
+    ) -> Result<Option<T>, SparkError> {
+        let feature = call.feature();
+        let version = feature.map_or(PREVIOUS_PLUGIN_PROTOCOL, |_| PLUGIN_PROTOCOL);
+        match (self.call_in_version(call, version, limit).await, feature) {
+            (Err(error), Some(feature)) if is_from_previous_plugin(&error) => {
+                let message = format!(
+                    "{} has the plug-in of the previous Libra release, which lacks {}. An operator must upgrade it",
+                    self.address().name(),
+                    feature.name()
+                );
+                Err(SparkError::local(SparkErrorKind::Unimplemented, &message))
+            }
+            (result, _) => result,
+        }
+    }
+
+    /// Whether the server has a plug-in of [`PREVIOUS_PLUGIN_PROTOCOL`]. False if it does not answer within `limit`.
+    pub async fn has_previous_plugin(&self, limit: Duration) -> bool {
+        let answer = self.call_in_version::<String>(Call::SparkVersion, PLUGIN_PROTOCOL, limit);
+        answer.await.is_err_and(|it| is_from_previous_plugin(&it))
+    }
+
+    async fn call_in_version<T: DeserializeOwned>(
+        &self,
+        call: Call<'_>,
+        version: u32,
         limit: Duration,
     ) -> Result<Option<T>, SparkError> {
         let pairs = vec![KeyValue {
@@ -108,7 +159,7 @@ impl Client {
             }),
             ..ConfigRequest::default()
         };
-        let result = self.send_to_plugin(message, limit).await?;
+        let result = self.send_to_plugin(message, version, limit).await?;
         let result = result.map(|json| serde_json::from_str(&json)).transpose();
         result.map_err(|error| {
             let what = self.at_server("an answer of the plug-in");
@@ -119,11 +170,12 @@ impl Client {
     async fn send_to_plugin(
         &self,
         message: ConfigRequest,
+        version: u32,
         limit: Duration,
     ) -> Result<Option<String>, SparkError> {
         let send = |mut rpc: Rpc, mut request: Request<ConfigRequest>| async move {
             let headers = request.metadata_mut();
-            headers.insert(CALL_HEADER, MetadataValue::from(PLUGIN_PROTOCOL));
+            headers.insert(CALL_HEADER, MetadataValue::from(version));
             rpc.config(request).await
         };
         let response = self.unary("Config", limit, message, send).await;
@@ -132,4 +184,12 @@ impl Client {
         let result = response.pairs.into_iter().find(|it| it.key == RESULT_KEY);
         Ok(result.and_then(|it| it.value))
     }
+}
+
+/// Whether a plug-in of the previous protocol has refused a call because of its version.
+fn is_from_previous_plugin(error: &SparkError) -> bool {
+    let words = format!("Libra's plug-in speaks protocol {PREVIOUS_PLUGIN_PROTOCOL},");
+    error
+        .unfit_plugin()
+        .is_some_and(|it| it.starts_with(&words))
 }

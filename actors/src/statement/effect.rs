@@ -149,11 +149,26 @@ pub async fn end_of_cancelled(
     }
 }
 
-/// What a failed statement has written, and the error to report. Call this only after the operation has ended in Spark.
+/// What a failed statement has written, and the error with its causes. Call this only after the operation has ended in Spark.
 ///
 /// After a failure in the middle of a commit the error becomes `LIBRA_OUTCOME_UNKNOWN`, because Spark's own error would
 /// invite a retry.
 pub async fn end_of_failed(
+    spark: &SparkSession,
+    statement: &StatementRecord,
+    mut error: StatementError,
+) -> (Written, StatementError) {
+    let fetched = std::mem::take(&mut error.causes);
+    let is_of_libra = ErrorClass::of_name(&error.error_class).is_some();
+    let (written, mut error) = outcome_of_failed(spark, statement, error).await;
+    if !is_of_libra || !fetched.is_empty() {
+        let (user, operation) = (&statement.user, &statement.operation_id);
+        error.causes = spark.visible_causes(user, operation, fetched).await;
+    }
+    (written, error)
+}
+
+async fn outcome_of_failed(
     spark: &SparkSession,
     statement: &StatementRecord,
     error: StatementError,

@@ -9,6 +9,7 @@ mod batch;
 mod batch_driver;
 mod change;
 mod cluster;
+mod diagnostics;
 mod driver;
 mod http;
 mod me;
@@ -36,6 +37,7 @@ pub use batch_driver::{
 };
 pub use change::{ChangePoolRequest, FieldChanges, PutPoolRequest, PutServerGroupRequest};
 pub use cluster::{Cluster, Node};
+pub use diagnostics::{Cause, LogLine, StatementLog};
 pub use driver::{
     DriverPhase, HadoopTokens, ServerDriverReport, ServerDriverResponse, TokensRequest,
 };
@@ -46,7 +48,7 @@ pub use policy::{Policy, PolicyList};
 pub use pool::{Pool, PoolList, running_summary};
 pub use privileges::{Granted, PrivilegeRequest, PrivilegesOfUser, Reason, ReasonKind};
 pub use problem::{Allowed, FieldError, Problem};
-pub use profile::{PlanOperator, PlanStep, Profile, SparkStage, StageTask};
+pub use profile::{Insight, PlanOperator, PlanStep, Profile, SparkStage, StageTask};
 pub use request::{CreateSessionRequest, ReassignOwnedRequest, SubmitRequest};
 pub use result::{Column, ResultPage, Rows, StatementResult};
 pub use session::{

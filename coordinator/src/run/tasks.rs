@@ -95,6 +95,7 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
     tasks.spawn("read-limits", tasks::read_limits(registry(), service()));
     tasks.spawn("usage", tasks::usage(registry(), service()));
     tasks.spawn("profiles", service().keep_profiles(client));
+    tasks.spawn("statement-logs", service().keep_logs(client));
 
     // Results and history.
     tasks.spawn(

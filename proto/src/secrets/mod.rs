@@ -129,6 +129,14 @@ pub fn redact_statement(record: &StatementRecord) -> Cow<'_, StatementRecord> {
     Cow::Owned(shown)
 }
 
+/// Returns a function that treats any text of Spark like the error message of this statement.
+pub fn redactor_of(record: &StatementRecord) -> impl Fn(&str) -> String {
+    let mut secrets = StatementSecrets::default();
+    secrets.hide_in_code(&record.code);
+    secrets.hide_in_parameters(&record.parameters, &record.code);
+    move |text| secrets.hide_in_message(text)
+}
+
 /// Returns the text with its secrets replaced; `None` if the text has no secrets.
 fn changed(text: &str) -> Option<String> {
     match redact(text) {
@@ -143,7 +151,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::registry::{QueryContext, ResultManifest, StatementError};
+    use crate::registry::{ErrorCause, QueryContext, ResultManifest, StatementError};
     use crate::spark::{DataType, data_type};
 
     #[test]
@@ -299,6 +307,10 @@ mod tests {
                 }),
                 error: Some(StatementError {
                     message: format!("The value {repeated} cannot be cast"),
+                    causes: vec![ErrorCause {
+                        r#type: "java.io.IOException".to_owned(),
+                        message: repeated.to_owned(),
+                    }],
                     ..StatementError::default()
                 }),
                 ..StatementRecord::default()
@@ -306,6 +318,7 @@ mod tests {
             let shown = redact_statement(&record);
             let stored = String::from_utf8_lossy(&shown.encode_to_vec()).into_owned();
             assert!(!stored.contains("X1"), "{code}: {stored}");
+            assert!(!redactor_of(&record)(repeated).contains("X1"), "{code}");
             assert!(
                 stored.contains("harmless") && stored.contains(" cannot be cast"),
                 "{stored}"

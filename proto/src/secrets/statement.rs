@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::names::is_secret;
 use super::text::{REDACTED, redact, secrets_in};
-use crate::registry::{QueryContext, StatementError};
+use crate::registry::{ErrorCause, QueryContext, StatementError};
 use crate::spark::{DataType, data_type};
 use crate::sql::{Kind, next_token};
 
@@ -55,8 +55,17 @@ impl StatementSecrets {
         (shown != given).then(|| shown.to_string())
     }
 
+    /// Returns a text of Spark without secrets.
+    pub(super) fn hide_in_message(&self, text: &str) -> String {
+        self.without_words(&redact(text))
+    }
+
     pub(super) fn hide_in_error(&self, error: &StatementError) -> Option<StatementError> {
-        let hidden = |text: &String| self.without_words(&redact(text));
+        let hidden = |text: &String| self.hide_in_message(text);
+        let cause = |cause: &ErrorCause| ErrorCause {
+            r#type: cause.r#type.clone(),
+            message: hidden(&cause.message),
+        };
         let context = |context: &QueryContext| QueryContext {
             fragment: hidden(&context.fragment),
             summary: hidden(&context.summary),
@@ -68,6 +77,7 @@ impl StatementSecrets {
             message: hidden(&error.message),
             query_context: error.query_context.iter().map(context).collect(),
             message_parameters: parameters.collect(),
+            causes: error.causes.iter().map(cause).collect(),
             ..error.clone()
         };
         (shown != *error).then_some(shown)

@@ -291,6 +291,16 @@ impl SparkServer {
         SparkRest::new(&self.ui_url())
     }
 
+    /// What the driver has printed; empty if it does not run.
+    ///
+    /// # Errors
+    /// When its output cannot be read.
+    pub fn log(&self) -> Result<String> {
+        self.process
+            .as_ref()
+            .map_or(Ok(String::new()), GroupProcess::printed)
+    }
+
     pub(super) fn ui_url(&self) -> String {
         format!("http://127.0.0.1:{}", self.ui)
     }
@@ -362,6 +372,11 @@ impl SparkServer {
         }
         self.process = Some(process);
         Ok(())
+    }
+
+    /// Makes the next [`Self::restart`] use this jar as the plug-in.
+    pub fn replace_plugin(&mut self, jar: &Path) {
+        self.builder.plugin_jar = Some(jar.to_owned());
     }
 
     fn command(&self) -> Result<Command> {

@@ -3,6 +3,7 @@
 mod batches;
 mod browser;
 mod catalog;
+mod causes;
 mod commits;
 mod common;
 mod compare;

@@ -1,6 +1,6 @@
 //! Why `libra sql` ended.
 
-use libra_api::{Statement, Written};
+use libra_api::{Cause, Statement, Written};
 use libra_proto::registry;
 use thiserror::Error;
 
@@ -103,14 +103,15 @@ fn failure_text(statement: &Statement) -> String {
         return format!("{job} is {state}");
     };
     // Spark's messages already contain the error class.
-    if error.message.contains(&error.error_class) {
+    let text = if error.message.contains(&error.error_class) {
         format!("{job} {state}: {}", error.message)
     } else {
         format!(
             "{job} {state}: [{}] {} SQLSTATE: {}",
             error.error_class, error.message, error.sql_state
         )
-    }
+    };
+    Cause::appended_to(&text, &error.causes)
 }
 
 #[cfg(test)]

@@ -55,7 +55,7 @@ fn error(error: &registry::StatementError) -> StatementError {
     StatementError {
         error_class: error.error_class.clone(),
         sql_state: error.sql_state.clone(),
-        message: secrets::redact(&error.message).into_owned(),
+        message: secrets::redact(&error.with_causes(&error.message)).into_owned(),
     }
 }
 

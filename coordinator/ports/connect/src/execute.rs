@@ -16,6 +16,7 @@ use libra_proto::spark::{ReattachExecuteRequest, ReleaseExecuteRequest, ReleaseE
 use libra_proto::types::{ErrorClass, JobId, cannot_set, forbidden_key_set_by};
 use libra_service::{Caller, ClientOperation, ErrorCode, InterruptTarget, ServiceError};
 use prost::Message as _;
+use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 use tonic::body::Body;
 use tonic::{Code, Status};
@@ -86,6 +87,7 @@ impl Connect {
                     services: self.services.clone(),
                     caller: call.caller,
                     operation: Some(operation),
+                    upstream: Arc::clone(&call.upstream),
                 };
                 let early_end = pending().boxed();
                 Ok(WatchedBody::response(response, analysis, early_end, None))
@@ -647,6 +649,7 @@ struct Analysis {
     services: Services,
     caller: Caller,
     operation: Option<ClientOperation>,
+    upstream: Arc<Upstream>,
 }
 
 impl Listener for Analysis {
@@ -658,12 +661,15 @@ impl Listener for Analysis {
         if !error.is_of_statement() {
             return None;
         }
-        let operation = ClientOperation {
-            failed: Some(*error.error),
-            ..self.operation.take()?
-        };
+        let (mut operation, mut error) = (self.operation.take()?, *error.error);
         let (services, caller) = (self.services.clone(), self.caller.clone());
+        let upstream = Arc::clone(&self.upstream);
+        let (asking, asked) = oneshot::channel::<()>();
         tokio::spawn(async move {
+            let (spark, id) = (upstream.spark(), &operation.operation_id);
+            error.causes = spark.visible_causes(&upstream.user, id, Vec::new()).await;
+            drop(asking);
+            operation.failed = Some(error);
             if let Err(error) = services
                 .operations
                 .begin_operation(&caller, operation)
@@ -672,6 +678,7 @@ impl Listener for Analysis {
                 tracing::debug!(%error, "cannot record a failed query in the history");
             }
         });
-        None
+        // Otherwise the client could close its session meanwhile, which then takes no statement.
+        Some(asked.map(|_| None).boxed())
     }
 }

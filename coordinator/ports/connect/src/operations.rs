@@ -415,13 +415,10 @@ impl OperationStream {
             } else {
                 (state, error)
             };
-            let failure = match error {
-                Some(error) => Some(end_of_failed(&spark, &record, error).await),
-                None => None,
-            };
+            let failure = async { Some(end_of_failed(&spark, &record, error?).await) };
+            let (failure, keeps_slot) = tokio::join!(Box::pin(failure), spark.may_have_tasks(id));
             let status = status.map(|it| operations.error_for_client(&it, failure.as_ref()));
             let is_unknown = matches!(failure, Some((Written::Unknown, _)));
-            let keeps_slot = spark.may_have_tasks(&record.operation_id).await;
             services
                 .operations
                 .end_operation(attempt, state, failure, keeps_slot, changes)

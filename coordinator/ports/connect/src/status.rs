@@ -117,7 +117,8 @@ pub(super) fn of_spark(error: &StatementError) -> Status {
     ];
     let metadata = metadata.map(|(name, value)| (name.to_owned(), value));
     let details = ErrorDetails::with_error_info(SQL_EXCEPTION, SPARK, HashMap::from(metadata));
-    Status::with_error_details(Code::Internal, error.full_message(), details)
+    let message = error.with_root_cause(&error.full_message());
+    Status::with_error_details(Code::Internal, message, details)
 }
 
 #[cfg(test)]

@@ -28,7 +28,8 @@ pub(super) fn failed(record: &StatementRecord) -> Status {
     ];
     let metadata = metadata.map(|(name, value)| (name.to_owned(), value));
     let details = ErrorDetails::with_error_info(class, "org.apache.spark", HashMap::from(metadata));
-    let message = record.written().appended_to(&error.full_message());
+    let message = error.with_root_cause(&error.full_message());
+    let message = record.written().appended_to(&message);
     Status::with_error_details(code, message, details)
 }
 

@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::{Path, Query};
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
-use libra_api::{Statement, SubmitRequest};
+use libra_api::{Cause, Statement, SubmitRequest};
 use libra_middleware::gateway_keys::{Meaning, check_same_user, meaning, setting_of};
 use libra_proto::registry::{StatementSource, StatementState};
 use libra_proto::types::{JobId, SessionId};
@@ -344,8 +344,13 @@ fn error_of(statement: &StatementSnapshot) -> Output {
     let error = Statement::of(&statement.record, statement.owner).error;
     let message = match error {
         // Spark's messages begin with the class.
-        Some(error) if error.message.starts_with('[') => error.message,
-        Some(error) => format!("[{}] {}", error.error_class, error.message),
+        Some(error) if error.message.starts_with('[') => {
+            Cause::appended_to(&error.message, &error.causes)
+        }
+        Some(error) => {
+            let message = format!("[{}] {}", error.error_class, error.message);
+            Cause::appended_to(&message, &error.causes)
+        }
         None => "The statement was cancelled".to_owned(),
     };
     Output::error(statement, statement.record.written().appended_to(&message))

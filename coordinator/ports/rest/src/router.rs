@@ -12,7 +12,7 @@ use tower_http::compression::CompressionLayer;
 use super::layers::{authenticate, compress, cors, limits, observe, pages, problems, stale, trace};
 use super::metrics::Metrics;
 use super::problem::Problem;
-use super::routes::{self, events, profile, result, statements};
+use super::routes::{self, events, log, profile, result, statements};
 use super::{Api, HttpOptions, actuator, drivers, mcp, openapi};
 use crate::{Services, console};
 
@@ -54,6 +54,7 @@ fn api_routes(api: &Api) -> Router<Api> {
         .route("/api/v1/statements/{jobId}/result", get(result::get))
         .route("/api/v1/statements/{jobId}/events", get(events::get))
         .route("/api/v1/statements/{jobId}/profile", get(profile::get))
+        .route("/api/v1/statements/{jobId}/log", get(log::get))
         .route(
             "/api/v1/statements/{jobId}/cancel",
             post(statements::cancel),

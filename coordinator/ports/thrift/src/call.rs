@@ -9,6 +9,7 @@ use libra_proto::registry::{StatementRecord, StatementState};
 use libra_proto::types::{JobId, UserName};
 use libra_service::{Caller, Credentials, ErrorCode, Held, Limit, ServiceError};
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use crate::Services;
@@ -24,8 +25,8 @@ pub(crate) struct Thrift {
     pub(crate) middleware: Middleware,
     pub(crate) services: Services,
     pub(crate) readers: Arc<Readers>,
-    /// The lines of each statement's log that this node has sent.
-    pub(crate) sent_logs: Arc<Mutex<BTreeMap<JobId, Vec<String>>>>,
+    /// Hashes of the lines of each statement's log that this node has sent.
+    pub(crate) sent_logs: Arc<Mutex<BTreeMap<JobId, Vec<u64>>>>,
 }
 
 /// Who sends calls, and over which transport.
@@ -98,6 +99,8 @@ pub(crate) struct Call<'a> {
     pub(crate) sender: &'a Sender,
     pub(crate) caller: Caller,
     pub(crate) sequence: i32,
+    /// Cancelled when the client no longer waits for the answer.
+    pub(crate) abandoned: CancellationToken,
     pub(crate) request: &'a Value<'a>,
     /// The call's part of the node's limit of requests.
     pub(crate) held: Mutex<Held>,
@@ -150,7 +153,8 @@ impl Failure {
             ),
             Self::Statement(record) => {
                 let error = record.error.clone().unwrap_or_default();
-                let message = record.written().appended_to(&error.full_message());
+                let message = error.with_causes(&error.full_message());
+                let message = record.written().appended_to(&message);
                 (error.sql_state, message)
             }
             Self::Refused(error) => {

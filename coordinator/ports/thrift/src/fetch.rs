@@ -3,15 +3,16 @@
 //! **Invariant:** a page is sent only after the registry has its cursor. So no node skips a row or sends one twice, and a
 //! repeated call gets the same page.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
 use libra_middleware::{LEADER_WAIT, RETRY_EVERY, with_leader_wait};
-use libra_proto::registry::Cursor;
+use libra_proto::registry::{Cursor, StatementState};
 use libra_proto::types::JobId;
 use libra_service::{ErrorCode, ServiceError, StatementSnapshot};
 use libra_storage::render;
 use serde_json::json;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::call::{Call, Failure, invalid_request};
 use crate::codec::Fields;
@@ -27,6 +28,10 @@ const DEFAULT_PAGE_ROWS: u64 = 1_000;
 const MAX_PAGE_ROWS: u64 = 100_000;
 /// The number of statements for which a node remembers how much of their logs it has sent.
 const MAX_SENT_LOGS: usize = 4_096;
+/// The number of lines that it remembers of each. The driver keeps 100.
+const MAX_SENT_LINES: usize = 256;
+/// How long a poll of the log waits for Spark, unless the statement has failed. JDBC can make no other call meanwhile.
+const DRIVER_LOG_WAIT: Duration = Duration::from_millis(500);
 /// When the rows of a running statement break off, its error follows within this time.
 const END_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -56,7 +61,7 @@ pub(crate) async fn results(call: &Call<'_>) -> Result<Fields, Failure> {
     let (session, statement) = find(call).await?;
     if call.request.field(TFetchResultsReq::FETCH_TYPE).number() == Some(FetchType::LOG) {
         return Ok(response(
-            &columns::lines(&new_log_lines(call, &session, &statement)),
+            &columns::lines(&new_log_lines(call, &session, &statement).await),
             false,
         ));
     }
@@ -196,8 +201,30 @@ fn response(rows: &Fields, has_more: bool) -> Fields {
         .nested(TFetchResultsResp::RESULTS, rows)
 }
 
-/// The log is made from the statement's present state. Clients ask until they get no new line.
-fn new_log_lines(call: &Call<'_>, session: &Session, statement: &StatementSnapshot) -> Vec<String> {
+/// The warnings and errors of Spark's driver. Only a failed statement says why they are missing.
+async fn driver_log(
+    call: &Call<'_>,
+    session: &Session,
+    statement: &StatementSnapshot,
+) -> Vec<String> {
+    let log = Box::pin(call.services.statements.log(&session.caller, statement));
+    if statement.record.state() == StatementState::Failed {
+        return log
+            .await
+            .map_or_else(|error| vec![error.message], |log| log.texts());
+    }
+    match timeout(DRIVER_LOG_WAIT, log).await {
+        Ok(Ok(log)) => log.texts(),
+        _ => Vec::new(),
+    }
+}
+
+/// The log is made from the statement's present state, and from the driver's log. Clients ask until they get no new line.
+async fn new_log_lines(
+    call: &Call<'_>,
+    session: &Session,
+    statement: &StatementSnapshot,
+) -> Vec<String> {
     let (job, record) = (statement.job(), &statement.record);
     let mut lines = session.thrift.notes.clone();
     lines.push(format!(
@@ -232,11 +259,22 @@ fn new_log_lines(call: &Call<'_>, session: &Session, statement: &StatementSnapsh
             .coordinator_miss_reason()
             .map(|it| format!("Coordinator cache miss: {it}")),
     );
+    lines.extend(driver_log(call, session, statement).await);
     let mut logs = call.thrift.sent_logs.lock();
     if logs.len() >= MAX_SENT_LOGS && !logs.contains_key(&job) {
         logs.pop_first();
     }
-    let sent = logs.insert(job, lines.clone()).unwrap_or_default();
-    lines.retain(|line| orientation(call) == TFetchOrientation::FIRST || !sent.contains(line));
+    let hash = |line: &String| BuildHasherDefault::<DefaultHasher>::new().hash_one(line);
+    let mut known: Vec<_> = lines.iter().map(hash).collect();
+    let limit = known.len().max(MAX_SENT_LINES);
+    let mut sent = logs.remove(&job).unwrap_or_default();
+    lines.retain(|line| {
+        orientation(call) == TFetchOrientation::FIRST || !sent.contains(&hash(line))
+    });
+    // A line can be missing from one poll, because Spark was slow.
+    sent.retain(|it| !known.contains(it));
+    known.extend(sent);
+    known.truncate(limit);
+    logs.insert(job, known);
     lines
 }

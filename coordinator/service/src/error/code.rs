@@ -52,6 +52,8 @@ table! {
         "`libra batches list` shows the batches; old ones are deleted (libra.history)";
     ProfileNotFound: "profile-not-found", 404, "No profile is available for the statement",
         "the message says why. Libra keeps a profile only if its statement ran for at least a second";
+    LogNotFound: "log-not-found", 404, "No log is available for the statement",
+        "the message says why. Libra keeps a log only if its statement failed, or ran for at least a second";
     PoolNotFound: "pool-not-found", 404, "No such pool",
         "`libra admin pools list` shows the pools";
     /// There is no server with this name, or it takes no new sessions.

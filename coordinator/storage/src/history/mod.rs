@@ -16,6 +16,7 @@ mod filter;
 mod index;
 mod lineage;
 mod load;
+mod logs;
 mod profiles;
 mod record;
 mod retention;
@@ -38,5 +39,6 @@ pub use filter::{CONDITIONS, Condition, STATES, StatementFilter, Values, run_tim
 pub use index::TableUser;
 pub use lineage::{LINEAGE_PAGE, lineage_runs_of};
 pub use load::{Load, LoadReport, Loads};
+pub use logs::log_of;
 pub use profiles::profile_of;
 pub use record::{record, record_streams, record_usage};

@@ -30,9 +30,9 @@ impl History {
     }
 }
 
-fn compress(profile: &Profile) -> std::io::Result<Vec<u8>> {
+pub(super) fn compress(document: &impl serde::Serialize) -> std::io::Result<Vec<u8>> {
     zstd::encode_all(
-        &serde_json::to_vec(profile)?[..],
+        &serde_json::to_vec(document)?[..],
         zstd::DEFAULT_COMPRESSION_LEVEL,
     )
 }

@@ -147,6 +147,9 @@ impl Registry {
     ) -> Applied {
         let translated = command.with_new_names();
         let command = translated.as_ref().unwrap_or(command);
+        let is_first_level = self.feature_level() < libra_proto::types::SECOND_LEVEL;
+        let reduced = is_first_level.then(|| command.without_causes()).flatten();
+        let command = reduced.as_ref().unwrap_or(command);
         // The clock is at least 1, because 0 means "never" in records.
         self.records.clock_ms = self.records.clock_ms.max(command.proposed_at_ms).max(1);
         let now = self.records.clock_ms;

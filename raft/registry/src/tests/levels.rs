@@ -70,3 +70,18 @@ fn the_feature_level_rises_only_if_all_nodes_support_it() {
     let restored = Registry::restore_at_level(NEXT_LEVEL, registry.snapshot()).unwrap();
     assert_eq!(restored.state_hash(), registry.state_hash());
 }
+
+#[test]
+fn the_causes_of_an_error_are_stored_only_from_the_second_level_on() {
+    for (level, stored) in [(1, 0), (2, 1)] {
+        let mut bench = Bench::with_open_session(1);
+        bench.registry.records.feature_level = level;
+        let job = bench.run("operation").job;
+        let mut failed = finish(job, 1, StatementState::Failed);
+        let causes = &mut failed.error.insert(error("X")).causes;
+        causes.push(ErrorCause::default());
+        bench.done(Kind::Finish(failed));
+        let error = bench.statement(job).error.as_ref().unwrap();
+        assert_eq!(error.causes.len(), stored);
+    }
+}

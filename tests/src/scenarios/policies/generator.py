@@ -14,7 +14,7 @@ from pyspark.sql import functions as F
 
 from libra_kit import Rest, wait_until
 from libra_kit.users import TOKENS, session, shell
-from world import MAPPED, MASKS, ORDER, Tables, admin, alice, over_connect, without_mark
+from world import MAPPED, MASKS, ORDER, Leak, Tables, admin, alice, damaged_tables, outcome, over_connect, without_mark
 
 QUERIES_IN_ROUND = 100
 # Each fails on a hidden row, or lets Spark move a condition that does.
@@ -123,7 +123,22 @@ class Attacker:
             without_mark(self.rest.page(f"/statements/{job}"), "the console")
             without_mark(self.rest.sql(f"EXPLAIN FORMATTED {sql}"), "the plan")
             count("plans, profiles, events and pages")
+        if "hr_" in sql and not statement["cache"]["hit"]:
+            self.search_log(statement)
         return self.rest.rows_of(statement)
+
+    def search_log(self, statement):
+        log = without_mark(self.rest.call("GET", f"statements/{statement['jobId']}/log"), "the log")
+        count("logs", *["log lines"] * len(log["lines"]), *["causes"] * len(statement.get("error", {}).get("causes", [])))
+
+    def read_damaged_table(self, table):
+        """Spark's causes and warnings quote a hidden record."""
+        sql = f"SELECT * FROM {table}"
+        try:
+            self.search_log(without_mark(self.rest.run(sql), "the causes"))
+            outcome(lambda: self.runs[1](sql), "the causes in PySpark")
+        except Leak as leak:
+            differences.append(f"Leak: {sql}: {leak}")
 
     def ask(self, tables):
         kind, depth = self.dice.choices(["REST", "dashboard", "SQL in PySpark", "DataFrame"], [3, 3, 1, 3])[0], self.dice.choice([1, 1, 1, 2])
@@ -145,6 +160,8 @@ class Attacker:
 
     def play(self, tables, queries):
         self.change_settings()
+        for table in damaged:
+            self.read_damaged_table(table)
         cached = [tables.text("own_$", it) for it in (tables.hr, tables.twin)] * (self.dice.random() < 0.3)
         for view in cached:
             self.runs[1](f"CACHE TABLE {view}")
@@ -184,6 +201,7 @@ def move_sessions(attacker):
 logging.disable()
 dice = random.Random(ORDER["seed"])
 all_tables = [Tables(it) for it in ORDER["formats"]]
+damaged = damaged_tables()
 attackers = [Attacker(number) for number in range(2)]
 rounds = -(-ORDER["count"] // QUERIES_IN_ROUND)
 for number in range(rounds):

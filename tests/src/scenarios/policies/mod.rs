@@ -124,6 +124,8 @@ impl Policies {
         }
         report.require("queries", count);
         report.require("moves", 1);
+        report.require("causes", 1);
+        report.require("log lines", 1);
         if self.without_barrier {
             report.require("leaks found", 1);
         } else {

@@ -79,6 +79,23 @@ def create_schema(name):
     admin.sql(f"GRANT CREATE ON SCHEMA {name} TO alice")
 
 
+def damaged_tables():
+    """Returns a table with a policy, and a view that Bob reads in place of its table. A hidden record of each cannot be parsed."""
+    bound, plain, view = (f"shared.{it}_{uuid.uuid4().hex[:8]}" for it in ("bound", "plain", "view"))
+    for table in (bound, plain):
+        alice.sql(f"CREATE TABLE {table} (id INT) USING csv OPTIONS (mode 'FAILFAST')")
+        [location] = [it[1] for it in alice.sql(f"DESCRIBE EXTENDED {table}") if it[0] == "Location"]
+        admin.sql(f"INSERT OVERWRITE DIRECTORY '{location}' USING text SELECT '{MARK}'")
+    alice.sql(f"CREATE POLICY p ON {bound} ROW FILTER (id = 1)")
+    alice.sql(f"CREATE VIEW {view} AS SELECT * FROM {plain} WHERE id = 1")
+    for table in (bound, view):
+        alice.sql(f"GRANT SELECT ON {table} TO bob")
+        statement = admin.run(f"SELECT * FROM {table}")
+        for shown in (statement["error"]["causes"], admin.call("GET", f"statements/{statement['jobId']}/log")):
+            assert MARK in str(shown), f"there is nothing to hide: {shown}"
+    return bound, view
+
+
 class Tables:
     """Alice's table `pay` in the schema `hr`, its twin in the schema `twin`, and views and functions on each."""
 

@@ -54,6 +54,9 @@ impl Engine {
             "running-tasks" => Some(json!(self.running_tasks())),
             "operations" => self.settings.operations.clone(),
             "profile" => Some(self.plans_of(argument.as_str()?)),
+            "statement-log" if self.has_run(argument["operation"].as_str()?) => {
+                Some(self.settings.log.clone())
+            }
             "open-session" if self.settings.keeps_state => Some(self.open_state(argument)),
             "session-changes" => self.state_changes(argument),
             "push-state" => {
@@ -91,10 +94,14 @@ impl Engine {
         all.map(|id| (id.as_str(), 1)).collect()
     }
 
+    fn has_run(&self, operation_id: &str) -> bool {
+        let mut known = self.ledger.executions().iter();
+        known.any(|it| it.incarnation == self.incarnation && it.operation_id == operation_id)
+    }
+
     /// Like Spark, the stub forgets all plans when its driver restarts.
     fn plans_of(&self, operation_id: &str) -> Value {
-        let mut known = self.ledger.executions().iter();
-        if known.any(|it| it.incarnation == self.incarnation && it.operation_id == operation_id) {
+        if self.has_run(operation_id) {
             self.settings.plans.clone()
         } else {
             json!({"plans": [], "stages": [], "coreWaitMs": 0})

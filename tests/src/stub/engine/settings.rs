@@ -89,6 +89,8 @@ pub struct Settings {
     pub ignores_interrupts: bool,
     /// What Libra's plug-in reports about the plans and stages of each operation.
     pub plans: Value,
+    /// What Libra's plug-in reports as the log of each statement.
+    pub log: Value,
     /// What Libra's plug-in reports about all operations. `None` = it does not know them, and runs statements without a
     /// pushed state.
     pub operations: Option<Value>,
@@ -100,6 +102,8 @@ pub struct Settings {
     pub context_stopped: bool,
     /// Whether the server answers as Spark 3.5 does: without the server-side ids of its sessions.
     pub is_spark_3: bool,
+    /// Whether the plug-in refuses the calls that need the newest protocol.
+    pub has_previous_plugin: bool,
     /// Names of the initial tables.
     pub tables: Vec<String>,
 }
@@ -132,11 +136,13 @@ impl Default for Settings {
             catalog_id: String::new(),
             ignores_interrupts: false,
             plans: json!({"plans": [[]], "stages": [], "coreWaitMs": 0}),
+            log: json!({"lines": [], "droppedLines": 0}),
             operations: None,
             has_authorization: false,
             grant_request: None,
             context_stopped: false,
             is_spark_3: false,
+            has_previous_plugin: false,
             tables: vec!["mydata".into(), "large_table".into()],
         }
     }

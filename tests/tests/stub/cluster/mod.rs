@@ -16,6 +16,7 @@ mod plug_in;
 mod polls;
 mod profile;
 mod quorum;
+mod statement_log;
 mod usage;
 mod waiting;
 

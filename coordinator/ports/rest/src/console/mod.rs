@@ -32,6 +32,7 @@ mod servers;
 mod sessions;
 mod settings;
 mod statement;
+mod statement_log;
 mod statements;
 mod streams;
 mod table;
@@ -64,6 +65,7 @@ pub(crate) fn routes() -> Router<Api> {
         .route("/statements/{jobId}", get(statement::show))
         .route("/statements/{jobId}/cancel", post(statement::cancel))
         .route("/statements/{jobId}/profile", get(profile::show))
+        .route("/statements/{jobId}/log", get(statement_log::show))
         .route("/statements/{jobId}/result.csv", get(statement::csv))
         .route("/statements/{jobId}/result.xlsx", get(statement::xlsx))
         .route("/statements/{jobId}/result.arrow", get(statement::arrow))

@@ -142,7 +142,8 @@ fn replay_notice(Bookmark { job, is_replay, .. }: Bookmark) -> String {
 }
 
 fn failure(record: &StatementRecord) -> String {
-    let message = record.error.clone().unwrap_or_default().full_message();
+    let error = record.error.clone().unwrap_or_default();
+    let message = error.full_message();
     let message = message.replace("The token is for reading only.", "This tool only reads.");
     let lines: Vec<&str> = message
         .lines()
@@ -156,8 +157,8 @@ fn failure(record: &StatementRecord) -> String {
             ", but may have changed data, so check the data before you repeat it (written: unknown)"
         }
     };
-    format!(
+    error.with_root_cause(&format!(
         "failed{effect}: {}",
         cut(lines.join("\n").trim(), MAX_ERROR_CHARS)
-    )
+    ))
 }

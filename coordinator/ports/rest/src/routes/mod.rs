@@ -7,6 +7,7 @@ pub(crate) mod batches;
 pub(crate) mod cluster;
 pub(crate) mod events;
 pub(crate) mod groups;
+pub(crate) mod log;
 pub(crate) mod me;
 pub(crate) mod message;
 pub(crate) mod pools;
@@ -59,6 +60,7 @@ pub(crate) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(result::get))
         .routes(routes!(events::get))
         .routes(routes!(profile::get))
+        .routes(routes!(log::get))
         .routes(routes!(batches::list, batches::submit))
         .routes(routes!(batches::get))
         .routes(routes!(batches::log))

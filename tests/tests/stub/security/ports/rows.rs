@@ -106,6 +106,7 @@ fn rest(world: &World) -> Vec<Row> {
         ("GET /spark/batches/{id=batch-1}/files/{name=a.py}", "", "000000000"),
         // Only nodes that launch Spark servers have this file.
         ("GET /spark/libra-spark.jar", "", "000000000"),
+        ("GET /spark/groups/{name=bi}/libra-spark.jar", "", "000000000"),
 
         // Refusals of a tool are answers: `coordinator/tests/rest/mcp.rs` has them.
         ("POST /mcp", r#"{"jsonrpc": "2.0", "id": 1, "method": "tools/list"}"#, KNOWN),
@@ -163,11 +164,13 @@ fn rest(world: &World) -> Vec<Row> {
         ("GET /api/v1/statements/{jobId}/result", "", READ_RESULT),
         ("GET /api/v1/statements/{jobId}/events", "", SEE_STATEMENT),
         ("GET /api/v1/statements/{jobId}/profile", "", SEE_STATEMENT),
+        ("GET /api/v1/statements/{jobId}/log", "", READ_RESULT),
         ("POST /api/v1/statements/{jobId}/cancel", "", CANCEL),
         ("GET /api/v1/sessions/{sessionId}/statements/{jobId}", "", SEE_STATEMENT),
         ("GET /api/v1/sessions/{sessionId}/statements/{jobId}/result", "", READ_RESULT),
         ("GET /api/v1/sessions/{sessionId}/statements/{jobId}/events", "", SEE_STATEMENT),
         ("GET /api/v1/sessions/{sessionId}/statements/{jobId}/profile", "", SEE_STATEMENT),
+        ("GET /api/v1/sessions/{sessionId}/statements/{jobId}/log", "", READ_RESULT),
         ("POST /api/v1/sessions/{sessionId}/statements/{jobId}/cancel", "", CANCEL),
         ("DELETE /api/v1/sessions/{sessionId=of-alice@alice}", "", CHANGE),
     ], world)
@@ -180,6 +183,7 @@ fn console(world: &World) -> Vec<Row> {
         ("GET /statements", "", KNOWN),
         ("GET /statements/{jobId}", "", SEE_STATEMENT),
         ("GET /statements/{jobId}/profile", "", SEE_STATEMENT),
+        ("GET /statements/{jobId}/log", "", READ_RESULT),
         ("POST /statements/{jobId}/cancel", "", CANCEL),
         ("GET /statements/{jobId}/result.csv", "", READ_RESULT),
         ("GET /statements/{jobId}/result.arrow", "", READ_RESULT),

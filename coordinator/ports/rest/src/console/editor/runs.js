@@ -46,12 +46,13 @@ function placeOf(code, { queryContext = [], message }) {
 }
 
 /** Spark appends the unresolved plan, or a copy of the text, to its message. Those parts are shown on request. */
-function failureOf({ errorClass, sqlState, message }, goToError) {
+function failureOf({ errorClass, sqlState, message, causes = [] }, goToError) {
   const [first] = message.split(/;\n|\n+== (?:SQL|DataFrame)|\n+JVM stacktrace/);
   const summary = first.replace(`[${errorClass}] `, '').replace(/\s*SQLSTATE: \w{5}(; line \d+ pos \d+| \(line \d+, pos \d+\))?/, '');
   return element('div', { class: 'failed' },
     element('p', {}, element('b', { class: 'error' }, errorClass), ' ', sqlState && element('span', { class: 'muted' }, `SQLSTATE ${sqlState}`)),
     element('p', { class: 'message' }, summary.trim()),
+    ...causes.map((cause) => element('p', { class: 'cause' }, element('b', {}, `Caused by ${cause.type}`), ' ', cause.message)),
     goToError,
     first !== message && element('details', {}, element('summary', {}, 'Full message from Spark'), element('pre', {}, message)));
 }

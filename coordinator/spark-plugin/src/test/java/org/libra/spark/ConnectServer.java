@@ -12,11 +12,13 @@ import org.apache.spark.connect.proto.AddArtifactsRequest;
 import org.apache.spark.connect.proto.AnalyzePlanRequest;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
+import org.apache.spark.connect.proto.FetchErrorDetailsRequest;
 import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.SparkConnectServiceGrpc;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connect.service.SparkConnectService;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
+import org.junit.jupiter.api.Assertions;
 import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.Json;
@@ -62,6 +64,29 @@ final class ConnectServer implements AutoCloseable {
                 .forEachRemaining(it -> rows.append(it.getArrowBatch().getData().toStringUtf8()));
             return rows;
           });
+    }
+
+    /** Runs a statement that must fail. Returns what a client can fetch about its error. */
+    String detailsOfFailure(String operation, String sql) {
+      var request =
+          parse(
+              "request_options { reattach_options { reattachable: true } }",
+              ExecutePlanRequest.class)
+              .toBuilder();
+      request
+          .setOperationId(operation)
+          .getPlanBuilder()
+          .getRootBuilder()
+          .getSqlBuilder()
+          .setQuery(sql);
+      var spark = SparkConnectServiceGrpc.newBlockingStub(channel);
+      var error =
+          Assertions.assertThrows(
+              StatusRuntimeException.class,
+              () -> spark.executePlan(request.build()).forEachRemaining(it -> {}));
+      var info = Errors.infoOf(error.getStatus(), error.getTrailers());
+      String id = "error_id: '" + info.getMetadataOrDefault("errorId", "") + "'";
+      return info + " " + spark.fetchErrorDetails(parse(id, FetchErrorDetailsRequest.class));
     }
 
     String analyze(String text) {

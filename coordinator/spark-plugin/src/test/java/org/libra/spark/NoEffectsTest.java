@@ -5,11 +5,13 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.ServiceLoader;
+import java.util.UUID;
 import org.apache.commons.lang3.reflect.FieldUtils;
 import org.apache.spark.connect.proto.AnalyzePlanRequest;
 import org.apache.spark.connect.proto.Catalog;
@@ -26,6 +28,7 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.scheduling.diagnostics.Diagnostics;
 import org.sparkproject.connect.protobuf.Descriptors.Descriptor;
 import scala.Function1;
 import scala.Option;
@@ -68,6 +71,46 @@ class NoEffectsTest {
   static void stop() throws IOException {
     System.clearProperty(PROPERTY);
     test.close();
+  }
+
+  @Test
+  void theReaderOfAnothersViewGetsOnlyTheClassesOfCausesAndLogLines() throws IOException {
+    Path directory = Files.createDirectories(Path.of(test.expand("$DIR/hr/damaged")));
+    test.run(
+        "ann",
+        "CREATE TABLE hr.damaged (id INT) USING parquet",
+        "CREATE VIEW hr.facade AS SELECT * FROM hr.damaged");
+    Files.writeString(directory.resolve("a.parquet"), "a text of some length");
+    test.server.spark.grant("SELECT", "hr.facade", "eve");
+    // Eve also uses the id of Ann's operation.
+    String operation = UUID.randomUUID().toString();
+    String cause = "is not a Parquet file";
+    for (String user : List.of("ann", "eve")) {
+      ConnectServer.Client client = test.server.client(user);
+      client.sql("SET spark.sql.pyspark.jvmStacktrace.enabled = true");
+      String details = client.detailsOfFailure(operation, "SELECT * FROM hr.facade");
+      assertTrue(details.contains("FAILED_READ_FILE"), details);
+      assertEquals(user.equals("ann"), details.contains(cause), details);
+      assertEquals(user.equals("ann"), details.contains("stackTrace"), details);
+    }
+    for (String user : List.of("ann", "eve")) {
+      Diagnostics.Key key = new Diagnostics.Key(user, operation);
+      String shown = Diagnostics.causesOf(key) + " " + Diagnostics.logOf(key);
+      assertTrue(shown.contains("RuntimeException") && shown.contains("TaskSetManager"), shown);
+      assertEquals(user.equals("ann"), shown.contains(cause), shown);
+      assertEquals(user.equals("ann"), shown.contains("aborting job"), shown);
+    }
+  }
+
+  @Test
+  void aRepeatedRequestForAForgottenOperationGetsNoStackTrace() throws IllegalAccessException {
+    ConnectServer.Client eve = test.server.client("eve");
+    eve.sql("SET spark.sql.pyspark.jvmStacktrace.enabled = true");
+    String operation = UUID.randomUUID().toString();
+    assertTrue(eve.detailsOfFailure(operation, "SELECT nothing").contains("stackTrace"));
+    ((Map<?, ?>) FieldUtils.readStaticField(Diagnostics.class, "BY_SPARK_KEY", true)).clear();
+    String again = eve.detailsOfFailure(operation, "SELECT nothing");
+    assertTrue(again.contains("UNRESOLVED_COLUMN") && !again.contains("stackTrace"), again);
   }
 
   private static List<String> kindsOfThisSpark() {

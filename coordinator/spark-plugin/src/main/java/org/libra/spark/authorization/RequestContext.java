@@ -50,6 +50,7 @@ public final class RequestContext {
   private final Map<String, String> properties;
   private final Set<Thread> threads =
       Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
+  private volatile Disclosure disclosure = new Disclosure();
   private volatile boolean isStopped;
   private volatile boolean isInterrupted;
   private volatile BooleanSupplier hasClientLeft = () -> false;
@@ -73,6 +74,17 @@ public final class RequestContext {
 
   public String user() {
     return user;
+  }
+
+  /** Call this before {@link #serve}. The repeated requests of an operation share one. */
+  public void setDisclosure(Disclosure disclosure) {
+    this.disclosure = disclosure;
+  }
+
+  /** Returns the disclosure of this thread's request. Without a request, nobody reads it. */
+  public static Disclosure disclosureOfThread() {
+    RequestContext context = ofThread();
+    return context == null ? new Disclosure() : context.disclosure;
   }
 
   /** Returns a local property of the request's jobs, or null. */

@@ -55,6 +55,9 @@ public final class DriverContext {
   /** The local property that is set if an operation must change nothing without a commit grant. */
   public static final String GUARDED_PROPERTY = "libra.guarded";
 
+  /** The local property with a statement's id. Executors put it into their logging context. */
+  public static final String STATEMENT_PROPERTY = "mdc.libra.statement";
+
   /** The local properties that tie a thread and its jobs to one operation. */
   public static final List<String> OPERATION_PROPERTIES =
       List.of(
@@ -63,6 +66,7 @@ public final class DriverContext {
           OPERATION_ID_PROPERTY,
           OPERATION_START_PROPERTY,
           GUARDED_PROPERTY,
+          STATEMENT_PROPERTY,
           SESSION_ID_PROPERTY,
           SESSION_USER_PROPERTY);
 

@@ -91,6 +91,16 @@ public final class Errors {
     return raise(PERMISSION_DENIED, INSUFFICIENT_PRIVILEGE, message);
   }
 
+  /** Returns Spark's description of the error; null if it has sent none. */
+  public static ErrorInfo infoOf(org.sparkproject.connect.grpc.Status status, Metadata trailers) {
+    for (Any detail : StatusProto.fromStatusAndTrailers(status, trailers).getDetailsList()) {
+      if (detail.is(ErrorInfo.class)) {
+        return orThrow(() -> detail.unpack(ErrorInfo.class));
+      }
+    }
+    return null;
+  }
+
   /** Fails a gRPC call before it reaches Spark. The client sees an ordinary SparkException. */
   public static void failCall(
       ServerCall<?, ?> call, String errorClass, String sqlState, String message) {

@@ -7,6 +7,7 @@ import java.util.function.BiPredicate;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.regex.Pattern;
+import org.apache.commons.lang3.exception.ExceptionUtils;
 import org.apache.spark.sql.catalyst.analysis.Analyzer;
 import org.apache.spark.sql.catalyst.analysis.CheckAnalysis;
 import org.apache.spark.sql.catalyst.analysis.EvalSubqueriesForTimeTravel;
@@ -195,13 +196,33 @@ public final class CallStack {
    * value would be just as stale.
    */
   public static boolean hasPropertiesOfItsTask() {
+    return hasPropertiesFromSpark() || isInDeltaOrIceberg();
+  }
+
+  /** Like {@link #hasPropertiesOfItsTask}, but does not trust the pools of table formats. */
+  public static boolean hasPropertiesFromSpark() {
     return has(
-            type -> type.equals(SQL_EXECUTION) || PASSES_PROPERTIES.matcher(type).lookingAt(),
-            (type, method) ->
-                type.equals(SQL_EXECUTION)
-                    ? method.startsWith("$anonfun$withThreadLocalCaptured")
-                    : !type.endsWith(".ThreadUtils$") || method.startsWith("$anonfun$parmap"))
-        || isInDeltaOrIceberg();
+        type -> type.equals(SQL_EXECUTION) || PASSES_PROPERTIES.matcher(type).lookingAt(),
+        (type, method) ->
+            type.equals(SQL_EXECUTION)
+                ? method.startsWith("$anonfun$withThreadLocalCaptured")
+                : !type.endsWith(".ThreadUtils$") || method.startsWith("$anonfun$parmap"));
+  }
+
+  /** Returns whether an error has ended the analysis or the normalization. No hook sees that. */
+  public static boolean isBeforeOptimizer(Throwable error) {
+    return ExceptionUtils.getThrowableList(error).stream()
+        .flatMap(it -> Arrays.stream(it.getStackTrace()))
+        .anyMatch(
+            it ->
+                it.getClassName().startsWith(SPARK_SQL + "catalyst.analysis.")
+                    || (it.getClassName().startsWith(QueryExecution.class.getName())
+                        && it.getMethodName().startsWith("normalize")));
+  }
+
+  /** Returns whether a class of these packages has caused a log event. It has only its logger. */
+  public static boolean isInPackages(Pattern packages) {
+    return has(type -> packages.matcher(type).lookingAt());
   }
 
   /**

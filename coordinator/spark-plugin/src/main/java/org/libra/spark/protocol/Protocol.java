@@ -7,8 +7,14 @@ import org.sparkproject.connect.grpc.Metadata;
  * proto/plugin} in Libra's repository describes each call, and has an example of each message.
  */
 public final class Protocol {
-  /** The protocol version. Coordinators use only a plug-in with their own version. */
-  public static final int VERSION = 8;
+  /** The protocol version. */
+  public static final int VERSION = 9;
+
+  /**
+   * The oldest version whose calls this plug-in answers. Coordinators of the previous release need
+   * it during a rolling upgrade.
+   */
+  public static final int OLDEST_VERSION = 8;
 
   /** The config key that each call reads. Its default value is the {@link CallRequest}. */
   public static final String CALL_KEY = "libra.call";
@@ -27,7 +33,7 @@ public final class Protocol {
 
   /**
    * The gRPC header that marks a call as meant for the plug-in, not for Spark. Its value is the
-   * coordinator's protocol version.
+   * protocol version that the call needs.
    */
   public static final Metadata.Key<String> PLUGIN_CALL_HEADER = textKey("libra-call");
 
@@ -45,6 +51,9 @@ public final class Protocol {
 
   /** The gRPC header with the name of a statement's scheduler pool. */
   public static final Metadata.Key<String> POOL_HEADER = textKey("libra-pool");
+
+  /** The gRPC header with the id of a statement, such as {@code job-17}, for Spark's log. */
+  public static final Metadata.Key<String> STATEMENT_HEADER = textKey("libra-statement");
 
   /** The gRPC header with the name of the user who runs a statement. */
   public static final Metadata.Key<String> USER_HEADER = textKey("libra-user");

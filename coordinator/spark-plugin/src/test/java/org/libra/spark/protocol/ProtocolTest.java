@@ -21,6 +21,8 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.MethodSource;
 import org.libra.spark.protocol.calls.CoordinatorCalls;
+import org.libra.spark.scheduling.diagnostics.Diagnostics;
+import org.libra.spark.scheduling.diagnostics.StatementLog;
 
 /**
  * Compares the messages with the examples in {@code proto/plugin}. The coordinator's tests read the
@@ -60,6 +62,8 @@ class ProtocolTest {
           entry("session-open", SessionMessages.RestoreRequest.class),
           entry("cache-request", CacheMessages.Request.class),
           entry("cache-report", CacheMessages.Report.class),
+          entry("statement-key", Diagnostics.Key.class),
+          entry("statement-log", StatementLog.class),
           entry("listing", Listing.class),
           entry("state", PoolsAndPrivilegesUpdate.class));
 
@@ -77,7 +81,9 @@ class ProtocolTest {
       return files
           .map(file -> file.getFileName().toString())
           .filter(
-              name -> name.endsWith(".json") && !Set.of("names.json", "calls.json").contains(name))
+              name ->
+                  name.endsWith(".json")
+                      && !Set.of("names.json", "calls.json", "previous.json").contains(name))
           .map(name -> name.replace(".json", ""))
           .sorted()
           .toList();
@@ -120,7 +126,8 @@ class ProtocolTest {
             Protocol.CANCEL_JOBS_ONLY_HEADER.name(),
             Protocol.DEFAULT_SETTINGS_HEADER.name(),
             Protocol.REGISTRY_ID_HEADER.name(),
-            Protocol.CACHE_HEADER.name());
+            Protocol.CACHE_HEADER.name(),
+            Protocol.STATEMENT_HEADER.name());
     assertEquals(
         example("names"),
         TREES.valueToTree(Map.of("protocol", Protocol.VERSION, "keys", keys, "headers", headers)));

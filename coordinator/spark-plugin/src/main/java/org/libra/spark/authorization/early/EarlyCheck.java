@@ -15,6 +15,7 @@ import org.apache.spark.sql.execution.command.ResetCommand;
 import org.apache.spark.sql.execution.command.SetCommand;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.grants.RequiredPrivilege;
@@ -45,6 +46,9 @@ public record EarlyCheck(SparkSession session) implements PlanRule {
     if (!grants.requiresPrivilegeCheck(caller)
         || (caller.isAdmin() && !caller.hasReadOnlyToken())) {
       return plan;
+    }
+    if (!views.isEmpty() && grants.hidesDataFrom(caller)) {
+      RequestContext.disclosureOfThread().enterView(views.get(0).name());
     }
     if (!grants.allows(RequiredPrivilege.toRunCode(caller))) {
       checkSettings(plan, grants, caller);

@@ -117,6 +117,11 @@ public final class Grants {
     return isEnforcedFor(caller) && !caller.isAdmin();
   }
 
+  /** Returns whether there can be tables that this caller may not read. */
+  public boolean hidesDataFrom(Caller caller) {
+    return mode == Mode.ON && !caller.isAdmin();
+  }
+
   /** Returns whether a missing privilege stops a statement of this caller. */
   public boolean isEnforcedFor(Caller caller) {
     return mode == Mode.ON || caller.hasReadOnlyToken();
@@ -180,6 +185,11 @@ public final class Grants {
   /** Returns false if no policy can bind this user. */
   public boolean mayBind(Caller caller) {
     return hasPolicies() && !caller.isAdmin();
+  }
+
+  /** Returns whether a policy on any table names this user. Ranger's may name everybody. */
+  public boolean hasPolicyFor(Caller user) {
+    return mayBind(user) && (ranger != null || allPolicies.stream().anyMatch(it -> it.names(user)));
   }
 
   /**

@@ -23,6 +23,7 @@ import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
 import org.libra.spark.protocol.SessionMessages.ChangesRequest;
 import org.libra.spark.protocol.SessionMessages.RestoreRequest;
 import org.libra.spark.scheduling.CoreScheduler;
+import org.libra.spark.scheduling.diagnostics.Diagnostics;
 import org.libra.spark.scheduling.usage.OperationTracker;
 import org.libra.spark.scheduling.usage.ProfileCollector;
 import org.libra.spark.session.CatalogId;
@@ -53,6 +54,8 @@ public final class CoordinatorCalls {
           call("operations", Long.class, CoordinatorCalls::operationsSince),
           call("running-tasks", () -> OperationTracker.runningTasks(context())),
           call("profile", String.class, id -> ProfileCollector.reportFor(id, context())),
+          call("error-causes", Diagnostics.Key.class, Diagnostics::causesOf),
+          call("statement-log", Diagnostics.Key.class, Diagnostics::logOf),
           call(
               "stopped-write",
               OperationKey.class,

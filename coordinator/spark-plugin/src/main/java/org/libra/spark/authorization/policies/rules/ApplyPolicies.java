@@ -6,6 +6,7 @@ import org.apache.spark.sql.Row;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
 import org.apache.spark.sql.catalyst.plans.logical.AnalysisHelper$;
+import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.View;
@@ -13,6 +14,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.CostMode$;
 import org.apache.spark.sql.execution.command.ExplainCommand;
 import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.policies.Policy;
@@ -74,6 +76,10 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
   private LogicalPlan protectAll(LogicalPlan plan, Grants grants) {
     RequiredPrivileges needs = new RequiredPrivileges(session, grants);
     needs.add(plan, Caller.current());
+    if (plan instanceof Command && needs.uses().isBound()) {
+      // An append reads no rows, but the causes of its error can name partitions.
+      RequestContext.disclosureOfThread().restrict();
+    }
     if (VisibleDetails.isDescription(plan) && needs.uses().isBound()) {
       List<Row> rows = VisibleDetails.ofDescription(Plans.runUnchecked(plan, session));
       return LocalRelation.fromExternalRows(plan.output(), Plans.seq(rows));

@@ -54,7 +54,7 @@ final class RedactedErrors {
    */
   static StatusRuntimeException redact(Status status, Metadata trailers, Set<String> directories) {
     String message = Objects.toString(status.getDescription(), "");
-    ErrorInfo info = infoOf(status, trailers);
+    ErrorInfo info = Errors.infoOf(status, trailers);
     if (info == null) {
       // Coordinators read the code, the class in brackets, and whether there is a message.
       Matcher marked = ERROR_CLASS.matcher(message);
@@ -83,16 +83,6 @@ final class RedactedErrors {
             .clearDetails()
             .addDetails(Any.pack(info.toBuilder().clearMetadata().putAllMetadata(fields).build()))
             .build());
-  }
-
-  /** Returns Spark's description of the error; null if it has sent none. */
-  private static ErrorInfo infoOf(Status status, Metadata trailers) {
-    for (Any detail : StatusProto.fromStatusAndTrailers(status, trailers).getDetailsList()) {
-      if (detail.is(ErrorInfo.class)) {
-        return Errors.orThrow(() -> detail.unpack(ErrorInfo.class));
-      }
-    }
-    return null;
   }
 
   private static boolean blamesStatement(String errorClass, String sqlState) {

@@ -12,6 +12,7 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Plans;
@@ -49,6 +50,7 @@ public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<
 
   /** Notes that the current thread's operation reads the tables of this plan under a policy. */
   static void protect(LogicalPlan plan) {
+    RequestContext.disclosureOfThread().restrict();
     Set<String> directories =
         DIRECTORIES.computeIfAbsent(
             keyOf(DriverContext.operationId()), id -> ConcurrentHashMap.newKeySet());

@@ -1,0 +1,2 @@
+/** Why a statement has failed: the causes of its error, and its lines in the driver's log. */
+package org.libra.spark.scheduling.diagnostics;

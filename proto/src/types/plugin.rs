@@ -1,0 +1,27 @@
+//! Versions of the protocol between coordinators and Libra's plug-in in Spark (`proto/plugin`).
+
+/// The protocol version of the plug-in of this build.
+pub const PLUGIN_PROTOCOL: u32 = 9;
+
+/// The oldest plug-in with which coordinators work. So they can be upgraded before the Spark servers.
+pub const PREVIOUS_PLUGIN_PROTOCOL: u32 = PLUGIN_PROTOCOL - 1;
+
+/// What a plug-in of [`PREVIOUS_PLUGIN_PROTOCOL`] lacks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PluginFeature {
+    StatementLog,
+    CauseMessages,
+}
+
+impl PluginFeature {
+    /// All variants.
+    pub const ALL: &[Self] = &[Self::StatementLog, Self::CauseMessages];
+
+    /// The name in messages.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::StatementLog => "statement logs",
+            Self::CauseMessages => "messages in the causes of errors",
+        }
+    }
+}
