@@ -262,7 +262,15 @@ fn finish(binder: &mut Binder, base: &Path) {
     for directory in [&mut config.node.data_dir, &mut launch.spark_home] {
         *directory = resolved(base, &*directory);
     }
-    if let Some(jar) = launch.jar.as_mut().filter(|jar| !jar.contains(":/")) {
+    let groups = &mut config.spark.group_launches;
+    for directory in groups.values_mut().filter_map(|it| it.spark_home.as_mut()) {
+        *directory = resolved(base, &*directory);
+    }
+    let jars = groups.values_mut().filter_map(|it| it.jar.as_mut());
+    for jar in jars
+        .chain(&mut launch.jar)
+        .filter(|jar| !jar.contains(":/"))
+    {
         *jar = resolved(base, &*jar).display().to_string();
     }
     let files = [

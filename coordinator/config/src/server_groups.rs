@@ -1,11 +1,13 @@
 //! The settings of server groups. The configuration file, the REST API and the command line share these rules.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use libra_proto::fields::{Field, FieldTable};
 use libra_proto::registry::{Mode, ServerGroupSettings, Sharing};
 use libra_proto::types::{DEFAULT_GROUP, ServerGroupName};
 
+use super::group_launch::GroupLaunch;
 use super::launch::{Manager, launch_key};
 use super::parse::read;
 use super::settings::{Config, Spark};
@@ -30,7 +32,7 @@ pub fn default_group(config: &Config, recorded: Sharing) -> ServerGroupSettings 
     let group = spark.server_groups.get(DEFAULT_GROUP).cloned();
     let mut group = group.unwrap_or_else(ServerGroupSettings::defaults);
     if group.sharing() == Sharing::Auto {
-        let launches = spark.launch.master.is_some() && !group.has_addresses;
+        let launches = spark.launch_of(DEFAULT_GROUP).master.is_some() && !group.has_addresses;
         group.set_sharing(match (config.session.mode, recorded) {
             (Mode::Isolated, _) if launches => Sharing::ServerPerSession,
             (Mode::Isolated, _) => Sharing::PerSession,
@@ -63,6 +65,15 @@ pub fn of_file(config: &Config, recorded: Sharing) -> BTreeMap<String, ServerGro
 }
 
 impl Config {
+    /// This configuration, with the `spark.launch` that applies to a server group.
+    pub fn for_group(&self, group: &str) -> Cow<'_, Self> {
+        let mut config = Cow::Borrowed(self);
+        if let Cow::Owned(launch) = self.spark.launch_of(group) {
+            config.to_mut().spark.launch = launch;
+        }
+        config
+    }
+
     /// Whether this file makes Libra launch Spark servers.
     pub fn launches(&self) -> bool {
         of_file(self, Sharing::Auto)
@@ -92,6 +103,10 @@ pub(super) fn bind(spark: &mut Spark, path: &str, value: &str) -> Result<(), Str
             spark.addresses.insert(name.to_owned(), addresses);
         }
         set(group, "source", "addresses")?
+    } else if let Some(key) = GroupLaunch::find_key(key) {
+        let launch = spark.group_launches.entry(name.to_owned()).or_default();
+        launch.set(key, value)?;
+        key
     } else {
         set(group, key, value)?
     };
@@ -125,8 +140,9 @@ pub fn set(
 fn allowed_keys() -> String {
     let keys: Vec<_> = ServerGroupSettings::text_fields().map(Field::key).collect();
     format!(
-        "these keys under a group's name: {}, addresses, config.KEY for each setting of Spark",
-        keys.join(", ")
+        "these keys under a group's name: {}, {}, addresses, config.KEY for each setting of Spark",
+        keys.join(", "),
+        GroupLaunch::KEYS.join(", ")
     )
 }
 
@@ -161,7 +177,11 @@ fn require(
 ///
 /// # Errors
 /// The first value with which the group cannot work.
-pub fn check(config: &Config, settings: &ServerGroupSettings) -> Result<(), InvalidSetting> {
+pub fn check(
+    config: &Config,
+    name: &str,
+    settings: &ServerGroupSettings,
+) -> Result<(), InvalidSetting> {
     let (sharing, mode) = (settings.sharing(), config.session.mode);
     let levels = if mode == Mode::Isolated {
         "per-session or server-per-session, because session.mode is ISOLATED"
@@ -178,13 +198,14 @@ pub fn check(config: &Config, settings: &ServerGroupSettings) -> Result<(), Inva
         check_run_as_user(settings)?;
     }
     if !settings.has_addresses {
-        return check_launcher(config, settings);
+        return check_launcher(&config.for_group(name), settings);
     }
     let for_level = format!("launcher, because sharing is {}", sharing.label());
     require(!sharing.is_exclusive(), "source", &"addresses", &for_level)?;
     let for_settings = "launcher, because the group has settings other than sharing and slots";
     require(
-        *settings == settings.without_launch_settings(),
+        *settings == settings.without_launch_settings()
+            && !config.spark.group_launches.contains_key(name),
         "source",
         &"addresses",
         for_settings,

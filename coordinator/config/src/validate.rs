@@ -117,7 +117,8 @@ fn addresses(config: &Config) -> Option<Contradiction> {
 
 fn launch(config: &Config) -> Option<Contradiction> {
     let default = server_groups::default_group(config, Sharing::Auto);
-    (default.is_exclusive() && !config.can_be_reached_by_drivers()).then_some(())?;
+    (default.is_exclusive() && !config.for_group(DEFAULT_GROUP).can_be_reached_by_drivers())
+        .then_some(())?;
     contradiction(
         &["spark.launch.master", "libra.node.advertise-http"],
         "Spark drivers must reach this node; set advertise-http to an address that other machines can connect to",
@@ -184,7 +185,7 @@ fn groups(config: &Config) -> Option<Contradiction> {
                 allowed: "addresses, because the group lists server addresses".to_owned(),
             }
         } else {
-            server_groups::check(config, settings).err()?
+            server_groups::check(config, name, settings).err()?
         };
         contradiction(
             &["spark.server-groups"],

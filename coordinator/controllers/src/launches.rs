@@ -46,6 +46,7 @@ impl Launches {
         let spec = LaunchSpec {
             id,
             attempt,
+            server_group: None,
             user,
             secret,
             coordinators: self.service.rest_urls(node_id),

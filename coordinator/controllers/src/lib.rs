@@ -19,7 +19,9 @@ pub fn warn_of_short_lived_drivers(config: &Config, main_process: u32) {
     // systemd sets this variable for the main process of a service.
     let is_service =
         std::env::var("SYSTEMD_EXEC_PID").is_ok_and(|it| it == main_process.to_string());
-    let has_servers = config.launches() && config.spark.launch.deploy_mode() == DeployMode::Client;
+    let mut launches = config.spark.server_launches();
+    let has_servers =
+        config.launches() && launches.any(|it| it.deploy_mode() == DeployMode::Client);
     let has_batches = config
         .batch_launch()
         .is_some_and(|it| it.runs_batches_on_coordinator());

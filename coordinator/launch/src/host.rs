@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_config::{Config, DeployMode, Launch, Manager};
+use libra_service::plugin::{self, GROUP_JAR_PATH, JAR_PATH};
 use parking_lot::Mutex;
 use tokio::process::Child;
 use tokio::sync::OnceCell;
@@ -55,6 +56,10 @@ pub(crate) struct Host {
     pub(crate) batch_directory: PathBuf,
     /// `None` unless drivers run as their users.
     pub(crate) issuer: Option<TokenIssuer>,
+    /// The URL path under which this node offers the plug-in's jar.
+    pub(crate) jar_path: String,
+    /// Whether `launch` has the Spark of `spark.launch.spark-home`.
+    is_main_spark: bool,
     /// The directory with the plug-in's jar, and with the settings and logs of servers.
     directory: PathBuf,
     /// The file with the CAs that drivers must trust; `None` if Java's default CAs are enough.
@@ -84,14 +89,39 @@ impl Host {
         program: Program,
         issuer: Option<TokenIssuer>,
     ) -> Arc<Self> {
+        Arc::new(Self::common(config, launch, program, issuer))
+    }
+
+    /// For the servers of a group. `None` unless the group has launch settings of its own.
+    pub(crate) fn of_group(
+        config: &Config,
+        group: &str,
+        issuer: Option<TokenIssuer>,
+    ) -> Option<Arc<Self>> {
+        let launch = config.spark.launch_of(group);
+        Some(Arc::new(Self {
+            directory: plugin::group_directory(config, group)?,
+            jar_path: GROUP_JAR_PATH.replace("{name}", group),
+            ..Self::common(config, &launch, Program::Server, issuer)
+        }))
+    }
+
+    fn common(
+        config: &Config,
+        launch: &Launch,
+        program: Program,
+        issuer: Option<TokenIssuer>,
+    ) -> Self {
         let tls = &config.tls;
-        Arc::new(Self {
+        Self {
             launch: launch.clone(),
             program,
             issuer,
             machine: Machine::of_node(config),
             batch_directory: config.node.data_dir.join("drivers"),
-            directory: libra_service::plugin::directory(config),
+            jar_path: JAR_PATH.to_owned(),
+            is_main_spark: launch.spark_home == config.spark.launch.spark_home,
+            directory: plugin::directory(config),
             // If nodes have a separate certificate, the certificate of the REST port is from a public CA.
             certificates: tls
                 .node_ca
@@ -99,7 +129,7 @@ impl Host {
                 .filter(|_| tls.node_certificate.is_none()),
             plugin: OnceCell::new(),
             processes: Mutex::default(),
-        })
+        }
     }
 
     pub(crate) fn master(&self) -> &str {
@@ -149,7 +179,7 @@ impl Host {
     }
 
     async fn jar(&self) -> Result<String, String> {
-        let build = || plugin_jar(&self.directory, &self.launch.spark_home);
+        let build = || plugin_jar(&self.directory, &self.launch.spark_home, self.is_main_spark);
         Ok(match (&self.launch.jar, self.launch.manager()) {
             (Some(jar), _) if jar.starts_with('/') => file_url(Path::new(jar)),
             (Some(jar), _) => jar.clone(),
@@ -264,7 +294,9 @@ impl Host {
 
     /// See [`crate::Launcher::maintain`].
     pub(crate) async fn maintain(self: &Arc<Self>) {
-        if let Err(reason) = self.jar().await {
+        if self.launch.master.is_some()
+            && let Err(reason) = self.jar().await
+        {
             tracing::error!(reason, "cannot launch drivers");
         }
         if self.program == Program::Batch {

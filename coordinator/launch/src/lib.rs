@@ -5,6 +5,7 @@
 //!
 //! The callers decide when a driver starts and ends. This crate does not know the registry.
 
+mod groups;
 mod host;
 mod kubernetes;
 mod local;
@@ -19,13 +20,15 @@ mod token_issuer;
 mod yarn;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use groups::ByGroup;
 use host::Host;
 use kubernetes::Kubernetes;
-use libra_config::{Config, Launch, Manager};
+use libra_config::{Config, Launch, Manager, Spark};
 use local::Local;
 pub use local::runs_on_coordinator;
 pub use settings::mebibytes;
@@ -62,6 +65,8 @@ pub struct LaunchSpec {
     pub id: String,
     /// Number of the launch. It is part of names that must differ between launches.
     pub attempt: u32,
+    /// `None` for a batch.
+    pub server_group: Option<String>,
     /// The user of the batch, or of the server's session. `None` for a shared or spare server.
     pub user: Option<String>,
     /// With this text from [`new_secret`], the driver proves that Libra has launched it.
@@ -79,9 +84,20 @@ pub fn new_secret() -> (String, Vec<u8>) {
     (secret, hash)
 }
 
-/// Returns a hash of the plug-in, and of all in this node's file that shapes a server.
+/// Returns a hash of the plug-in, and of all in this node's file that shapes a server. A word `GROUP=HASH` follows for
+/// each group with launch settings of its own.
 pub fn launch_hash(config: &Config) -> String {
-    let (spark, launch) = (&config.spark, &config.spark.launch);
+    let spark = &config.spark;
+    let groups = spark.group_launches.iter().map(|(name, own)| {
+        let hash = hash_of(spark, &spark.launch_of(name), own.spark_home.as_deref());
+        format!("{name}={hash}")
+    });
+    // The main Spark may be in another directory on each node.
+    let common = hash_of(spark, &spark.launch, None);
+    Vec::from_iter(std::iter::once(common).chain(groups)).join(" ")
+}
+
+fn hash_of(spark: &Spark, launch: &Launch, spark_home: Option<&Path>) -> String {
     let settings = (
         &spark.conf,
         &spark.catalog,
@@ -90,6 +106,7 @@ pub fn launch_hash(config: &Config) -> String {
         &launch.conf,
         &launch.limits,
         launch.hadoop.run_as,
+        spark_home,
     );
     let mut hash = Sha256::new_with_prefix(format!("{settings:?}"));
     for (_, source) in libra_spark_plugin::sources() {
@@ -178,14 +195,17 @@ pub trait Launcher: Send + Sync {
     }
 }
 
-/// Returns the launcher of servers for `spark.launch`. With an issuer, each server runs as its user.
+/// Returns the launcher of the servers of all groups. With an issuer, each server runs as its user.
 pub fn for_servers(config: &Config, issuer: Option<TokenIssuer>) -> Arc<dyn Launcher> {
-    launcher(Host::new(
-        config,
-        &config.spark.launch,
-        Program::Server,
-        issuer,
-    ))
+    let common = Host::new(config, &config.spark.launch, Program::Server, issuer);
+    let local = Arc::new(Local::new(Arc::clone(&common)));
+    let mut all = ByGroup::new(common.master(), launcher(Arc::clone(&common)), local);
+    for group in config.spark.group_launches.keys() {
+        if let Some(host) = Host::of_group(config, group, common.issuer.clone()) {
+            all.add(group, host.master(), launcher(Arc::clone(&host)));
+        }
+    }
+    Arc::new(all)
 }
 
 /// Returns the launcher of batches. `launch` says where they run. With an issuer, each batch runs as its user.

@@ -15,15 +15,19 @@ use uuid::Uuid;
 pub(crate) const JAR_IN_IMAGE: &str = "local:///opt/libra/libra-spark.jar";
 
 /// Returns the plug-in's jar for the Spark in `spark_home`, and lets the REST port offer it. Builds it into `directory`
-/// only if neither the release nor the image has one.
+/// only if neither the release nor the image has one. The image's jar counts only for the node's main Spark.
 ///
 /// # Errors
 /// A message for users. The most frequent reason is a missing JDK.
-pub(crate) async fn plugin_jar(directory: &Path, spark_home: &Path) -> Result<PathBuf, String> {
+pub(crate) async fn plugin_jar(
+    directory: &Path,
+    spark_home: &Path,
+    is_main_spark: bool,
+) -> Result<PathBuf, String> {
     let (directory, spark_home) = (directory.to_owned(), spark_home.to_owned());
     let (sender, receiver) = oneshot::channel();
     // Not `spawn_blocking`, because a node that stops must not wait for the compiler.
-    thread::spawn(move || sender.send(provide(&directory, &spark_home)));
+    thread::spawn(move || sender.send(provide(&directory, &spark_home, is_main_spark)));
     let jar = receiver.await.map_err(io::Error::other).and_then(|jar| jar);
     jar.map_err(|error| {
         format!(
@@ -33,7 +37,7 @@ pub(crate) async fn plugin_jar(directory: &Path, spark_home: &Path) -> Result<Pa
     })
 }
 
-fn provide(directory: &Path, spark_home: &Path) -> io::Result<PathBuf> {
+fn provide(directory: &Path, spark_home: &Path, is_main_spark: bool) -> io::Result<PathBuf> {
     // The launchers of servers and of batches need the same jar. The second one finds it built.
     static BUILDING: Mutex<()> = Mutex::new(());
     let _building = BUILDING.lock();
@@ -41,7 +45,7 @@ fn provide(directory: &Path, spark_home: &Path) -> io::Result<PathBuf> {
     let in_image = JAR_IN_IMAGE
         .strip_prefix("local://")
         .map(PathBuf::from)
-        .filter(|it| it.is_file());
+        .filter(|it| is_main_spark && it.is_file());
     let jar = match libra_spark_plugin::shipped(spark_home).or(in_image) {
         Some(jar) => jar,
         None => libra_spark_plugin::build(spark_home, directory)?,

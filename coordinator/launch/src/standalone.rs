@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use libra_config::Launch;
-use libra_service::plugin::JAR_PATH;
 use reqwest::{Client, Method};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -165,7 +164,7 @@ impl Launcher for Standalone {
             .first()
             .filter(|it| it.starts_with("http://"));
         if let (Some(own), None) = (own, &self.host.launch.jar) {
-            driver.jar = format!("{own}{JAR_PATH}");
+            driver.jar = format!("{own}{}", self.host.jar_path);
         }
         match self.create(&driver).await {
             Err(SubmitError::Unknown(reason)) if driver.program == Program::Server => {

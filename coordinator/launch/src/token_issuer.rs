@@ -126,7 +126,8 @@ impl TokenIssuer {
         let mut conf = spark.catalog.conf();
         conf.extend(launch.conf_of_driver(&spark.conf, &Conf::new()));
         conf.retain(|key, _| SETTINGS.iter().any(|it| key.starts_with(it)));
-        let has_yarn = [launch.manager(), batches.manager()].contains(&Some(Manager::Yarn));
+        let is_yarn = |it: &Launch| it.manager() == Some(Manager::Yarn);
+        let has_yarn = is_yarn(&batches) || spark.server_launches().any(|it| is_yarn(&it));
         let mut arguments = vec![
             hadoop.principal.clone()?,
             hadoop.keytab.as_ref()?.display().to_string(),
@@ -134,7 +135,12 @@ impl TokenIssuer {
         ];
         arguments.extend(hadoop.file_systems.iter().cloned());
         let drivers = [
-            ("servers", launch.deploy_mode() == DeployMode::Client),
+            (
+                "servers",
+                spark
+                    .server_launches()
+                    .any(|it| it.deploy_mode() == DeployMode::Client),
+            ),
             ("batches", batches.runs_batches_on_coordinator()),
         ];
         Some(Self(Arc::new(Shared {
@@ -225,7 +231,7 @@ impl Shared {
         let jar = match self.launch.jar.as_ref().filter(|it| it.starts_with('/')) {
             Some(jar) => PathBuf::from(jar),
             None => {
-                let built = plugin_jar(&self.directory, &self.launch.spark_home).await;
+                let built = plugin_jar(&self.directory, &self.launch.spark_home, true).await;
                 built.map_err(io::Error::other)?
             }
         };

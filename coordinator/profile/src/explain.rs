@@ -2,35 +2,33 @@
 
 use std::collections::BTreeSet;
 
-use libra_api::{
-    PlanOperator, PlanStep, Profile, SparkStage, StageTask, readable_bytes, readable_count,
-    readable_duration,
-};
+use libra_api::{PlanOperator, PlanStep, Profile, SparkStage, StageTask, readable_duration};
 use libra_proto::types::JobId;
 use serde::Deserialize;
 
-use super::details::VisibleWords;
+use super::insights;
 use super::plan::{Operator, Plan};
+use super::step::{MIN_DELAY_MS, Step, what_it_does};
 
-/// Minimum delay that gets an explanation, in milliseconds.
-const MIN_DELAY_MS: u64 = 500;
-/// A task stands out if it exceeds a typical task's run time or input by this factor.
-const MUCH: u64 = 3;
-/// A join stands out if it multiplies its input rows by at least this factor, and returns `MIN_MATCHES` rows or more.
-const MANY_MATCHES: u64 = 10;
-const MIN_MATCHES: u64 = 1_000_000;
+const NO_TASKS: &str = "Spark reports no tasks for this statement.";
 const NO_NUMBERS: &str = "A policy applies to this statement. Row counts and times are not shown, because they could \
     reveal information about hidden rows.";
 
 /// What Libra's plug-in in Spark reports about a statement.
 #[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Report {
     plans: Vec<Vec<Operator>>,
     #[serde(default)]
     stages: Vec<SparkStage>,
     /// How long all its tasks have waited for cores.
-    #[serde(rename = "coreWaitMs")]
     core_wait_ms: u64,
+    lock_wait_ms: Option<u64>,
+    /// The time before its first stage, without the waits for locks.
+    planning_ms: Option<u64>,
+    /// The plug-in of protocol 8 does not say so, but also leaves out what a policy hides.
+    #[serde(default)]
+    has_policies: bool,
 }
 
 impl Report {
@@ -40,19 +38,42 @@ impl Report {
     }
 }
 
-/// Explains where a statement spends its time. `time_ms` is how long the statement has run. `text` is the
-/// statement without its secrets.
-pub fn explain(job: JobId, text: &str, time_ms: u64, report: Report) -> Profile {
-    let Report {
-        mut plans,
-        mut stages,
-        core_wait_ms,
-    } = report;
-    // The plug-in leaves descriptions and stages out if a policy has applied.
-    let mut operators = plans.iter().flatten().peekable();
-    let is_bound = stages.is_empty()
-        && operators.peek().is_some()
-        && operators.all(|it| it.description.is_empty());
+/// What the coordinator knows about a statement.
+#[derive(Debug)]
+pub struct Statement<'a> {
+    /// Its id.
+    pub job: JobId,
+    /// Its text and parameters, without secrets.
+    pub text: &'a str,
+    /// The name of its pool.
+    pub pool: &'a str,
+    /// How long it has waited before its start, in milliseconds.
+    pub queue_ms: u64,
+    /// How long it has run since then, in milliseconds.
+    pub time_ms: u64,
+    /// Whether a policy is known to apply.
+    pub has_policies: bool,
+}
+
+/// Explains where a statement spends its time. Under a policy, only waits and the names of operators are used.
+pub fn explain(statement: &Statement<'_>, report: Report) -> Profile {
+    let (mut plans, mut stages) = (report.plans, report.stages);
+    let time_ms = statement.time_ms;
+    let core_wait_ms = report.core_wait_ms.min(time_ms);
+    let mut findings = vec![
+        insights::queue_wait(statement.queue_ms, statement.pool),
+        insights::core_wait(core_wait_ms),
+    ];
+    findings.extend(report.lock_wait_ms.map(insights::lock_wait));
+    let has_policies = report.has_policies || statement.has_policies;
+    if has_policies {
+        stages.clear();
+        plans.iter_mut().flatten().for_each(Operator::redact);
+    } else {
+        findings.extend(report.planning_ms.map(insights::planning));
+    }
+    // If the analysis fails, Spark reports one operator without a name.
+    plans.retain(|plan| plan.iter().any(|it| !it.name.is_empty()));
     for stage in &mut stages {
         stage.skew = skew(stage);
     }
@@ -62,8 +83,7 @@ pub fn explain(job: JobId, text: &str, time_ms: u64, report: Report) -> Profile 
         plans.retain(has_tasks);
     }
     let mut steps = Vec::new();
-    for plan in plans.into_iter().map(Plan::new) {
-        let visible = VisibleWords::new(text, plan.operators());
+    for plan in plans.into_iter().map(|it| Plan::new(statement.text, it)) {
         for (depth, operators) in plan.steps() {
             let ids: BTreeSet<u64> = operators.iter().flat_map(|it| it.stages.clone()).collect();
             let step = Step {
@@ -73,19 +93,21 @@ pub fn explain(job: JobId, text: &str, time_ms: u64, report: Report) -> Profile 
                     .iter()
                     .filter(|it| ids.contains(&it.stage_id))
                     .collect(),
-                total_ms: time_ms,
             };
-            steps.push(step.shown(depth, &visible));
+            let shown = step.shown(depth, time_ms);
+            findings.extend(insights::of_step(&step, &shown));
+            steps.push(shown);
         }
     }
     steps.extend(outside_plan(&steps, &stages));
     Profile {
-        job_id: job.to_string(),
+        job_id: statement.job.to_string(),
         time_ms,
-        slowest_step: match is_bound {
+        slowest_step: match has_policies {
             true => NO_NUMBERS.to_owned(),
             false => slowest_step(&steps, &stages, core_wait_ms, time_ms),
         },
+        insights: insights::largest_first(findings, statement.queue_ms + time_ms),
         plan: steps,
         stages,
     }
@@ -105,8 +127,10 @@ fn outside_plan(steps: &[PlanStep], stages: &[SparkStage]) -> Option<PlanStep> {
     });
     let time_ms: u64 = others.clone().map(|stage| stage.time_ms).sum();
     let operator = PlanOperator {
-        what: "preparing the query, such as listing files".to_owned(),
-        detail: None,
+        what: "running tasks that are not linked to a step".to_owned(),
+        detail: Some(
+            "for example, a listing of files, or a step in which no task has ended".to_owned(),
+        ),
         name: None,
         rows: None,
     };
@@ -122,12 +146,12 @@ fn outside_plan(steps: &[PlanStep], stages: &[SparkStage]) -> Option<PlanStep> {
 fn slowest_step(
     steps: &[PlanStep],
     stages: &[SparkStage],
-    core_wait_ms: u64,
+    waited_ms: u64,
     total_ms: u64,
 ) -> String {
     let slowest = steps.iter().max_by_key(|step| step.time_ms);
     let Some(slowest) = slowest.filter(|_| !stages.is_empty()) else {
-        return "Spark needed no tasks for this statement.".to_owned();
+        return NO_TASKS.to_owned();
     };
     let part = |ms| {
         format!(
@@ -137,11 +161,6 @@ fn slowest_step(
         )
     };
     let is_most = |ms: u64| ms > 0 && ms.saturating_mul(2) >= total_ms;
-    let waited_ms = stages
-        .iter()
-        .map(|stage| stage.wait_ms)
-        .fold(core_wait_ms, u64::max)
-        .min(total_ms);
     let computed_ms: u64 = steps.iter().map(|step| step.time_ms).sum();
     let what = what_it_does(slowest);
     if is_most(waited_ms) {
@@ -162,141 +181,10 @@ fn slowest_step(
             "Spark's tasks took {computed}. For {waited}, Spark had no free core for this statement."
         )
     } else {
-        let computed = part(computed_ms);
-        format!(
-            "Spark's tasks took only {computed}. In the rest of the time, Spark planned the query or waited for a \
-             table, or the client read the result."
-        )
+        format!("Spark's tasks took only {}.", part(computed_ms))
     };
     let sentences = [vec![first], slowest.remarks.clone()].concat();
     sentences.join(" ")
-}
-
-/// Describes what the operators of a step do, in the order in which they run.
-fn what_it_does(step: &PlanStep) -> String {
-    let mut all: Vec<&str> = step.operators.iter().map(|it| it.what.as_str()).collect();
-    all.reverse();
-    all.dedup();
-    match all.split_last() {
-        Some((last, others)) if !others.is_empty() => format!("{} and {last}", others.join(", ")),
-        _ => all.concat(),
-    }
-}
-
-/// Operators that Spark computes together.
-struct Step<'a> {
-    plan: &'a Plan,
-    operators: Vec<&'a Operator>,
-    stages: Vec<&'a SparkStage>,
-    /// How long the whole statement has run.
-    total_ms: u64,
-}
-
-impl Step<'_> {
-    fn shown(&self, depth: u32, visible: &VisibleWords) -> PlanStep {
-        let shown = |operator: &&Operator| {
-            Some(PlanOperator {
-                what: self.plan.what(operator)?,
-                detail: visible.detail(operator),
-                name: Some(operator.name.clone()),
-                rows: operator.rows,
-            })
-        };
-        let mut operators: Vec<_> = self.operators.iter().filter_map(shown).collect();
-        if operators.is_empty() {
-            operators.push(PlanOperator {
-                what: "passing rows on".to_owned(),
-                detail: None,
-                name: self.operators.first().map(|it| it.name.clone()),
-                rows: None,
-            });
-        }
-        let longest = self.stages.iter().max_by_key(|stage| stage.time_ms);
-        PlanStep {
-            depth,
-            time_ms: self.stages.iter().map(|stage| stage.time_ms).sum(),
-            stage_ids: self.stages.iter().map(|stage| stage.stage_id).collect(),
-            operators,
-            remarks: longest.map_or_else(Vec::new, |stage| self.remarks(stage)),
-        }
-    }
-
-    /// Whether the statement would have been much faster without this delay.
-    fn matters(&self, delay_ms: u64) -> bool {
-        delay_ms >= MIN_DELAY_MS && delay_ms.saturating_mul(4) >= self.total_ms
-    }
-
-    /// Explains what has made the step slow. `stage` is the stage that took longest.
-    fn remarks(&self, stage: &SparkStage) -> Vec<String> {
-        let mut remarks = Vec::new();
-        if self.matters(stage.wait_ms) {
-            let waited = readable_duration(stage.wait_ms);
-            remarks.push(format!("It waited {waited} for a free core."));
-        }
-        if !self.matters(stage.time_ms) {
-            return remarks;
-        }
-        if stage.tasks == 1 {
-            remarks.push("It ran as a single task, so it used only one core.".to_owned());
-        }
-        remarks.extend(self.uneven_tasks(stage));
-        remarks.extend(self.many_matches());
-        if stage.spill_bytes > 0 {
-            let spilled = readable_bytes(stage.spill_bytes);
-            remarks.push(format!(
-                "{spilled} did not fit into memory, and spilled to disk."
-            ));
-        }
-        remarks
-    }
-
-    fn uneven_tasks(&self, stage: &SparkStage) -> Option<String> {
-        let (longest, typical) = (stage.longest_task?, stage.typical_task?);
-        let delay_ms = longest.time_ms.saturating_sub(typical.time_ms);
-        let is_much_longer = longest.time_ms >= MUCH * typical.time_ms && self.matters(delay_ms);
-        // If there are only a few tasks, even the typical task can be long. So the tasks' input is compared, too.
-        let reads_much_more =
-            longest.rows > MUCH * typical.rows || longest.bytes > MUCH * typical.bytes;
-        let is_longer = delay_ms * 2 >= typical.time_ms && self.matters(longest.time_ms);
-        if !(is_much_longer || reads_much_more && is_longer) {
-            return None;
-        }
-        let tasks = readable_count(stage.tasks);
-        let [long, short] = [longest, typical].map(|task| readable_duration(task.time_ms));
-        let times = format!("One of its {tasks} tasks took {long}, a typical one {short}.");
-        let amounts = if longest.rows > MUCH * typical.rows {
-            [longest, typical].map(|task| format!("{} rows", readable_count(task.rows)))
-        } else if longest.bytes > MUCH * typical.bytes {
-            [longest, typical].map(|task| readable_bytes(task.bytes))
-        } else {
-            return Some(format!(
-                "{times} The slow task read no more than the others: its rows need more work, or its machine was slow."
-            ));
-        };
-        // Only a step that reads no table gets distributed rows. The first operator to run receives them.
-        let is_distributed = !self.operators.iter().any(|it| it.reads());
-        let first = self.operators.iter().rev();
-        let key = first
-            .filter(|_| is_distributed)
-            .find_map(|it| it.distributed_by());
-        let reason = key.map(|key| format!(": many rows have the same `{key}`"));
-        let [more, less] = amounts;
-        Some(format!(
-            "{times} It read {more}, a typical one {less}{}.",
-            reason.unwrap_or_default()
-        ))
-    }
-
-    /// Returns a remark if the step has a join in which each row has many matches.
-    fn many_matches(&self) -> Option<String> {
-        let joins = self.operators.iter().filter(|it| it.joins());
-        let mut rows = joins.filter_map(|join| Some((self.plan.rows_into(join)?, join.rows?)));
-        let (given, made) = rows.find(|(given, made)| {
-            *made >= MIN_MATCHES && *made >= given.saturating_mul(MANY_MATCHES)
-        })?;
-        let (given, made) = (readable_count(given), readable_count(made));
-        Some(format!("The join made {made} rows out of {given}."))
-    }
 }
 
 #[cfg(test)]
@@ -305,7 +193,14 @@ mod tests {
 
     use super::*;
 
-    const JOB: JobId = JobId(17);
+    const STATEMENT: Statement<'static> = Statement {
+        job: JobId(17),
+        text: "SELECT shop % 10",
+        pool: "etl",
+        queue_ms: 0,
+        time_ms: 10_000,
+        has_policies: false,
+    };
 
     fn operator(
         id: u64,
@@ -413,8 +308,8 @@ mod tests {
                 json!({"description": "", "rows": null, "stages": []}),
             );
         }
-        let report = json!({"plans": [plan], "stages": [], "coreWaitMs": 0});
-        let profile = explain(JOB, "", 5_000, serde_json::from_value(report).unwrap());
+        let report = json!({"plans": [plan], "stages": [], "coreWaitMs": 0, "hasPolicies": true});
+        let profile = explain(&STATEMENT, serde_json::from_value(report).unwrap());
         assert_eq!(profile.slowest_step, NO_NUMBERS);
         let words: Vec<_> = profile.plan.iter().map(what_it_does).collect();
         assert!(words.contains(&"reading `orders`".to_owned()), "{words:?}");
@@ -431,7 +326,21 @@ mod tests {
 
     fn profile(time_ms: u64, plan: &Value, stages: &[Value]) -> Profile {
         let report = json!({"plans": [[], plan], "stages": stages, "coreWaitMs": 0});
-        explain(JOB, "", time_ms, serde_json::from_value(report).unwrap())
+        explain(
+            &Statement {
+                time_ms,
+                ..STATEMENT
+            },
+            serde_json::from_value(report).unwrap(),
+        )
+    }
+
+    #[test]
+    fn the_report_of_the_previous_plugin_can_be_read() {
+        let text = include_str!("../../../proto/plugin/previous.json");
+        if let Some(example) = serde_json::from_str::<Value>(text).unwrap().get("profile") {
+            Report::deserialize(example).unwrap();
+        }
     }
 
     /// The plug-in's tests read the same file.
@@ -444,6 +353,19 @@ mod tests {
         let mut example: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
         let report = Report::deserialize(&example).unwrap();
         assert_eq!(report.plans[0][0].rows, Some(94));
+        assert!(
+            report.has_policies
+                && report.plans[0][0]
+                    .scan
+                    .as_ref()
+                    .unwrap()
+                    .partitions
+                    .is_some()
+        );
+        assert_eq!(
+            (report.lock_wait_ms, report.planning_ms),
+            (Some(30), Some(150))
+        );
         example["stages"][0]["skew"] = json!(0.0);
         assert_eq!(json!(report.stages), example["stages"]);
     }
@@ -472,17 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn the_summary_names_the_slowest_step_and_its_cause() {
-        let uneven = json!({
-            "tasks": 200,
-            "longestTask": {"timeMs": 40_000, "rows": 9_000_000, "bytes": 90_000_000},
-            "typicalTask": {"timeMs": 200, "rows": 1_000, "bytes": 10_000},
-        });
-        let half = json!({
-            "tasks": 2,
-            "longestTask": {"timeMs": 40_000, "rows": 8_000_000, "bytes": 80_000_000},
-            "typicalTask": {"timeMs": 26_000, "rows": 1_000_000, "bytes": 10_000_000},
-        });
+    fn the_summary_names_the_slowest_step() {
         let slow = json!({
             "longestTask": {"timeMs": 40_000, "rows": 10, "bytes": 100},
             "typicalTask": {"timeMs": 200, "rows": 10, "bytes": 100},
@@ -492,36 +404,22 @@ mod tests {
         let cases = [
             (vec![stage(3, 41_000)], went_into_join.to_owned()),
             (
-                vec![with(stage(3, 41_000), uneven)],
-                format!(
-                    "{went_into_join} One of its 200 tasks took 40.0 s, a typical one 200 ms. It read 9,000,000 rows, a \
-                     typical one 1,000 rows: many rows have the same `customer_id`."
-                ),
-            ),
-            (
-                vec![with(stage(3, 41_000), half)],
-                format!(
-                    "{went_into_join} One of its 2 tasks took 40.0 s, a typical one 26.0 s. It read 8,000,000 rows, a \
-                     typical one 1,000,000 rows: many rows have the same `customer_id`."
-                ),
-            ),
-            (
                 vec![with(stage(3, 41_000), slow)],
                 format!(
-                    "{went_into_join} One of its 8 tasks took 40.0 s, a typical one 200 ms. The slow task read no \
-                     more than the others: its rows need more work, or its machine was slow."
+                    "{went_into_join} One of its 8 tasks took 40.0 s, a typical one 200 ms. It did not read \
+                     much more than the others."
                 ),
             ),
             (
-                vec![with(stage(3, 41_000), json!({"tasks": 1, "spillBytes": 3_u64 << 30}))],
+                vec![with(stage(3, 41_000), json!({"tasks": 1}))],
                 format!(
-                    "{went_into_join} It ran as a single task, so it used only one core. 3.0 GiB did not fit into \
-                     memory, and spilled to disk."
+                    "{went_into_join} It ran as a single task, so it used only one core."
                 ),
             ),
+            // A stage can also wait for another stage of its own statement.
             (
                 vec![with(stage(1, 5_000), json!({"waitMs": 30_000}))],
-                "Most of the time (30.0 s of 45.0 s), Spark had no free core for this statement.".to_owned(),
+                "Spark's tasks took only 5.0 s of 45.0 s. It waited 30.0 s for a free core.".to_owned(),
             ),
             (
                 vec![stage(1, 9_000), stage(2, 8_000), stage(3, 10_000)],
@@ -531,30 +429,155 @@ mod tests {
             ),
             (
                 vec![stage(1, 2_000)],
-                "Spark's tasks took only 2.0 s of 45.0 s. In the rest of the time, Spark planned the query or waited \
-                 for a table, or the client read the result."
-                    .to_owned(),
+                "Spark's tasks took only 2.0 s of 45.0 s.".to_owned(),
             ),
             (
                 vec![stage(1, 2_000), stage(7, 30_000)],
-                "Most of the time (30.0 s of 45.0 s) went into preparing the query, such as listing files.".to_owned(),
+                "Most of the time (30.0 s of 45.0 s) went into running tasks that are not linked to a step.".to_owned(),
             ),
-            (vec![], "Spark needed no tasks for this statement.".to_owned()),
+            (vec![], NO_TASKS.to_owned()),
         ];
         for (stages, expected) in cases {
             assert_eq!(profile(45_000, &join(), &stages).slowest_step, expected);
         }
     }
 
+    fn kinds(profile: &Profile) -> String {
+        let kinds: Vec<_> = profile.insights.iter().map(|it| it.kind.as_str()).collect();
+        kinds.join(" ")
+    }
+
+    fn skewed(id: u64) -> Value {
+        let longest = json!({"timeMs": 8_000, "rows": 9_000, "bytes": 90_000});
+        with(
+            stage(id, 200),
+            json!({"timeMs": 9_000, "longestTask": longest}),
+        )
+    }
+
     #[test]
-    fn a_join_that_multiplies_rows_gets_a_remark() {
+    fn a_join_that_multiplies_rows_comes_before_its_skew() {
         let mut plan = join();
         plan[4]["rows"] = json!(400_000_000);
-        let profile = profile(10_000, &plan, &[stage(3, 9_000)]);
-        assert_eq!(
-            profile.plan[1].remarks,
-            ["The join made 400,000,000 rows out of 9,100."]
+        let profile = profile(
+            10_000,
+            &plan,
+            &[with(skewed(3), json!({"spillBytes": 50_000}))],
         );
+        assert_eq!(kinds(&profile), "exploding-join skew");
+        let (join, skew) = (&profile.insights[0], &profile.insights[1]);
+        assert!(
+            join.message
+                .ends_with("on `customer_id`, Spark made 400,000,000 rows out of 9,100.")
+        );
+        let expected = "one of 8 tasks read 9,000 rows in 8.0 s, a typical one 10 rows in 200 ms. Spark divided the \
+            rows by `id` and `customer_id`.";
+        assert!(skew.message.ends_with(expected), "{skew:?}");
+        assert!(skew.advice.contains("BROADCAST"));
+    }
+
+    #[test]
+    fn all_inputs_of_a_union_count_as_input_of_a_join() {
+        let plan = json!([
+            operator(0, "SortMergeJoin", "", Some(5_000_000), &[1], &[1, 2]),
+            operator(1, "Union", "", None, &[], &[2, 3]),
+            operator(2, "Range", "", Some(10), &[], &[]),
+            operator(3, "Range", "", Some(5_000_000), &[], &[]),
+        ]);
+        assert_eq!(kinds(&profile(10_000, &plan, &[stage(1, 9_000)])), "");
+    }
+
+    #[test]
+    #[rustfmt::skip]
+    fn skew_names_the_key_of_the_shuffle_without_generated_names_or_foreign_values() {
+        for (key, read, end) in [
+            ("shop#1", " coalesced", "by `shop`."),
+            ("_w1#7L, ticket#2", "", "by `(shop % 10), ticket`."),
+            ("_w2#8", "", "by `coalesce(shop, …)`."),
+            ("coalesce(shop#1, secret)", "", "by `coalesce(shop, …)`."),
+            ("_w3#9", "", "in 200 ms."),
+            ("shop#1", " local", "in 200 ms."),
+        ] {
+            let plan = json!([
+                operator(0, "Window", &format!(" [rank() AS r#3], [{key}], [ticket#2 ASC NULLS FIRST]"), None, &[1], &[1]),
+                operator(1, "Sort", &format!(" [{key} ASC NULLS FIRST, ticket#2 ASC NULLS FIRST], false, 0"), None, &[1], &[2]),
+                operator(2, "AQEShuffleRead", read, None, &[], &[3]),
+                operator(3, "Exchange", &format!(" hashpartitioning({key}, 200), ENSURE_REQUIREMENTS"), None, &[1], &[4]),
+                operator(4, "Project", " [(shop#1 % 10) AS _w1#7L, coalesce(shop#1, secret) AS _w2#8]", None, &[], &[]),
+            ]);
+            let profile = profile(10_000, &plan, &[skewed(1)]);
+            let all = json!(profile).to_string();
+            assert!(profile.insights[0].message.ends_with(end), "{all}");
+            assert!(!all.contains("_w") && !all.contains("secret"), "{all}");
+        }
+    }
+
+    #[test]
+    fn a_large_spill_gets_the_setting_that_divides_its_input() {
+        let insights = |id, bytes| {
+            let stage = with(stage(id, 9_000), json!({"spillBytes": bytes}));
+            profile(10_000, &join(), &[stage]).insights
+        };
+        assert!(insights(1, 500)[0].advice.contains("maxPartitionBytes"));
+        assert!(insights(3, 500)[0].advice.contains("shuffle.partitions"));
+        assert_eq!(insights(3, 50), []);
+    }
+
+    fn with_scan(files: u64, file_bytes: u64, partitions: u64, is_filtered: bool) -> Value {
+        let partitions =
+            json!({"count": partitions, "columns": ["day"], "isFiltered": is_filtered});
+        let mut plan = join();
+        plan[7]["scan"] =
+            json!({"files": files, "bytes": files * file_bytes, "partitions": partitions});
+        plan
+    }
+
+    #[test]
+    #[rustfmt::skip]
+    fn a_scan_gets_advice_only_if_its_files_or_partitions_matter() {
+        for (plan, scan_ms, total_ms, expected, advice) in [
+            (with_scan(150, 900, 3, false), 9_000, 10_000, "small-files", "Compact"),
+            (with_scan(150, 900, 150, true), 9_000, 10_000, "small-files", "fewer partitions"),
+            (with_scan(150, 1 << 27, 30, false), 9_000, 10_000, "all-partitions", "on `day`"),
+            (with_scan(150, 1 << 27, 30, true), 9_000, 10_000, "", ""),
+            (with_scan(50, 900, 3, false), 9_000, 10_000, "", ""),
+            (with_scan(150, 900, 30, false), 900, 1_000, "", ""),
+            (with_scan(150, 900, 30, false), 1_500, 10_000, "", ""),
+            (with_scan(150, 900, 3, false), 900_000, 1_000_000, "", ""),
+        ] {
+            let profile = profile(total_ms, &plan, &[stage(1, scan_ms)]);
+            assert_eq!(kinds(&profile), expected, "{}", plan[7]);
+            assert!(profile.insights.iter().all(|it| it.advice.contains(advice)));
+        }
+    }
+
+    #[test]
+    fn the_largest_insight_comes_first_and_a_policy_leaves_only_the_waits() {
+        let explained = |in_spark: bool, has_policies, plan: Value, stages: &[Value]| {
+            let report = json!({"plans": [plan], "stages": stages, "coreWaitMs": 3_000, "lockWaitMs": 5_000,
+                "planningMs": 6_000, "hasPolicies": in_spark});
+            let statement = Statement {
+                queue_ms: 4_000,
+                has_policies,
+                ..STATEMENT
+            };
+            explain(&statement, serde_json::from_value(report).unwrap())
+        };
+        let (plan, stages) = (with_scan(150, 900, 30, false), [stage(1, 5_500), skewed(3)]);
+        let all = "skew planning all-partitions small-files lock-wait queue-wait core-wait";
+        assert_eq!(kinds(&explained(false, false, plan.clone(), &stages)), all);
+        for in_spark in [true, false] {
+            let profile = explained(in_spark, !in_spark, plan.clone(), &stages);
+            assert_eq!(kinds(&profile), "lock-wait queue-wait core-wait");
+            assert_eq!(profile, explained(true, true, join(), &[]));
+        }
+    }
+
+    #[test]
+    fn a_failed_analysis_is_not_taken_for_a_policy() {
+        let profile = profile(1_300, &json!([operator(0, "", "", None, &[], &[])]), &[]);
+        assert_eq!(profile.summary(), [NO_TASKS]);
+        assert_eq!(profile.plan, []);
     }
 
     #[test]

@@ -93,6 +93,22 @@ async fn a_driver_with_another_protocol_version_fails_its_batch() {
 }
 
 #[tokio::test]
+async fn drivers_of_the_previous_and_the_next_release_are_admitted() {
+    let node = TestNode::shared().await;
+    for (oldest, newest, is_wanted) in [
+        (PLUGIN_PROTOCOL - 2, None, false),
+        (PLUGIN_PROTOCOL - 1, None, true),
+        (PLUGIN_PROTOCOL - 2, Some(PLUGIN_PROTOCOL + 1), true),
+    ] {
+        let id = submit(&node, json!({ "file": "/a.py" })).await;
+        launch(&node, &id, 1).await;
+        let starting = json!({ "driver": "a", "phase": "starting", "protocol": oldest, "newestProtocol": newest });
+        let answer = report(&node, &id, SECRET, starting).await;
+        assert_eq!(answer["wanted"], is_wanted, "{oldest} to {newest:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_program_runs_once_though_two_drivers_start() {
     let node = TestNode::shared().await;
     let upload = node.client.put("/api/v1/files/job.py", "print(1)").await;

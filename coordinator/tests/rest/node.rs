@@ -12,9 +12,9 @@ use libra_config::{Authentication, Config};
 use libra_coordinator::port_services;
 use libra_proto::registry::{
     Applied, AuthorizationMode, Command, CreateSession, Finish, Incarnation, Mode, NodeRecord,
-    OpenSession, PoolRecord, PutSettings, RegisterNode, ResetSession, Retire, SchedulingMode,
-    SeedPools, SessionClosed, SessionRecord, Settings, StatementError, StatementRecord,
-    StatementState, applied, command::Kind,
+    OpenSession, PoolRecord, PutSettings, RaiseFeatureLevel, RegisterNode, ResetSession, Retire,
+    SchedulingMode, SeedPools, SessionClosed, SessionRecord, Settings, StatementError,
+    StatementRecord, StatementState, applied, command::Kind,
 };
 use libra_proto::spark::{DataType, data_type};
 use libra_proto::types::{BatchId, Epoch, JobId, NodeId};
@@ -180,6 +180,9 @@ impl TestNode {
             ..NodeRecord::default()
         };
         self.propose(Kind::RegisterNode(RegisterNode { node: Some(node) }))
+            .await;
+        let level = FEATURE_LEVEL;
+        self.propose(Kind::RaiseFeatureLevel(RaiseFeatureLevel { level }))
             .await;
         self.put_settings(settings(mode), 0).await;
         let pool = |name: &str, weight| PoolRecord {

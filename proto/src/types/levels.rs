@@ -5,7 +5,10 @@
 /// cluster can be replaced by newer versions one by one.
 ///
 /// If a released version knows a command or a record, any change to what `apply` does with it needs a new level.
-pub const FEATURE_LEVEL: u32 = 1;
+pub const FEATURE_LEVEL: u32 = SECOND_LEVEL;
 
 /// The feature level of an empty registry. It is the same in all builds, because all must replay a log in the same way.
 pub const FIRST_LEVEL: u32 = 1;
+
+/// The level of the fields and rules that version 1.0.0 lacks.
+pub const SECOND_LEVEL: u32 = 2;

@@ -203,10 +203,11 @@ impl Registry {
     }
 
     /// The hash of plug-in and Spark settings, if all nodes report the same. So an upgrade replaces each server once.
-    fn agreed_launch_hash(&self) -> Option<&str> {
-        let mut nodes = self.nodes().filter(|it| it.state() != NodeState::Down);
-        let hash = nodes.next()?.launch_hash.as_str();
-        (!hash.is_empty() && nodes.all(|it| it.launch_hash == hash)).then_some(hash)
+    fn agreed_launch_hash(&self, group: &str) -> Option<&str> {
+        let nodes = self.nodes().filter(|it| it.state() != NodeState::Down);
+        let mut hashes = nodes.map(|it| hash_for_group(&it.launch_hash, group));
+        let hash = hashes.next()?;
+        (!hash.is_empty() && hashes.all(|it| it == hash)).then_some(hash)
     }
 
     /// Why a launched server must be replaced; `None` if it need not. `conf` = the settings that it should have.
@@ -217,13 +218,15 @@ impl Registry {
         max_age_ms: u64,
         now_ms: u64,
     ) -> Option<&'static str> {
-        let hashes = server.launch.as_ref().zip(self.agreed_launch_hash());
+        let launch = server.launch.as_ref();
+        let own = launch.map(|it| hash_for_group(&it.launch_hash, server.group()));
+        let hashes = own.zip(self.agreed_launch_hash(server.group()));
         let mut kept = self
             .kept_slots(&server.id)
             .filter_map(|it| self.statement(JobId(it.job)));
         if server.conf != *conf {
             Some("the Spark settings of its group have changed")
-        } else if hashes.is_some_and(|(launch, agreed)| launch.launch_hash != agreed) {
+        } else if hashes.is_some_and(|(own, agreed)| own != agreed) {
             Some("the plug-in or the Spark settings on the nodes have changed")
         } else if server.warm
             && max_age_ms != 0
@@ -304,4 +307,12 @@ impl Registry {
         last.map_or(0, |it| it.started_at_ms)
             .max(first.map_or(0, |it| it.opened_at_ms))
     }
+}
+
+/// The part of a launch hash that applies to a group: its word `GROUP=HASH`, or else the first word.
+fn hash_for_group<'a>(launch_hash: &'a str, group: &str) -> &'a str {
+    let mut words = launch_hash.split(' ');
+    let common = words.next().unwrap_or_default();
+    let own = words.find_map(|it| it.strip_prefix(group)?.strip_prefix('='));
+    own.unwrap_or(common)
 }

@@ -24,6 +24,7 @@ pub mod server_groups;
 mod soak;
 mod steps;
 mod thrift;
+mod upgrade;
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -61,6 +62,7 @@ const SCENARIOS: &[Entry] = &[
     entry::<coordinator_cache::CoordinatorCache>("coordinator-cache"),
     entry::<soak::Soak>("soak"),
     entry::<thrift::Thrift>("thrift"),
+    entry::<upgrade::Upgrade>("upgrade"),
 ];
 
 const HELP: &str = "\

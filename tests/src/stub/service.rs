@@ -246,12 +246,22 @@ impl SparkConnectService for Service {
         &self,
         request: Request<ConfigRequest>,
     ) -> Result<Response<ConfigResponse>, Status> {
-        let is_from_libra = request.metadata().contains_key(CALL_HEADER);
+        let version = request.metadata().get(CALL_HEADER).cloned();
         let (request, caller) = split_request!(request);
         let Some(operation) = request.operation.and_then(|it| it.op_type) else {
             return Err(Status::internal("config operation not set"));
         };
-        if is_from_libra {
+        if let Some(version) = version {
+            let previous = libra_proto::types::PREVIOUS_PLUGIN_PROTOCOL.to_string();
+            if version != previous
+                && self
+                    .shared
+                    .with(|engine, _| engine.settings().has_previous_plugin)
+            {
+                return Err(Status::failed_precondition(format!(
+                    "LIBRA_PLUGIN_MISMATCH: Libra's plug-in speaks protocol {previous}, but the coordinator does not."
+                )));
+            }
             // Libra repeats this call at once, because the real plug-in lets it wait.
             if plug_in_call(&operation).is_some_and(|it| it["call"] == "next-grant-request") {
                 tokio::time::sleep(Duration::from_millis(20)).await;

@@ -137,6 +137,11 @@ impl Client {
         self.timeout
     }
 
+    /// Gives the following calls at least this much time.
+    pub(super) fn extend_timeout(&mut self, least: Duration) {
+        self.timeout = self.timeout.max(least);
+    }
+
     /// Calls `rpc` on the first node that responds. `action` is a verb phrase for errors: "cannot {action}".
     pub(super) async fn call<Q: Clone, A>(
         &mut self,

@@ -1,5 +1,7 @@
 //! `libra admin servers …`.
 
+use std::time::Duration;
+
 use chrono::{DateTime, Utc};
 use clap::{Args, Subcommand};
 use libra_proto::admin::{
@@ -7,6 +9,7 @@ use libra_proto::admin::{
     ListServersRequest, ListServersResponse, RemoveServerRequest, ServerState,
 };
 use serde::Serialize;
+use tokio::time::{Instant, sleep};
 
 use super::arguments::{SureArguments, WatchArguments};
 use super::client::{Client, call};
@@ -15,6 +18,12 @@ use super::error::AdminError;
 use super::server_groups::{notes, server_row};
 use super::warned::Warned;
 use crate::output::{Cell, Change, Fields, Page, Printable, Sink, state, watch};
+
+/// How long the start of a server and its warm-up may take.
+const WARM_UP_TIMEOUT: Duration = Duration::from_secs(600);
+/// For this long after its last statement, Libra still reads usage and profiles from a server, and releases its locks.
+const AFTER_LAST_STATEMENT: Duration = Duration::from_secs(7);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ServersCommand {
@@ -54,9 +63,21 @@ pub(super) enum ServersCommand {
     ///
     /// Running queries and writes finish on this server. Sessions that would lose state stay, such as those
     /// with checkpoints.
-    Drain(ServerArguments),
+    Drain {
+        #[command(flatten)]
+        server: ServerArguments,
+        /// Then waits until the server has no sessions and no statements, so that you can stop it.
+        #[arg(long)]
+        wait: bool,
+    },
     /// Places new sessions on a server again.
-    Undrain(ServerArguments),
+    Undrain {
+        #[command(flatten)]
+        server: ServerArguments,
+        /// First waits up to 10 minutes until the server answers, and warms it up. If that fails, it stays drained.
+        #[arg(long)]
+        wait: bool,
+    },
     /// Removes a server that has no live sessions.
     Remove {
         #[command(flatten)]
@@ -82,6 +103,8 @@ pub(super) async fn servers(
     sink: &Sink,
     command: ServersCommand,
 ) -> Result<(), AdminError> {
+    let warm_up = matches!(command, ServersCommand::Undrain { wait: true, .. });
+    let waits_until_empty = matches!(command, ServersCommand::Drain { wait: true, .. });
     let (id, slots, draining, done) = match command {
         ServersCommand::List(every) => {
             let request = ListServersRequest {};
@@ -143,21 +166,56 @@ pub(super) async fn servers(
             };
             (server.id, Some(slots), None, done)
         }
-        ServersCommand::Drain(ServerArguments { id }) => {
-            (id, None, Some(true), "takes no new sessions".to_owned())
-        }
-        ServersCommand::Undrain(ServerArguments { id }) => {
-            (id, None, Some(false), "takes new sessions".to_owned())
-        }
+        ServersCommand::Drain { server, .. } => (
+            server.id,
+            None,
+            Some(true),
+            "takes no new sessions".to_owned(),
+        ),
+        ServersCommand::Undrain { server, .. } => (
+            server.id,
+            None,
+            Some(false),
+            "takes new sessions".to_owned(),
+        ),
     };
     let action = format!("change server {id}");
     let request = ChangeServerRequest {
-        id,
+        id: id.clone(),
         slots,
         draining,
+        warm_up,
     };
+    if warm_up {
+        client.extend_timeout(WARM_UP_TIMEOUT);
+    }
     let response = call!(client, &action, change_server(request))?;
-    show(sink, response, &done)
+    show(sink, response, &done)?;
+    if waits_until_empty {
+        until_empty(client, &id).await?;
+    }
+    Ok(())
+}
+
+/// Waits until a drained server can be stopped, or is gone.
+async fn until_empty(client: &mut Client, id: &str) -> Result<(), AdminError> {
+    let action = format!("drain server {id}");
+    let mut used_at = Instant::now();
+    while used_at.elapsed() < AFTER_LAST_STATEMENT {
+        sleep(POLL_INTERVAL).await;
+        let servers = call!(client, &action, list_servers(ListServersRequest {}))?.servers;
+        let Some(server) = servers.iter().find(|it| it.id == id) else {
+            break;
+        };
+        if !matches!(server.state(), ServerState::Draining | ServerState::Ending) {
+            let failures = vec!["somebody has undrained it".to_owned()];
+            return Err(AdminError::Partial { action, failures });
+        }
+        if server.sessions > 0 || server.running > 0 {
+            used_at = Instant::now();
+        }
+    }
+    Ok(())
 }
 
 fn show(sink: &Sink, response: ChangeServerResponse, done: &str) -> Result<(), AdminError> {

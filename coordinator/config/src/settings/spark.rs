@@ -1,5 +1,6 @@
 //! The section `spark`.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
@@ -12,6 +13,7 @@ use libra_proto::types::{DEFAULT_GROUP, is_job_property};
 
 use crate::catalog::Catalog;
 use crate::declaration::Stored;
+use crate::group_launch::GroupLaunch;
 use crate::launch::Launch;
 use crate::parse::{Allowed, local_file, read, scheduling_mode, some};
 use crate::remote::Remote;
@@ -55,9 +57,27 @@ pub struct Spark {
     /// The addresses of the other groups, by group. Those of `default` are in `remote`.
     #[key(skip)]
     pub addresses: BTreeMap<String, Vec<Remote>>,
+    /// The groups that override a part of `launch`, by name.
+    #[key(skip)]
+    pub group_launches: BTreeMap<String, GroupLaunch>,
 }
 
 impl Spark {
+    /// How the servers of a group are launched.
+    pub fn launch_of(&self, group: &str) -> Cow<'_, Launch> {
+        match self.group_launches.get(group) {
+            Some(own) => Cow::Owned(own.applied_to(&self.launch)),
+            None => Cow::Borrowed(&self.launch),
+        }
+    }
+
+    /// All ways in which this node can launch servers. Each has a master.
+    pub fn server_launches(&self) -> impl Iterator<Item = Cow<'_, Launch>> {
+        let own = self.group_launches.keys().map(|it| self.launch_of(it));
+        own.chain([Cow::Borrowed(&self.launch)])
+            .filter(|it| it.master.is_some())
+    }
+
     /// The addresses of all fixed servers, each with its group.
     pub fn fixed_servers(&self) -> impl Iterator<Item = (&str, &Remote)> {
         let others = self
@@ -83,6 +103,7 @@ impl fmt::Debug for Spark {
             .field("launch", &self.launch)
             .field("server_groups", &self.server_groups.keys())
             .field("addresses", &self.addresses)
+            .field("group_launches", &self.group_launches)
             .finish_non_exhaustive()
     }
 }

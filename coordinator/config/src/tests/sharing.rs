@@ -31,7 +31,8 @@ fn the_documented_server_group_examples_load_as_described() {
         [
             "SHARED: addresses per-user",
             "SHARED: launcher server-per-user",
-            "SHARED: launcher auto, addresses per-user"
+            "SHARED: launcher auto, addresses per-user",
+            "SHARED: launcher per-user, launcher auto"
         ]
     );
 }
@@ -181,5 +182,38 @@ fn enabling_run_as_user_requires_a_server_per_user() {
         let set: Vec<_> = all.into_iter().filter(|it| *it != without).collect();
         let error = load(yaml, &[], &set).err().unwrap();
         assert!(error.contains(expected), "{yaml} {without}: {error}");
+    }
+}
+
+#[test]
+fn a_group_overrides_only_the_launch_settings_that_it_names() {
+    let yaml = "spark.server-groups: {default: {master: yarn}, next: {sparkHome: next}}";
+    let common = [
+        LAUNCHER,
+        "spark.launch.jar=/a.jar",
+        "spark.launch.config.spark.sql.catalog.lake=x",
+    ];
+    let config = load(yaml, &[], &common).unwrap().config;
+    assert!(!default_group(&config, Sharing::Auto).has_addresses);
+    for (group, master, home, jar) in [
+        ("default", "yarn", "/opt/spark", Some("/a.jar")),
+        ("next", "local[1]", "next", None),
+        ("other", "local[1]", "/opt/spark", Some("/a.jar")),
+    ] {
+        let launch = config.spark.launch_of(group);
+        assert_eq!(
+            (launch.master.as_deref(), launch.jar.as_deref()),
+            (Some(master), jar)
+        );
+        assert!(launch.spark_home.is_absolute() && launch.spark_home.ends_with(home));
+    }
+    for (group, problem) in [
+        ("master: mesos", "spark://host:port"),
+        ("master: 'spark://m:7077'", "spark.cores.max"),
+        ("master: yarn, addresses: ['sc://a']", "allowed: launcher"),
+    ] {
+        let yaml = format!("spark.server-groups.bi: {{{group}}}");
+        let error = load(&yaml, &[], &common).unwrap_err().to_string();
+        assert!(error.contains(problem), "{error}");
     }
 }

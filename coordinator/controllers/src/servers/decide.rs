@@ -39,7 +39,7 @@ pub(super) struct Observed {
     pub(super) now_ms: u64,
     /// Whether this node looks after the server.
     pub(super) is_controller: bool,
-    /// Whether `spark.launch.master` is set on this node.
+    /// Whether this node has a master for the server's group.
     pub(super) has_master: bool,
     /// Whether this node has launched the server, possibly before the node's last restart.
     pub(super) is_launcher: bool,

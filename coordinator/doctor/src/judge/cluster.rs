@@ -219,6 +219,17 @@ fn versions(facts: &Facts, findings: &mut Findings) {
             "finish the update: new features work only when all nodes run the new version",
         );
     }
+    // Nodes raise the level when they start. So it stays low if the last old node was removed instead.
+    let lowest = facts.nodes.iter().map(|it| it.entry.feature_level).min();
+    if let Some(level) = lowest.filter(|it| *it > facts.cluster.feature_level) {
+        findings.add(
+            Check::Versions,
+            Severity::Note,
+            None,
+            format!("all nodes support feature level {level}, but the cluster does not use it yet"),
+            "restart one node to switch the new features on",
+        );
+    }
     let behind = facts.diagnosed().filter_map(|(node, diagnosis)| {
         let level = diagnosis.build.as_ref()?.feature_level;
         (level < facts.cluster.feature_level).then_some(node.id())

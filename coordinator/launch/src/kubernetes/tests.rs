@@ -28,6 +28,7 @@ fn conf(lines: &str) -> BTreeMap<String, String> {
 fn batch(settings: &str) -> Driver {
     Driver {
         spec: LaunchSpec {
+            server_group: None,
             id: "batch-7".to_owned(),
             attempt: 2,
             user: None,

@@ -14,7 +14,7 @@ use libra_api::{
     ServerDriverResponse, TokensRequest,
 };
 use libra_proto::types::{LockAnswer, LockReport};
-use libra_service::plugin::{self, JAR_PATH};
+use libra_service::plugin::{self, GROUP_JAR_PATH, JAR_PATH};
 use serde::Deserialize;
 use tokio::time::Instant;
 
@@ -38,6 +38,7 @@ pub(super) fn routes() -> Router<Api> {
         .route("/spark/servers/{id}", post(report_of_server))
         .route("/spark/servers/{id}/tokens", post(tokens_for_server))
         .route(JAR_PATH, get(plugin))
+        .route(GROUP_JAR_PATH, get(plugin_of_group))
 }
 
 async fn report_of_server(
@@ -187,8 +188,18 @@ async fn file_of_batch(
 
 async fn plugin(State(api): State<Api>) -> Response {
     let config = api.services().core.config();
-    let jar = plugin::offered_jar(&plugin::directory(&config));
-    match tokio::fs::read(jar).await {
+    jar_in(&plugin::directory(&config)).await
+}
+
+async fn plugin_of_group(State(api): State<Api>, Path(name): Path<String>) -> Response {
+    match plugin::group_directory(&api.services().core.config(), &name) {
+        Some(directory) => jar_in(&directory).await,
+        None => Problem::of_status(StatusCode::NOT_FOUND).into_response(),
+    }
+}
+
+async fn jar_in(directory: &std::path::Path) -> Response {
+    match tokio::fs::read(plugin::offered_jar(directory)).await {
         Ok(jar) => ([(header::CONTENT_TYPE, "application/java-archive")], jar).into_response(),
         Err(_) => Problem::of_status(StatusCode::NOT_FOUND).into_response(),
     }

@@ -64,8 +64,9 @@ impl SessionService {
         mut conf: BTreeMap<String, String>,
     ) -> (BTreeMap<String, String>, Vec<String>) {
         let config = self.core.config();
-        let sharing = self.servers.sharing(&self.pools.group_for(caller, pool));
-        let launch = (sharing == Sharing::ServerPerSession).then_some(&config.spark.launch);
+        let group = self.pools.group_for(caller, pool);
+        let (sharing, launch) = (self.servers.sharing(&group), config.spark.launch_of(&group));
+        let launch = (sharing == Sharing::ServerPerSession).then_some(&*launch);
         let mut ignored: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         conf.retain(|key, value| {
             let reason = why_ignored(launch, key, value);

@@ -1,14 +1,18 @@
 //! Use case: which of Libra's guarantees hold on each Spark server (invariant I17 in `ARCHITECTURE.md`).
 
+use std::time::Duration;
+
 use futures::future::join_all;
 use libra_actors::spark::{Client, ClientOptions, GuaranteeReport, SparkError};
 use libra_proto::admin::{Guarantee, GuaranteeState};
+use libra_proto::types::PluginFeature;
 use libra_raft::registry::Registry;
 
 use crate::{Caller, ServerService, ServiceError};
 
 /// The plug-in has the same words.
 const SHORT_QUERIES: &str = "A short query does not wait for long ones";
+const VERSION_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl ServerService {
     /// Asks all Spark servers which guarantees hold there.
@@ -68,7 +72,17 @@ async fn ask(client: &Client) -> Result<Option<Vec<GuaranteeReport>>, SparkError
         // An idle server has not heard of changed pools yet.
         client.push(&state).await?;
     }
-    client.guarantees().await
+    let mut reports = client.guarantees().await?;
+    if client.has_previous_plugin(VERSION_TIMEOUT).await {
+        let missing = Vec::from_iter(PluginFeature::ALL.iter().map(|it| it.name())).join(", ");
+        reports.get_or_insert_default().push(GuaranteeReport {
+            guarantee: "All features of this release work".to_owned(),
+            state: GuaranteeState::Limited,
+            reason: format!("the plug-in is from the previous Libra release, and lacks {missing}"),
+            cure: "finish the rolling upgrade (deploy/docs/operation.md)".to_owned(),
+        });
+    }
+    Ok(reports)
 }
 
 fn shrunk_slot_reservations(registry: &Registry, server: &str) -> Option<GuaranteeReport> {

@@ -81,7 +81,7 @@ impl ServerService {
         };
         create.new_server = exclusive.map(|settings| NewServer {
             id: Uuid::new_v4().to_string(),
-            conf: launch_conf(&config, &settings, &create.conf),
+            conf: launch_conf(&config.for_group(group), &settings, &create.conf),
         });
         Ok(std::mem::replace(&mut create.server, server) != create.server)
     }

@@ -1,18 +1,26 @@
 //! Use cases: list, add, change and remove Spark servers.
 
+use std::time::Duration;
+
+use libra_actors::spark::{Client, ClientOptions, SparkErrorKind};
 use libra_config::shorten;
 use libra_proto::admin::{
     AddServerRequest, ChangeServerRequest, ChangeServerResponse, RemoveServerRequest,
     RemoveServerResponse, Server,
 };
 use libra_proto::registry::{AddServers, ChangeServer, RemoveServer, ServerRecord, command};
+use libra_proto::secrets::redact;
 use libra_proto::types::{group_name, stored_group};
+use tokio::time::{Instant, sleep};
 
 use crate::spark::directory::{fixed_server, servers_of_file};
 use crate::{Caller, Core, ErrorCode, ServerService, ServiceError};
 
 /// Maximum length of a server's connection string.
 const MAX_CONNECTION_BYTES: usize = 4 << 10;
+const WARM_UP_ROUNDS: usize = 3;
+/// Pause between two attempts to reach a server that starts.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 impl Core {
     /// With `run-as: user`, refuses the servers that the cluster has from the time before.
@@ -106,7 +114,7 @@ impl ServerService {
     /// Changes the slots of a shared server, and whether it is drained.
     ///
     /// # Errors
-    /// When there is no such server, or no leader.
+    /// When there is no such server or no leader, or a requested warm-up fails.
     pub async fn change_server(
         &self,
         caller: &Caller,
@@ -118,7 +126,34 @@ impl ServerService {
             slots: request.slots,
             draining: request.draining,
         });
-        self.propose_for_server(caller, &request.id, change).await
+        let mut caller = caller.clone();
+        if request.warm_up {
+            Box::pin(self.warm_up(&caller, &request.id)).await?;
+            // The warm-up has used up the time in which a request waits for a leader.
+            let deadline = Instant::now() + caller.time_left();
+            caller = caller.with_leader_deadline(deadline);
+        }
+        self.propose_for_server(&caller, &request.id, change).await
+    }
+
+    /// Waits until the server answers, and runs its first statements, which take seconds.
+    async fn warm_up(&self, caller: &Caller, id: &str) -> Result<(), ServiceError> {
+        use SparkErrorKind::{Refused, Unreachable};
+        let failed = |reason: String| {
+            let message = format!("the warm-up of {id} has failed: {}", redact(&reason));
+            ServiceError::new(ErrorCode::SparkUnusable, message).with("server", id)
+        };
+        let address = self.core.options.servers.find(id).map_err(failed)?;
+        let client = Client::new(&address, ClientOptions::default());
+        let client = client.map_err(|it| failed(it.to_string()))?;
+        while let Err(error) = client.warm_up(WARM_UP_ROUNDS).await {
+            if !matches!(error.kind, Refused | Unreachable) || caller.time_left() < 2 * RETRY_PAUSE
+            {
+                return Err(failed(error.to_string()));
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+        Ok(())
     }
 
     /// Removes a fixed server.

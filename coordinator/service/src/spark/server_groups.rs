@@ -82,7 +82,7 @@ impl ServerService {
                     wanted = apply_change(Some(&present.without_launch_settings()), given, others)?;
                 }
             }
-            check(&config, &wanted)
+            check(&config, name.as_str(), &wanted)
                 .map_err(|it| ServiceError::invalid(it.key, it.value, it.allowed))?;
             let mut changed = false;
             // Until the registry has the group `default`, its present settings are only those of the file.
@@ -155,7 +155,7 @@ impl ServerService {
         let change = if name == DEFAULT_GROUP {
             let config = self.core.config();
             let settings = default_group(&config, self.sharing(&name));
-            check(&config, &settings)
+            check(&config, &name, &settings)
                 .map_err(|it| ServiceError::invalid(it.key, it.value, it.allowed))?;
             command::Kind::PutServerGroup(PutServerGroup {
                 revision: self.present_settings(&name).1,

@@ -33,6 +33,7 @@ impl Bench {
             now: 1_000,
             ..Self::default()
         };
+        bench.registry.records.feature_level = crate::FEATURE_LEVEL;
         bench.done(put_settings(settings(mode, slots), 0));
         bench.done(Kind::SeedPools(SeedPools {
             pools: vec![pool("default", 0), pool("narrow", 1)],

@@ -460,6 +460,26 @@ fn servers_become_outdated_only_after_all_nodes_have_the_new_plugin() {
 }
 
 #[test]
+fn new_launch_settings_of_a_group_replace_only_its_own_servers() {
+    let mut bench = bench();
+    bench.add_ready_server();
+    for (hash, is_outdated) in [
+        ("old big=new", false),
+        ("old bi=new", true),
+        ("new bi=old", false),
+    ] {
+        for node in bench.registry.records.nodes.values_mut() {
+            hash.clone_into(&mut node.launch_hash);
+        }
+        let server = bench.registry.server("bi-1").unwrap();
+        let why = bench
+            .registry
+            .why_outdated(server, &server.conf, 0, bench.now);
+        assert_eq!(why.is_some(), is_outdated, "{hash}");
+    }
+}
+
+#[test]
 fn an_outdated_server_reports_why_it_needs_replacement() {
     let mut bench = with_open_session();
     let job = bench.report("a", true);

@@ -8,3 +8,4 @@ mod errors;
 mod files;
 mod server_groups;
 mod shown;
+mod upgrade;

@@ -9,7 +9,7 @@ use libra_tests::harness::{Libra, Submit, until};
 use libra_tests::scene::{TIME_LIMIT, stub};
 use serde_json::{Value, json};
 
-use crate::support::{Admin, scrape, until_logged};
+use crate::support::{Admin, Client, scrape, until_logged};
 
 /// Starts a node whose pool `reports` has the group `bi`, and whose `spark-submit` fails.
 async fn start_node(spark: &str, directory: &Path) -> Result<Libra> {
@@ -181,4 +181,41 @@ async fn a_restore_is_rejected_if_its_session_mode_conflicts_with_a_server_group
         "with the session mode ISOLATED",
     )
     .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_has_its_own_master_and_spark_only_from_the_configuration() -> Result<()> {
+    let (stub, home) = (stub().await?, tempfile::tempdir()?);
+    let submit = home.path().join("bin/spark-submit");
+    fs::create_dir(home.path().join("bin"))?;
+    fs::write(&submit, "#!/bin/sh\necho \"Error: ran on $2\" >&2\nexit 1")?;
+    fs::set_permissions(&submit, Permissions::from_mode(0o755))?;
+    let node = Libra::on(stub.connection_string())
+        .set("spark.catalog.metastore", "thrift://127.0.0.1:1")
+        .set("spark.catalog.warehouse", home.path().display())
+        .set("spark.server-groups.next.master", "local[7]")
+        .set("spark.server-groups.next.spark-home", home.path().display())
+        .set("spark.server-groups.next.jar", "/a.jar")
+        .set("spark.server-groups.next.min", 1)
+        .start()
+        .await?;
+    Admin::of(&node)
+        .until_prints("server-groups show next", "ran on local[7]")
+        .await?;
+    says(
+        &node,
+        "server-groups set other --max 1",
+        2,
+        "spark.launch.master",
+    )
+    .await?;
+    for (body, field) in [
+        (r#"{"master": "local"}"#, "master"),
+        (r#"{"sparkHome": "/tmp"}"#, "sparkHome"),
+        (r#"{"config": {"spark.master": "local"}}"#, "spark.master"),
+    ] {
+        let request = format!("PUT server-groups/next {body}");
+        Client::new(&node.api).answers(&request, 400, field).await?;
+    }
+    Ok(())
 }

@@ -48,12 +48,18 @@ impl Controller {
             "" => "libra spare".to_owned(),
             session => format!("libra {session}"),
         };
-        let conf = server_conf(config, name, server.conf.clone(), is_shared);
+        let conf = server_conf(
+            &config.for_group(server.group()),
+            name,
+            server.conf.clone(),
+            is_shared,
+        );
         let registry = &self.launches.registry;
         let user = registry.view(|it| it.user_of_server(server).map(str::to_owned));
-        let (mut launch, spec) =
+        let (mut launch, mut spec) =
             self.launches
                 .prepare(id.clone(), user, server.launch.as_ref(), conf);
+        spec.server_group = Some(server.group().to_owned());
         launch.failures = failures;
         launch.launch_hash.clone_from(&self.launch_hash);
         let launched = ServerRecord {

@@ -48,7 +48,7 @@ pub async fn run(
     launcher: Arc<dyn Launcher>,
     port_probe: PortProbe,
 ) {
-    let has_master = service.config().spark.launch.master.is_some();
+    let has_master = service.config().spark.server_launches().next().is_some();
     let mut controller = Controller {
         port_probe,
         exits: Arc::default(),
@@ -149,7 +149,7 @@ impl Controller {
         if is_leader {
             self.keep_spares(&config).await;
         }
-        if config.spark.launch.master.is_some() {
+        if config.spark.server_launches().next().is_some() {
             self.report_launch_hash().await;
         }
     }
@@ -221,7 +221,7 @@ impl Controller {
         Observed {
             now_ms: self.launches.service.now_ms(),
             is_controller: server.is_controller,
-            has_master: config.spark.launch.master.is_some(),
+            has_master: config.spark.launch_of(record.group()).master.is_some(),
             is_launcher,
             has_launched_since_start: is_launcher
                 && launch.boot_id == self.launches.identity.boot_id(),

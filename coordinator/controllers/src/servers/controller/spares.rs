@@ -68,7 +68,7 @@ fn plan(registry: &Registry, config: &Config, now_ms: u64) -> Plan {
         let Some(settings) = registry.group_settings(name).filter(|it| it.is_exclusive()) else {
             continue;
         };
-        let conf = launch_conf(config, settings, &BTreeMap::new());
+        let conf = launch_conf(&config.for_group(name), settings, &BTreeMap::new());
         let servers: Vec<_> = registry.launched_in(name).collect();
         let is_current = |it: &ServerRecord| {
             it.outdated_reason.is_empty()

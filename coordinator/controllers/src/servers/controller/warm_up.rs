@@ -65,7 +65,8 @@ async fn run(
             .view(|it| it.server(&id).cloned())
             .filter(|it| it.session_id.is_empty())
     };
-    let first_rounds = if record().is_some_and(|it| it.is_elastic()) {
+    // Statements may wait for an additional server. A replacement has time, and then gets all sessions of the old server.
+    let first_rounds = if record().is_some_and(|it| it.is_elastic() && it.replaces.is_empty()) {
         1
     } else {
         ROUNDS

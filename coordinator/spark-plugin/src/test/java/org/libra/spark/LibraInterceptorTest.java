@@ -49,13 +49,16 @@ class LibraInterceptorTest {
   }
 
   @Test
-  void aCoordinatorWithAnotherProtocolVersionIsRefused() {
-    assertEquals("[]", ask("8", "take-missing-privileges").get(0));
-    assertEquals(
-        List.of(
-            "LIBRA_PLUGIN_MISMATCH: Libra's plug-in speaks protocol 8, but the coordinator speaks"
-                + " protocol 7: start Spark with the plug-in of the coordinator's release."),
-        ask("7", "take-missing-privileges"));
+  void onlyCallsOfKnownProtocolVersionsAreAnswered() {
+    for (String known : List.of("8", "9")) {
+      assertEquals("[]", ask(known, "take-missing-privileges").get(0));
+    }
+    String refusal =
+        "LIBRA_PLUGIN_MISMATCH: Libra's plug-in speaks protocol 9, but the coordinator speaks"
+            + " protocol %s: start Spark with the plug-in of the coordinator's release.";
+    for (String other : List.of("7", "10", "x")) {
+      assertEquals(List.of(refusal.formatted(other)), ask(other, "take-missing-privileges"));
+    }
   }
 
   @Test

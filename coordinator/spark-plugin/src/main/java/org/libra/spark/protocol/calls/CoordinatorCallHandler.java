@@ -1,5 +1,6 @@
 package org.libra.spark.protocol.calls;
 
+import java.util.stream.IntStream;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ConfigResponse;
 import org.apache.spark.connect.proto.KeyValue;
@@ -33,8 +34,8 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
   }
 
   /**
-   * Returns the listener that answers the call. {@code version} is the coordinator's protocol
-   * version.
+   * Returns the listener that answers the call. {@code version} is the protocol version that the
+   * call needs.
    */
   public static <Q, A> ServerCall.Listener<Q> createListener(
       ServerCall<Q, A> call, String version) {
@@ -51,7 +52,8 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
   @SuppressWarnings("unchecked")
   public void onHalfClose() {
     try {
-      if (!version.equals(String.valueOf(Protocol.VERSION))) {
+      if (!isKnown(version)) {
+        // Coordinators of the next release recognize this plug-in by the words up to the comma.
         String reason =
             ("Libra's plug-in speaks protocol %s, but the coordinator speaks protocol %s:"
                     + " start Spark with the plug-in of the coordinator's release.")
@@ -71,6 +73,11 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
     } catch (LinkageError error) {
       Errors.failCallWithLinkageError(call, error);
     }
+  }
+
+  private static boolean isKnown(String version) {
+    return IntStream.rangeClosed(Protocol.OLDEST_VERSION, Protocol.VERSION)
+        .anyMatch(known -> String.valueOf(known).equals(version));
   }
 
   private static ConfigResponse answer(ConfigRequest request) throws Exception {
