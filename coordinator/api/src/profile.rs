@@ -11,12 +11,40 @@ pub struct Profile {
     pub job_id: String,
     /// How long the statement has run, in milliseconds.
     pub time_ms: u64,
-    /// Where most of the time went, and why, in words. Column and table names are in backticks.
+    /// Where most of the time went, in words. Column and table names are in backticks.
     pub slowest_step: String,
+    /// What has made the statement slow, each with advice. The one that concerns the most time comes first.
+    #[serde(default)]
+    pub insights: Vec<Insight>,
     /// The steps of the plan, as an indented list. The last step of a query comes first.
     pub plan: Vec<PlanStep>,
     /// The stages that compute the steps in Spark.
     pub stages: Vec<SparkStage>,
+}
+
+impl Profile {
+    /// The slowest step and the insights, as lines of plain text.
+    pub fn summary(&self) -> Vec<String> {
+        let mut lines = vec![self.slowest_step.clone()];
+        for insight in &self.insights {
+            lines.push(format!("{}: {}", insight.kind, insight.message));
+            lines.push(format!("Advice: {}", insight.advice));
+        }
+        lines
+    }
+}
+
+/// Something that has made a statement slow. Names and SQL in its texts are in backticks.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+pub struct Insight {
+    /// `skew`, `spill`, `small-files`, `all-partitions`, `exploding-join`, `queue-wait`, `core-wait`, `lock-wait` or
+    /// `planning`. Later versions can add kinds.
+    #[schema(example = "skew")]
+    pub kind: String,
+    /// What was measured.
+    pub message: String,
+    /// What the user can do about it, in one line.
+    pub advice: String,
 }
 
 /// A step of a plan. Spark computes all operators of a step together, so they have only a common time.
@@ -31,7 +59,7 @@ pub struct PlanStep {
     pub stage_ids: Vec<u64>,
     /// The operators, the last one first.
     pub operators: Vec<PlanOperator>,
-    /// What has made the step slow, in words.
+    /// What stands out in the step, but has no advice.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remarks: Vec<String>,
 }
@@ -43,7 +71,8 @@ pub struct PlanOperator {
     /// What the operator does, in words.
     #[schema(example = "joining `orders` with `customers` on `customer_id`")]
     pub what: String,
-    /// The condition of a filter, or the strategy of a join. `…` stands for a value that is not in the statement's text.
+    /// The condition of a filter, the strategy of a join, or the files of a scan. `…` stands for a value
+    /// that is not in the statement's text.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(example = "sort-merge join (inner): both sides are shuffled and sorted")]
     pub detail: Option<String>,

@@ -8,6 +8,13 @@ use libra_proto::secrets;
 
 const AGGREGATE_MODES: [&str; 4] = ["Partial", "PartialMerge", "Final", "Complete"];
 const MAX_CONDITION_CHARS: usize = 500;
+/// Spark's sort orders, and how people write them.
+const SORT_ORDERS: [(&str, &str); 4] = [
+    (" ASC NULLS FIRST", ""),
+    (" ASC NULLS LAST", " NULLS LAST"),
+    (" DESC NULLS FIRST", " DESC NULLS FIRST"),
+    (" DESC NULLS LAST", " DESC"),
+];
 
 /// The name of the equivalent Spark operator.
 pub(super) fn spark_name(name: &str) -> &str {
@@ -26,7 +33,7 @@ pub(super) fn spark_name(name: &str) -> &str {
 }
 
 /// The columns that decide which rows belong together. Empty if there are none, and `None` if they are unknown.
-pub(super) fn key(name: &str, description: &str) -> Option<String> {
+pub(super) fn key<'a>(name: &str, description: &'a str) -> Option<&'a str> {
     let is_comet = name.starts_with("Comet");
     // Comet's sorts and windows list their output first.
     let argument = |index: usize| lists(description).nth(index + usize::from(is_comet));
@@ -34,7 +41,7 @@ pub(super) fn key(name: &str, description: &str) -> Option<String> {
     let partition = |index| argument(index).filter(|(list, _)| !list.contains(" NULLS "));
     let (columns, _) = match spark_name(name) {
         "HashAggregate" | "ObjectHashAggregate" | "SortAggregate" if is_comet => {
-            return comet_grouping(description).map(readable);
+            return comet_grouping(description);
         }
         "HashAggregate"
         | "ObjectHashAggregate"
@@ -49,7 +56,54 @@ pub(super) fn key(name: &str, description: &str) -> Option<String> {
         "Window" | "ArrowWindowPython" => partition(1),
         _ => None,
     }?;
-    Some(readable(columns))
+    Some(columns)
+}
+
+/// The key by which an exchange divides rows among tasks.
+pub(super) fn shuffle_key(description: &str) -> Option<&str> {
+    let partitioning = items(description.split_once(' ')?.1).next()?;
+    let (kind, arguments) = partitioning.strip_suffix(')')?.split_once('(')?;
+    let (key, _count) = arguments.rsplit_once(", ")?;
+    matches!(kind, "hashpartitioning" | "rangepartitioning").then_some(key)
+}
+
+/// The expression from which an operator computes a column, such as `_w1#7`.
+pub(super) fn definition<'a>(description: &'a str, column: &str) -> Option<&'a str> {
+    let mut all = lists(description).flat_map(|(list, _)| items(list));
+    all.find_map(|item| item.strip_suffix(column)?.strip_suffix(" AS "))
+}
+
+/// Splits an item of a key into its expression and its sort order.
+pub(super) fn split_order(item: &str) -> (&str, &'static str) {
+    let mut orders = SORT_ORDERS.iter();
+    let found = orders.find_map(|(order, short)| Some((item.strip_suffix(order)?, *short)));
+    found.unwrap_or((item, ""))
+}
+
+/// The name of the column, if the expression is only a column.
+pub(super) fn column_name(expression: &str) -> Option<&str> {
+    let (name, id) = expression.split_once('#')?;
+    let is_name = name.chars().all(|it| it.is_alphanumeric() || it == '_');
+    (is_name && id.trim_end_matches('L').parse::<u64>().is_ok()).then_some(name)
+}
+
+/// Whether Spark has made up this name for the value of an expression.
+pub(super) fn is_generated(name: &str) -> bool {
+    let stem = name.trim_end_matches(|it: char| it.is_ascii_digit());
+    matches!(
+        stem,
+        "_w" | "_we" | "_groupingexpression" | "_nondeterministic"
+    ) || name.starts_with("_extract_")
+}
+
+/// Splits a list at the commas outside of brackets.
+pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
+    let mut depth = 0;
+    let items = list.split(move |letter: char| {
+        depth += i32::from("([".contains(letter)) - i32::from(")]".contains(letter));
+        letter == ',' && depth == 0
+    });
+    items.map(str::trim)
 }
 
 /// Comet lists input, modes, keys and functions. Modes and functions are both present, or both absent.
@@ -107,8 +161,8 @@ fn lists(description: &str) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-/// Removes secrets, Spark's default sort orders, and the numbers that Spark adds to column names, such as `#12L`.
-fn readable(argument: &str) -> String {
+/// Removes secrets, and the numbers that Spark adds to column names, such as `#12L`.
+pub(super) fn readable(argument: &str) -> String {
     let mut parts = argument.split('#');
     let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
@@ -120,16 +174,13 @@ fn readable(argument: &str) -> String {
             text.push_str(rest.strip_prefix('L').unwrap_or(rest));
         }
     }
-    secrets::redact(&text)
-        .replace(" ASC NULLS FIRST", "")
-        .replace(" DESC NULLS LAST", " DESC")
+    secrets::redact(&text).into_owned()
 }
 
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
-    use crate::details::VisibleWords;
     use crate::plan::Plan;
 
     /// What the profile says about each operator. Each one gets its rows from the next.
@@ -138,10 +189,12 @@ mod tests {
             let description = format!("{name}{rest}");
             json!({"id": id, "name": name, "description": description, "inputs": [id + 1]})
         });
-        let plan = Plan::new(serde_json::from_value(operators.collect()).unwrap());
-        let visible = VisibleWords::new("price", plan.operators());
+        let plan = Plan::new(
+            "price",
+            serde_json::from_value(operators.collect()).unwrap(),
+        );
         let shown = plan.operators().filter_map(|operator| {
-            let detail = visible.detail(operator).unwrap_or_default();
+            let detail = plan.detail(operator).unwrap_or_default();
             let detail = detail.split(':').next()?;
             let text = format!("{} {detail}", plan.what(operator)?);
             Some(text.trim_end().to_owned())

@@ -1,17 +1,16 @@
 //! The condition of a filter and the strategy of a join. PURE: no runtime, no clock.
 //!
 //! Spark copies values into a plan that its reader may not know: from views, variables, settings and secrets. Its
-//! descriptions do not mark them. So a condition shows only words that are known to be harmless.
+//! descriptions do not mark them. So a condition or a key shows only words that are known to be harmless.
 
 use std::collections::BTreeSet;
 
 use super::description;
-use super::plan::Operator;
 
 /// Words that Spark writes into conditions by itself.
 const SPARKS_WORDS: &str = "and or not in inset is null isnotnull isnull true false case when then else end if like \
     rlike startswith endswith contains coalesce cast as int bigint double decimal string date timestamp some none \
-    subquery scalar id might_contain xxhash64";
+    subquery scalar id might_contain xxhash64 knownfloatingpointnormalized normalizenanandzero";
 const OPERATORS: [&str; 11] = ["=", "<", ">", "<=", ">=", "<=>", "+", "-", "*", "/", "%"];
 const SEPARATORS: [char; 6] = [' ', ',', '(', ')', '[', ']'];
 
@@ -58,9 +57,8 @@ const JOIN_TYPES: [(&str, &str); 7] = [
 pub(super) struct VisibleWords(BTreeSet<String>);
 
 impl VisibleWords {
-    /// `text` is the statement without its secrets. The names of the columns that `operators` read are visible too.
-    pub(super) fn new<'a>(text: &str, operators: impl Iterator<Item = &'a Operator>) -> Self {
-        let columns: Vec<_> = operators.filter_map(Operator::columns_read).collect();
+    /// `text` is the statement without its secrets. `columns` has the lists of the columns that it reads.
+    pub(super) fn new(text: &str, columns: &[String]) -> Self {
         Self(
             words(text)
                 .chain(words(SPARKS_WORDS))
@@ -69,15 +67,8 @@ impl VisibleWords {
         )
     }
 
-    /// What there is to say about a filter or a join. `None` for other operators.
-    pub(super) fn detail(&self, operator: &Operator) -> Option<String> {
-        match description::condition(&operator.description) {
-            Some(condition) => Some(format!("where `{}`", self.mask(&condition))),
-            None => strategy(operator),
-        }
-    }
-
-    fn mask(&self, condition: &str) -> String {
+    /// Replaces the terms of an expression that are not visible.
+    pub(super) fn mask(&self, condition: &str) -> String {
         let mut masked = String::new();
         for piece in condition.split_inclusive(SEPARATORS) {
             let (term, separator) = piece.split_at(piece.trim_end_matches(SEPARATORS).len());
@@ -106,9 +97,11 @@ fn words(text: &str) -> impl Iterator<Item = String> {
     words.filter(|it| !it.is_empty()).map(str::to_lowercase)
 }
 
-fn strategy(join: &Operator) -> Option<String> {
-    let (_, name, meaning) = STRATEGIES.iter().find(|it| join.spark_name() == it.0)?;
-    let arguments = join.description.trim_start_matches(&join.name);
+/// The strategy of a join. `None` for other operators.
+pub(super) fn strategy(operator: &str, description: &str) -> Option<String> {
+    let spark_name = description::spark_name(operator);
+    let (_, name, meaning) = STRATEGIES.iter().find(|it| spark_name == it.0)?;
+    let arguments = description.trim_start_matches(operator);
     let mut parts = arguments.trim_start().split(", ");
     let kind = parts.find_map(|part| JOIN_TYPES.iter().find(|it| it.0 == part));
     let kind = kind.map(|it| format!(" ({})", it.1)).unwrap_or_default();
@@ -122,7 +115,7 @@ mod tests {
     #[test]
     fn predicate_values_are_masked_unless_they_appear_in_the_sql() {
         let text = "SELECT * FROM v WHERE Price > 9.5 AND day = '2026-01-31' AND pin = my_pin";
-        let visible = VisibleWords::new(text, [].into_iter());
+        let visible = VisibleWords::new(text, &[]);
         for (condition, shown) in [
             ("(isnotnull(price) AND (price > 9.50))", None),
             ("(day = 2026-01-31 00:00:00)", None),

@@ -462,7 +462,7 @@ mod tests {
         let profile = profile(
             10_000,
             &plan,
-            &[with(skewed(3), json!({"spillBytes": 50_000}))],
+            &[with(skewed(3), json!({"spillBytes": 1 << 30}))],
         );
         assert_eq!(kinds(&profile), "exploding-join skew");
         let (join, skew) = (&profile.insights[0], &profile.insights[1]);
@@ -514,13 +514,13 @@ mod tests {
 
     #[test]
     fn a_large_spill_gets_the_setting_that_divides_its_input() {
-        let insights = |id, bytes| {
-            let stage = with(stage(id, 9_000), json!({"spillBytes": bytes}));
+        let insights = |id, mib: u64| {
+            let stage = with(stage(id, 9_000), json!({"spillBytes": mib << 20}));
             profile(10_000, &join(), &[stage]).insights
         };
         assert!(insights(1, 500)[0].advice.contains("maxPartitionBytes"));
         assert!(insights(3, 500)[0].advice.contains("shuffle.partitions"));
-        assert_eq!(insights(3, 50), []);
+        assert_eq!(insights(3, 2), []);
     }
 
     fn with_scan(files: u64, file_bytes: u64, partitions: u64, is_filtered: bool) -> Value {

@@ -5,6 +5,8 @@
 mod description;
 mod details;
 mod explain;
+mod insights;
 mod plan;
+mod step;
 
-pub use explain::{Report, explain};
+pub use explain::{Report, Statement, explain};

@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use libra_api::{readable_bytes, readable_count};
 use serde::Deserialize;
 
 use super::description;
+use super::details::{VisibleWords, strategy};
 
 /// An operator, as Libra's plug-in in Spark reports it.
 #[derive(Debug, Clone, Deserialize)]
@@ -20,6 +22,39 @@ pub(super) struct Operator {
     pub(super) stages: Vec<u64>,
     /// The operators from which this one gets its rows.
     inputs: Vec<u64>,
+    pub(super) scan: Option<Scan>,
+}
+
+/// The files that Spark has selected for a scan. With a limit, it may not read them all.
+#[derive(Debug, Clone, Deserialize)]
+pub(super) struct Scan {
+    pub(super) files: u64,
+    pub(super) bytes: u64,
+    /// `None` if the table has none, or Spark does not count them.
+    pub(super) partitions: Option<Partitions>,
+}
+
+/// The partitions that Spark has selected for a scan.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Partitions {
+    pub(super) count: u64,
+    pub(super) columns: Vec<String>,
+    pub(super) is_filtered: bool,
+}
+
+impl Scan {
+    fn detail(&self) -> String {
+        let counted = |count, noun| match count {
+            1 => format!("1 {noun}"),
+            _ => format!("{} {noun}s", readable_count(count)),
+        };
+        let (bytes, files) = (readable_bytes(self.bytes), counted(self.files, "file"));
+        match &self.partitions {
+            Some(it) => format!("{bytes} in {files} of {}", counted(it.count, "partition")),
+            None => format!("{bytes} in {files}"),
+        }
+    }
 }
 
 /// What operators do.
@@ -110,7 +145,7 @@ impl Operator {
     }
 
     /// The list of the columns that a scan reads.
-    pub(super) fn columns_read(&self) -> Option<String> {
+    fn columns_read(&self) -> Option<String> {
         self.reads()
             .then(|| description::columns(&self.description))?
     }
@@ -120,7 +155,7 @@ impl Operator {
     }
 
     /// The name of the table that the operator reads, without catalog and schema.
-    fn table(&self) -> Option<&str> {
+    pub(super) fn table(&self) -> Option<&str> {
         description::table(&self.name, &self.description).filter(|_| self.reads())
     }
 
@@ -133,44 +168,59 @@ impl Operator {
             .find(|words| self.spark_name().contains(words.name))
     }
 
-    /// Returns the word to print before the key, and the key: the columns that decide which rows belong together.
-    fn key(&self) -> Option<(&'static str, String)> {
-        let before = self.words()?.key?;
-        let columns = description::key(&self.name, &self.description)?;
-        let is_short = !columns.is_empty() && columns.len() <= MAX_KEY_CHARS;
-        is_short.then_some((before, columns))
-    }
-
-    /// The columns by which Spark has distributed the rows among the tasks.
-    pub(super) fn distributed_by(&self) -> Option<String> {
-        self.key().map(|(_, columns)| columns)
+    /// Removes all that could tell about the rows that a policy hides.
+    pub(super) fn redact(&mut self) {
+        *self = Self {
+            id: self.id,
+            name: std::mem::take(&mut self.name),
+            description: String::new(),
+            rows: None,
+            stages: Vec::new(),
+            inputs: std::mem::take(&mut self.inputs),
+            scan: None,
+        };
     }
 }
 
-/// A plan: its operators by id.
+/// A plan: its operators by id, and the words that may be shown of their expressions.
 #[derive(Debug)]
-pub(super) struct Plan(BTreeMap<u64, Operator>);
+pub(super) struct Plan {
+    operators: BTreeMap<u64, Operator>,
+    visible: VisibleWords,
+}
 
 impl Plan {
-    pub(super) fn new(operators: Vec<Operator>) -> Self {
-        Self(operators.into_iter().map(|it| (it.id, it)).collect())
+    /// `text` is the statement without its secrets.
+    pub(super) fn new(text: &str, operators: Vec<Operator>) -> Self {
+        let columns: Vec<_> = operators
+            .iter()
+            .filter_map(Operator::columns_read)
+            .collect();
+        Self {
+            operators: operators.into_iter().map(|it| (it.id, it)).collect(),
+            visible: VisibleWords::new(text, &columns),
+        }
     }
 
     pub(super) fn operators(&self) -> impl Iterator<Item = &Operator> {
-        self.0.values()
+        self.operators.values()
     }
 
     /// Divides the plan into steps: groups of operators that Spark computes together. Returns each step's indentation
     /// and operators. The operator that runs last comes first.
     pub(super) fn steps(&self) -> Vec<(u32, Vec<&Operator>)> {
-        let inputs: BTreeSet<u64> = self.0.values().flat_map(|it| it.inputs.clone()).collect();
-        let roots = self.0.keys().filter(|id| !inputs.contains(id));
+        let inputs: BTreeSet<u64> = self
+            .operators
+            .values()
+            .flat_map(|it| it.inputs.clone())
+            .collect();
+        let roots = self.operators.keys().filter(|id| !inputs.contains(id));
         let mut begins: Vec<(u32, u64)> = roots.map(|id| (0, *id)).collect();
         let (mut steps, mut seen) = (Vec::new(), BTreeSet::new());
         while let Some((depth, first)) = begins.pop() {
             let (mut step, mut below, mut open) = (Vec::new(), Vec::new(), vec![first]);
             while let Some(id) = open.pop() {
-                let operator = self.0.get(&id).filter(|_| seen.insert(id));
+                let operator = self.operators.get(&id).filter(|_| seen.insert(id));
                 let Some(operator) = operator else { continue };
                 let next = if operator.ends_step() {
                     &mut below
@@ -202,9 +252,9 @@ impl Plan {
         let Some(words) = operator.words() else {
             return Some(format!("running `{name}`"));
         };
-        let key = operator.key();
         let columns = description::key(&operator.name, &operator.description);
-        let what = match (words.what, columns.as_deref()) {
+        let key = words.key.zip(columns.and_then(|it| self.readable_key(it)));
+        let what = match (words.what, columns) {
             ("grouping", Some("")) => "computing totals",
             (what, _) => what,
         };
@@ -226,6 +276,52 @@ impl Plan {
         Some(format!("{what}{object}{}", key.unwrap_or_default()))
     }
 
+    /// What there is to say about a scan, a filter or a join. `None` for other operators.
+    pub(super) fn detail(&self, operator: &Operator) -> Option<String> {
+        let condition = description::condition(&operator.description);
+        condition
+            .map(|it| format!("where `{}`", self.visible.mask(&it)))
+            .or_else(|| operator.scan.as_ref().map(Scan::detail))
+            .or_else(|| strategy(&operator.name, &operator.description))
+    }
+
+    /// A key in the user's terms. `None` if it is empty, too long, or has a part whose meaning is unknown.
+    fn readable_key(&self, key: &str) -> Option<String> {
+        let items = description::items(key).map(|item| {
+            let (mut expression, order) = description::split_order(item);
+            if description::column_name(expression).is_some_and(description::is_generated) {
+                let mut operators = self.operators();
+                expression = operators
+                    .find_map(|it| description::definition(&it.description, expression))?;
+            }
+            let shown = match description::column_name(expression) {
+                Some(name) if description::is_generated(name) => return None,
+                Some(name) => name.to_owned(),
+                None => self.visible.mask(&description::readable(expression)),
+            };
+            Some(shown + order)
+        });
+        let key = items.collect::<Option<Vec<_>>>()?.join(", ");
+        (1..=MAX_KEY_CHARS).contains(&key.len()).then_some(key)
+    }
+
+    /// The shuffles that divide the rows among the tasks of a step.
+    pub(super) fn shuffles_into(&self, step: &[&Operator]) -> Vec<&Operator> {
+        // A local read keeps the tasks of the step before, whatever the key of the shuffle is.
+        let readers = step
+            .iter()
+            .filter(|it| !it.description.starts_with("AQEShuffleRead local"));
+        readers
+            .flat_map(|it| &it.inputs)
+            .filter_map(|id| self.operators.get(id))
+            .filter(|it| it.name.contains("Exchange") && !it.name.contains("Broadcast"))
+            .collect()
+    }
+
+    pub(super) fn shuffle_key(&self, shuffle: &Operator) -> Option<String> {
+        self.readable_key(description::shuffle_key(&shuffle.description)?)
+    }
+
     fn sorts_for_another(&self, sort: &Operator) -> bool {
         if sort.name == "Sort" {
             return sort.description.contains(SORTS_FOR_ANOTHER);
@@ -240,7 +336,7 @@ impl Plan {
     fn only_table(&self, id: u64) -> Option<&str> {
         let (mut tables, mut seen, mut open) = (BTreeSet::new(), BTreeSet::new(), vec![id]);
         while let Some(id) = open.pop() {
-            if let Some(operator) = self.0.get(&id).filter(|_| seen.insert(id)) {
+            if let Some(operator) = self.operators.get(&id).filter(|_| seen.insert(id)) {
                 tables.extend(operator.table());
                 open.extend(&operator.inputs);
             }
@@ -248,15 +344,22 @@ impl Plan {
         tables.pop_first().filter(|_| tables.is_empty())
     }
 
-    /// Number of rows that an operator gets. `None` if Spark has not counted them.
-    pub(super) fn rows_into(&self, operator: &Operator) -> Option<u64> {
-        let rows = operator.inputs.iter().map(|id| {
-            let mut input = self.0.get(id)?;
-            while input.rows.is_none() {
-                input = self.0.get(input.inputs.first()?)?;
+    /// Number of rows that a join gets from both sides. `None` if Spark has not counted them.
+    pub(super) fn rows_into(&self, join: &Operator) -> Option<u64> {
+        // Further inputs are subqueries.
+        let (mut total, mut open) = (0_u64, join.inputs.get(..2)?.to_vec());
+        while let Some(id) = open.pop() {
+            let input = self.operators.get(&id)?;
+            let name = input.spark_name();
+            let keeps_rows =
+                input.ends_step() || SILENT.contains(&name) || matches!(name, "Sort" | "Window");
+            match input.rows {
+                Some(rows) => total = total.saturating_add(rows),
+                None if name == "Union" => open.extend(&input.inputs),
+                None if keeps_rows => open.push(*input.inputs.first()?),
+                None => return None,
             }
-            input.rows
-        });
-        rows.sum()
+        }
+        Some(total)
     }
 }

@@ -16,6 +16,7 @@ async fn a_stored_profile_is_served_without_spark() {
     let stage = json!({"stageId": 3, "waitMs": 0, "timeMs": 8_000, "tasks": 1, "spillBytes": 2_048, "skew": 1.0});
     let profile = json!({
         "jobId": "job-7", "timeMs": 8_000, "slowestStep": SENTENCE, "plan": [step], "stages": [stage],
+        "insights": [{"kind": "small-files", "message": "In `<i>`.", "advice": "Compact `<u>`."}],
     });
     node.write_profile(7, profile.clone()).await;
 
@@ -26,6 +27,8 @@ async fn a_stored_profile_is_served_without_spark() {
         let page = node.client.browse(path).await;
         for part in [
             "joining <code>a&lt;b&gt;</code>",
+            "In <code>&lt;i&gt;</code>",
+            "Compact <code>&lt;u&gt;</code>",
             "20,000",
             "2.0 KiB",
             "single task",

@@ -5,10 +5,10 @@
 
 use anyhow::{Result, ensure};
 use libra_api::Profile;
-use libra_tests::harness::{Api, Marker, until_some};
+use libra_tests::harness::{Api, Marker, libra, until_some};
 use libra_tests::scene::TIME_LIMIT;
 
-use crate::common::{coordinator, finish, run, sql_of};
+use crate::common::{contains_all, coordinator, finish, run, sql_of, try_run};
 
 /// Half of the rows have the same customer.
 const ROWS: u64 = 12_000;
@@ -29,6 +29,31 @@ async fn explain(api: &Api, user: &str, query: String, rows: u64) -> Result<Prof
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn real_the_profile_has_files_and_computed_keys_and_claims_no_policy() -> Result<()> {
+    let (_, node) = coordinator().await?;
+    let (api, table) = (&node.api, format!("sales_{}", Marker::new()));
+    let rows = "SELECT id AS shop, id % 3 AS day FROM range(0, 12, 1, 2)";
+    let create = format!("CREATE TABLE {table} USING parquet PARTITIONED BY (day) AS {rows}");
+    run(api, &create).await?;
+    let query = format!(
+        "SELECT rank() OVER (PARTITION BY shop % 5 ORDER BY day) FROM {table} WHERE day > 0"
+    );
+    let job = run(api, &query).await?.job_id;
+    let shown = async |job: &str, format: &str, part: &str| {
+        until_some(part, TIME_LIMIT, || async {
+            let shown = libra(&["profile", job, "-o", format, "--url", api.base()]).await?;
+            Ok(Some(shown.out).filter(|it| it.contains(part)))
+        })
+        .await
+    };
+    let profile = shown(&job, "json", "in 4 files of 2 partitions").await?;
+    contains_all(&profile, &["for each `(shop % 5)`"])?;
+    let failed = try_run(api, &format!("SELECT missing FROM {table}")).await?;
+    shown(&failed.job_id, "table", "Spark reports no tasks").await?;
+    run(api, &format!("DROP TABLE {table}")).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_the_profile_reports_a_skewed_join() -> Result<()> {
     let (_, libra) = coordinator().await?;
     let (api, shop) = (&libra.api, format!("shop_{}", Marker::new()));
@@ -46,7 +71,7 @@ async fn long_real_the_profile_reports_a_skewed_join() -> Result<()> {
         format!("(SELECT /*+ REPARTITION(8, customer) */ customer FROM {shop}.{table})")
     };
     let join = format!(
-        "SELECT /*+ MERGE(v) */ count(*) FROM {} o JOIN {} v ON o.customer = v.customer",
+        "SELECT /*+ MERGE(v) */ max(crc32(string(o.customer + v.customer))) FROM {} o JOIN {} v ON o.customer = v.customer",
         spread("orders"),
         spread("visits")
     );
@@ -57,13 +82,13 @@ async fn long_real_the_profile_reports_a_skewed_join() -> Result<()> {
     )?;
     run(api, &format!("DROP SCHEMA {shop} CASCADE")).await?;
 
-    let text = &join.slowest_step;
+    let text = join.summary().join("\n");
     for part in [
         "Most of the time",
         "joining `orders` with `visits` on `customer`",
-        " tasks took",
-        "many rows have the same `customer`",
-        "The join made 36,0",
+        " tasks read",
+        "divided the rows by `customer`",
+        "Spark made 36,0",
     ] {
         ensure!(text.contains(part), "{part}: {text}");
     }

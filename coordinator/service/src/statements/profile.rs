@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use libra_actors::spark::{Client, ClientOptions};
 use libra_api::Profile;
-use libra_profile::{Report, explain};
+use libra_profile::{Report, Statement, explain};
 use libra_proto::registry::StatementRecord;
 use libra_proto::secrets;
 use libra_proto::types::{JobId, SessionId};
@@ -74,8 +74,8 @@ impl StatementService {
         if statement.started_at_ms == 0 {
             return Err(unknown("it did not run"));
         }
-        let forgotten = "Spark no longer has it. Spark discards old plans, and loses all plans when it restarts. Libra \
-            keeps the plans of statements that ran for 1 s or longer";
+        let forgotten = "Spark has made none, or no longer has it. Spark discards old plans, and loses all plans when \
+            it restarts. Libra keeps the plans of statements that ran for 1 s or longer";
         let address = self.core.options.servers.of_session(&statement.server);
         let Ok(Some(address)) = address else {
             return Err(unknown(forgotten));
@@ -90,10 +90,19 @@ impl StatementService {
         if !report.has_plan() {
             return Err(unknown(forgotten));
         }
-        let time_ms = run_time_ms(statement, self.core.now_ms());
         let shown = secrets::redact_statement(statement);
         let text = format!("{} {}", shown.code, shown.parameters);
-        Ok(explain(job, &text, time_ms, report))
+        let known = Statement {
+            job,
+            text: &text,
+            pool: &statement.pool,
+            queue_ms: statement
+                .started_at_ms
+                .saturating_sub(statement.submitted_at_ms),
+            time_ms: run_time_ms(statement, self.core.now_ms()),
+            has_policies: !statement.policies.is_empty(),
+        };
+        Ok(explain(&known, report))
     }
 
     async fn keep_profile(

@@ -200,6 +200,8 @@ def plans_and_metrics_leak_no_hidden_data(format):
         statement = wait_until("the policies", lambda: (now := bob.current(ended)).get("policies") and now)
         assert any(name.startswith("by_region on ") for name in statement["policies"]), statement
         profile = without_mark(json.dumps(bob.call("GET", f"statements/{ended['jobId']}/profile")), "the profile")
+        assert "A policy applies" in profile and " file" not in profile, profile
+        assert all(it["kind"].endswith("-wait") for it in json.loads(profile)["insights"]), profile
         usage = statement.get("usage", {})
         shown.append(('"rows"' in profile, usage.get("readBytes", 0), usage.get("tasks", 0), statement.get("progress", {}).get("totalTasks", 0)))
         if IS_SHORT:

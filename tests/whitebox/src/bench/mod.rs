@@ -7,6 +7,7 @@
 pub mod cluster;
 mod dashboard;
 pub mod failover;
+pub mod insights;
 pub mod policies;
 pub mod report;
 pub mod reservations;

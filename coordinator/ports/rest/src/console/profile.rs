@@ -59,6 +59,13 @@ fn explanation(job: JobId, profile: &Profile) -> Markup {
         div data-final {
             (title(job))
             p.verdict { (with_names(&profile.slowest_step)) }
+            @for insight in &profile.insights {
+                div.insight {
+                    h3 { (insight.kind.replace('-', " ")) }
+                    p { (with_names(&insight.message)) }
+                    p { b { "Advice: " } (with_names(&insight.advice)) }
+                }
+            }
             table.plan {
                 (head(&[
                     ("Step, the last one first", ""), ("Rows", "number"), ("Time", "number"), ("Share", "share"),

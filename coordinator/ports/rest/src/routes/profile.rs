@@ -16,7 +16,7 @@ use crate::problem::Problem;
 /// kept as long as the statement.
 #[utoipa::path(get, path = "/api/v1/sessions/{sessionId}/statements/{jobId}/profile", operation_id = "getProfile", tag = "statements",
     responses(
-        (status = 200, description = "The plan, and the slowest step", body = Profile),
+        (status = 200, description = "The plan, the slowest step, and advice", body = Profile),
         (status = 404, description = "No such statement, or its plan is not known"),
     ))]
 pub(crate) async fn get(

@@ -8,14 +8,25 @@ import java.util.List;
  *
  * @param plans the operators of each plan; empty if Spark no longer retains the plans
  * @param coreWaitMs how long the operation has waited for cores with no task running
+ * @param lockWaitMs how long the operation has waited for table locks
+ * @param planningMs the time before the first stage of a plan, without the waits for locks; null if
+ *     there is no such stage
+ * @param hasPolicies whether a policy applies. Then there are only waits and names of operators
  */
-public record ProfileReport(List<List<Operator>> plans, List<Stage> stages, long coreWaitMs) {
+public record ProfileReport(
+    List<List<Operator>> plans,
+    List<Stage> stages,
+    long coreWaitMs,
+    long lockWaitMs,
+    @MayBeAbsent Long planningMs,
+    boolean hasPolicies) {
   /**
    * A node of a physical plan.
    *
    * @param rows the number of rows that the operator returned; null if Spark does not count them
    * @param stages the ids of the stages that compute the operator
    * @param inputs the ids of the operators that feed it with rows
+   * @param scan null unless the operator reads files, and Spark counts them
    */
   public record Operator(
       long id,
@@ -23,7 +34,22 @@ public record ProfileReport(List<List<Operator>> plans, List<Stage> stages, long
       String description,
       @MayBeAbsent Long rows,
       List<Integer> stages,
-      List<Long> inputs) {}
+      List<Long> inputs,
+      @MayBeAbsent Scan scan) {}
+
+  /**
+   * The files that Spark has selected for a scan.
+   *
+   * @param partitions null if the table has none, or Spark does not count them
+   */
+  public record Scan(long files, long bytes, @MayBeAbsent Partitions partitions) {}
+
+  /**
+   * The partitions that Spark has selected for a scan.
+   *
+   * @param isFiltered whether the scan has a condition on the values of a partition column
+   */
+  public record Partitions(long count, List<String> columns, boolean isFiltered) {}
 
   /**
    * A stage of a Spark job.

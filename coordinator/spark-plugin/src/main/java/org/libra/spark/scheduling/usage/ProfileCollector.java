@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.NoSuchElementException;
 import java.util.Objects;
+import java.util.Properties;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.function.Supplier;
@@ -18,9 +19,12 @@ import org.apache.spark.scheduler.SparkListenerStageCompleted;
 import org.apache.spark.scheduler.SparkListenerStageSubmitted;
 import org.apache.spark.scheduler.StageInfo;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.QueryExecution;
+import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.execution.ui.SQLAppStatusStore;
 import org.apache.spark.sql.execution.ui.SQLExecutionUIData;
 import org.apache.spark.sql.execution.ui.SQLPlanMetric;
+import org.apache.spark.sql.execution.ui.SparkListenerSQLExecutionEnd;
 import org.apache.spark.sql.execution.ui.SparkListenerSQLExecutionStart;
 import org.apache.spark.sql.execution.ui.SparkPlanGraph;
 import org.apache.spark.sql.execution.ui.SparkPlanGraphCluster;
@@ -33,8 +37,10 @@ import org.apache.spark.status.api.v1.TaskData;
 import org.apache.spark.status.api.v1.TaskMetrics;
 import org.apache.spark.status.api.v1.TaskStatus;
 import org.libra.spark.common.BoundedMaps;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.protocol.ProfileReport;
 import org.libra.spark.protocol.ProfileReport.Operator;
+import org.libra.spark.protocol.ProfileReport.Scan;
 import org.libra.spark.protocol.ProfileReport.Stage;
 import org.libra.spark.protocol.ProfileReport.Task;
 import scala.Option;
@@ -88,6 +94,12 @@ public final class ProfileCollector extends SparkListener {
   /** How long each stage has waited for a core, in milliseconds. */
   private static final Map<Integer, Long> CORE_WAITS = BoundedMaps.withMaxSize(MAX_KEPT);
 
+  /** The time before the first stage of each operation, in milliseconds. */
+  private static final Map<String, Long> PLANNING = BoundedMaps.withMaxSize(MAX_KEPT);
+
+  /** The {@link FileScans} of each SQL execution that has a physical plan. */
+  private static final Map<Long, Map<Long, Scan>> SCANS = BoundedMaps.withMaxSize(MAX_KEPT);
+
   private ProfileCollector() {}
 
   /** Adds to the total time that a stage has waited for a core. */
@@ -107,13 +119,49 @@ public final class ProfileCollector extends SparkListener {
       Executions started =
           new Executions(Set.of(start.executionId()), OperationTracker.hasPolicies(operation));
       PLANS.merge(operation, started, Executions::union);
+      if (!start.sparkPlanInfo().nodeName().isEmpty()) {
+        SCANS.put(start.executionId(), Map.of());
+      }
+    } else if (event instanceof SparkListenerSQLExecutionEnd end
+        && SCANS.containsKey(end.executionId())) {
+      SCANS.put(end.executionId(), scans(end.executionId(), end.qe()));
     }
+  }
+
+  /** Returns the scans of an execution. {@code query} is null after its end. */
+  private static Map<Long, Scan> scans(long id, QueryExecution query) {
+    // For a query without a physical plan, executedPlan() would make one on this thread.
+    return query != null && SCANS.containsKey(id)
+        ? FileScans.of(query.executedPlan())
+        : SCANS.getOrDefault(id, Map.of());
   }
 
   @Override
   public void onStageSubmitted(SparkListenerStageSubmitted event) {
     StageInfo stage = event.stageInfo();
     METRICS.put(stage.stageId(), () -> changedMetrics(stage));
+    recordPlanning(stage, event.properties());
+  }
+
+  private static void recordPlanning(StageInfo stage, Properties job) {
+    String operation = DriverContext.operationIdOfJob(job);
+    // A stage outside of any plan lists files or infers a schema. That is a part of planning.
+    if (operation.isEmpty()
+        || job.getProperty(SQLExecution.EXECUTION_ID_KEY()) == null
+        || stage.submissionTime().isEmpty()
+        || PLANNING.containsKey(operation)) {
+      return;
+    }
+    long startNanos;
+    try {
+      startNanos = Long.parseLong(job.getProperty(DriverContext.OPERATION_START_PROPERTY));
+    } catch (NumberFormatException notFromARequest) {
+      return;
+    }
+    long startMs =
+        System.currentTimeMillis() - Duration.ofNanos(System.nanoTime() - startNanos).toMillis();
+    long beforeMs = (Long) stage.submissionTime().get() - startMs;
+    PLANNING.put(operation, Math.max(0, beforeMs - OperationTracker.lockWaitMs(operation)));
   }
 
   @Override
@@ -141,8 +189,8 @@ public final class ProfileCollector extends SparkListener {
       Option<SQLExecutionUIData> plan = store.execution(id);
       if (plan.isDefined() && executions.hasPolicies()) {
         plans.add(
-            operators(store.planGraph(id), Map.of(), Map.of()).stream()
-                .map(it -> new Operator(it.id(), it.name(), "", null, List.of(), it.inputs()))
+            operators(store.planGraph(id), Map.of(), Map.of(), Map.of()).stream()
+                .map(it -> new Operator(it.id(), it.name(), "", null, List.of(), it.inputs(), null))
                 .toList());
       } else if (plan.isDefined()) {
         Map<Long, Set<Integer>> stagesOfMetrics = new HashMap<>();
@@ -153,7 +201,8 @@ public final class ProfileCollector extends SparkListener {
             stagesOfMetrics.computeIfAbsent(metric, key -> new TreeSet<>()).add((Integer) stage);
           }
         }
-        plans.add(operators(store.planGraph(id), values(store, id), stagesOfMetrics));
+        Map<Long, Scan> scans = scans(id, SQLExecution.getQueryExecution(id));
+        plans.add(operators(store.planGraph(id), values(store, id), stagesOfMetrics, scans));
       }
     }
     return new ProfileReport(
@@ -162,7 +211,10 @@ public final class ProfileCollector extends SparkListener {
             .map(id -> stage(id, context.statusStore()))
             .filter(Objects::nonNull)
             .toList(),
-        OperationTracker.coreWaitMs(operation));
+        OperationTracker.coreWaitMs(operation),
+        OperationTracker.lockWaitMs(operation),
+        executions.hasPolicies() ? null : PLANNING.get(operation),
+        executions.hasPolicies());
   }
 
   /** Returns the values of all metrics of a plan, as Spark shows them. */
@@ -172,7 +224,10 @@ public final class ProfileCollector extends SparkListener {
   }
 
   private static List<Operator> operators(
-      SparkPlanGraph plan, Map<Long, String> values, Map<Long, Set<Integer>> stages) {
+      SparkPlanGraph plan,
+      Map<Long, String> values,
+      Map<Long, Set<Integer>> stages,
+      Map<Long, Scan> scans) {
     Map<Long, List<Long>> inputs = new HashMap<>();
     for (SparkPlanGraphEdge edge : CollectionConverters.asJava(plan.edges())) {
       inputs.computeIfAbsent(edge.toId(), id -> new ArrayList<>()).add(edge.fromId());
@@ -197,10 +252,19 @@ public final class ProfileCollector extends SparkListener {
                 description,
                 rows(member, values),
                 List.copyOf(own),
-                inputs.getOrDefault(member.id(), List.of())));
+                inputs.getOrDefault(member.id(), List.of()),
+                scanOf(member, scans)));
       }
     }
     return operators;
+  }
+
+  private static Scan scanOf(SparkPlanGraphNode node, Map<Long, Scan> scans) {
+    return CollectionConverters.asJava(node.metrics()).stream()
+        .map(metric -> scans.get(metric.accumulatorId()))
+        .filter(Objects::nonNull)
+        .findFirst()
+        .orElse(null);
   }
 
   private static Set<Integer> stagesOf(SparkPlanGraphNode node, Map<Long, Set<Integer>> stages) {

@@ -1,0 +1,259 @@
+//! What has made a statement slow, and what its user can do. PURE: no runtime, no clock.
+//!
+//! **Invariant:** a message states only what Spark or Libra has measured. A likely cause belongs in the advice.
+
+use std::cmp::Reverse;
+
+use libra_api::{Insight, PlanStep, SparkStage, readable_bytes, readable_count, readable_duration};
+
+use super::plan::Operator;
+use super::step::{MUCH, Step, reads_much_more, what_it_does};
+
+/// A finding is shown if it concerns this much time, and this share of the statement's time.
+const MIN_TIME_MS: u64 = 1_000;
+const MIN_PERCENT: u64 = 20;
+const MAX_INSIGHTS: usize = 10;
+/// A join explodes if it multiplies its input rows by this factor, and returns this many.
+const MIN_JOIN_FACTOR: u64 = 10;
+const MIN_JOIN_ROWS: u64 = 1_000_000;
+/// A spill counts if it exceeds this size, and this share of a stage's input.
+const MIN_SPILL_BYTES: u64 = 32 << 20;
+const MIN_SPILL_PERCENT: u64 = 10;
+const MIN_FILES: u64 = 100;
+const SMALL_FILE_BYTES: u64 = 1 << 20;
+/// A generous time to open a file of an object store. So a few small files are not blamed for a long computation.
+const MAX_MS_PER_FILE: u64 = 100;
+const MIN_PARTITIONS: u64 = 10;
+
+/// An insight, with the time that it concerns. That time can be an estimate, so it only selects and orders.
+pub(super) struct Finding {
+    time_ms: u64,
+    insight: Insight,
+}
+
+impl Finding {
+    fn new(kind: &str, time_ms: u64, message: String, advice: &str) -> Self {
+        let insight = Insight {
+            kind: kind.to_owned(),
+            message,
+            advice: advice.to_owned(),
+        };
+        Self { time_ms, insight }
+    }
+}
+
+/// The findings that matter in a statement of `total_ms`, the largest first. Equal ones keep their order.
+pub(super) fn largest_first(mut findings: Vec<Finding>, total_ms: u64) -> Vec<Insight> {
+    let min_ms = MIN_TIME_MS.max(total_ms / 100 * MIN_PERCENT);
+    findings.retain(|it| it.time_ms >= min_ms);
+    findings.sort_by_key(|it| Reverse(it.time_ms));
+    let mut insights = Vec::new();
+    for Finding { insight, .. } in findings {
+        // A query can scan one table several times.
+        if insights.len() < MAX_INSIGHTS && !insights.contains(&insight) {
+            insights.push(insight);
+        }
+    }
+    insights
+}
+
+pub(super) fn queue_wait(time_ms: u64, pool: &str) -> Finding {
+    let time = readable_duration(time_ms);
+    let message = format!("The statement waited {time} in the pool `{pool}` before it started.");
+    let advice = "If the pool was busy, use another one, or ask an administrator for more slots. If Spark had to \
+        start, ask for a spare server.";
+    Finding::new("queue-wait", time_ms, message, advice)
+}
+
+pub(super) fn core_wait(time_ms: u64) -> Finding {
+    let time = readable_duration(time_ms);
+    let message = format!("For {time}, Spark had no free core for the statement.");
+    let advice = "Send short queries to a pool with reserved cores, or ask an administrator for more executors.";
+    Finding::new("core-wait", time_ms, message, advice)
+}
+
+pub(super) fn lock_wait(time_ms: u64) -> Finding {
+    let time = readable_duration(time_ms);
+    let message = format!("The statement waited {time} for table locks.");
+    let advice = "Run writes to one table at different times, or let each overwrite name its partition with \
+        `PARTITION (column = value)`.";
+    Finding::new("lock-wait", time_ms, message, advice)
+}
+
+pub(super) fn planning(time_ms: u64) -> Finding {
+    let time = readable_duration(time_ms);
+    let message = format!("Spark prepared the statement for {time} before it ran the first step.");
+    let advice = "If a second run is as slow, use fewer unions, joins and nested views, or select fewer partitions \
+        and files.";
+    Finding::new("planning", time_ms, message, advice)
+}
+
+/// The findings in one step. A cause comes before its likely effects.
+pub(super) fn of_step(step: &Step<'_>, shown: &PlanStep) -> Vec<Finding> {
+    let Some(stage) = step.longest_stage() else {
+        return Vec::new();
+    };
+    let what = what_it_does(shown);
+    let skew = skew(step, stage, &what);
+    // Smaller tasks or larger files do not shorten the one long task.
+    let even_ms = shown
+        .time_ms
+        .saturating_sub(skew.as_ref().map_or(0, |it| it.time_ms));
+    let operators = || step.operators.iter();
+    operators()
+        .filter_map(|it| exploding_join(step, it, shown.time_ms))
+        .chain(skew)
+        .chain(spill(step, stage, &what, even_ms))
+        .chain(operators().filter_map(|it| all_partitions(it, even_ms)))
+        .chain(operators().filter_map(|it| small_files(it, even_ms)))
+        .collect()
+}
+
+fn exploding_join(step: &Step<'_>, join: &Operator, time_ms: u64) -> Option<Finding> {
+    let made = join
+        .rows
+        .filter(|it| join.joins() && *it >= MIN_JOIN_ROWS)?;
+    let given = step
+        .plan
+        .rows_into(join)
+        .filter(|it| *it <= made / MIN_JOIN_FACTOR)?;
+    let (what, made, given) = (
+        step.plan.what(join)?,
+        readable_count(made),
+        readable_count(given),
+    );
+    let message = format!("While {what}, Spark made {made} rows out of {given}.");
+    let advice = match join.spark_name() {
+        "CartesianProduct" | "BroadcastNestedLoopJoin" => {
+            "Add an equality between the two sides to the join condition, or filter them before the join."
+        }
+        _ => {
+            "Check whether the join condition lacks a column. If not, aggregate one side by the key before the join."
+        }
+    };
+    Some(Finding::new("exploding-join", time_ms, message, advice))
+}
+
+fn skew(step: &Step<'_>, stage: &SparkStage, what: &str) -> Option<Finding> {
+    let (longest, typical) = stage.longest_task.zip(stage.typical_task)?;
+    let delay_ms = longest.time_ms.saturating_sub(typical.time_ms);
+    if !reads_much_more(longest, typical) || delay_ms < typical.time_ms / 2 {
+        return None;
+    }
+    let [more, less] = [longest, typical].map(|task| {
+        let amount = match longest.rows > MUCH * typical.rows {
+            true => format!("{} rows", readable_count(task.rows)),
+            false => readable_bytes(task.bytes),
+        };
+        format!("{amount} in {}", readable_duration(task.time_ms))
+    });
+    let tasks = readable_count(stage.tasks);
+    let mut message =
+        format!("While {what}, one of {tasks} tasks read {more}, a typical one {less}.");
+    let shuffles = step.plan.shuffles_into(&step.operators);
+    let has = |name| {
+        step.operators
+            .iter()
+            .any(|it| !it.reads() && it.name.contains(name))
+    };
+    // After a union, it is unknown from which input the long task got its rows.
+    let is_by_key = !shuffles.is_empty() && !has("Union");
+    let keys: Option<Vec<_>> = shuffles
+        .iter()
+        .map(|it| step.plan.shuffle_key(it))
+        .collect();
+    if let Some(mut keys) = keys.filter(|_| is_by_key) {
+        keys.dedup();
+        message = format!(
+            "{message} Spark divided the rows by `{}`.",
+            keys.join("` and `")
+        );
+    }
+    let advice = if !is_by_key {
+        "Divide the input evenly: split large files (Spark cannot split gzip), or use the hint `REPARTITION` before \
+         the costly work."
+    } else if has("SortMergeJoin") || shuffles.len() > 1 {
+        "If one side of the join is small, use the hint `BROADCAST` on it. Otherwise, filter out the most frequent \
+         keys, or join them separately."
+    } else if has("Window") {
+        "Add a column to `PARTITION BY`, filter out the most frequent keys, or replace the window with `GROUP BY`."
+    } else {
+        "Filter out the most frequent keys, such as NULL, or add a column to the key. For a write, use the hint \
+         `REBALANCE`."
+    };
+    Some(Finding::new("skew", delay_ms, message, advice))
+}
+
+fn spill(step: &Step<'_>, stage: &SparkStage, what: &str, time_ms: u64) -> Option<Finding> {
+    let input_bytes = stage.typical_task?.bytes.saturating_mul(stage.tasks);
+    if stage.spill_bytes <= MIN_SPILL_BYTES.max(input_bytes / 100 * MIN_SPILL_PERCENT) {
+        return None;
+    }
+    let spilled = readable_bytes(stage.spill_bytes);
+    let message = format!("While {what}, Spark spilled {spilled} from memory to disk.");
+    let shuffles = step.plan.shuffles_into(&step.operators);
+    let advice = if shuffles
+        .iter()
+        .any(|it| it.description.contains("Exchange SinglePartition"))
+    {
+        "All rows go to one task. Give each window a `PARTITION BY`, or pass fewer rows and columns to this step."
+    } else if !shuffles.is_empty() {
+        "Make the tasks smaller: raise `spark.sql.shuffle.partitions`, and lower \
+         `spark.sql.adaptive.advisoryPartitionSizeInBytes`."
+    } else if step.operators.iter().any(|it| it.reads()) {
+        "Make the tasks smaller: lower `spark.sql.files.maxPartitionBytes` (in Iceberg, `read.split.target-size`), \
+         or select fewer columns."
+    } else {
+        "Make the tasks smaller: divide their input with the hint `REPARTITION`, or select fewer columns."
+    };
+    Some(Finding::new("spill", time_ms, message, advice))
+}
+
+fn all_partitions(operator: &Operator, time_ms: u64) -> Option<Finding> {
+    let scan = operator.scan.as_ref()?;
+    let partitions = scan
+        .partitions
+        .as_ref()
+        .filter(|it| !it.is_filtered && it.count >= MIN_PARTITIONS)?;
+    let message = format!(
+        "{} has no partition filter. It covers {} partitions with {}.",
+        scan_title(operator),
+        readable_count(partitions.count),
+        readable_bytes(scan.bytes)
+    );
+    let columns = partitions.columns.join("` or `");
+    let advice =
+        format!("If you need only some partitions, add a condition on `{columns}` to `WHERE`.");
+    Some(Finding::new("all-partitions", time_ms, message, &advice))
+}
+
+fn small_files(operator: &Operator, time_ms: u64) -> Option<Finding> {
+    let scan = operator.scan.as_ref();
+    let scan = scan.filter(|it| it.files >= MIN_FILES && it.bytes / it.files < SMALL_FILE_BYTES)?;
+    let message = format!(
+        "{} covers {} files of {} on average.",
+        scan_title(operator),
+        readable_count(scan.files),
+        readable_bytes(scan.bytes / scan.files)
+    );
+    // Compaction leaves a file in each partition.
+    let advice = if scan
+        .partitions
+        .as_ref()
+        .is_some_and(|it| it.count > scan.files / 2)
+    {
+        "Rewrite the table with fewer partitions, for example by month instead of by day."
+    } else {
+        "Compact the files: use `OPTIMIZE` in Delta Lake, `rewrite_data_files` in Iceberg, or write the table again \
+         with the hint `REBALANCE`."
+    };
+    let time_ms = time_ms.min(scan.files.saturating_mul(MAX_MS_PER_FILE));
+    Some(Finding::new("small-files", time_ms, message, advice))
+}
+
+fn scan_title(scan: &Operator) -> String {
+    scan.table().map_or_else(
+        || "A scan".to_owned(),
+        |table| format!("The scan of `{table}`"),
+    )
+}
