@@ -147,7 +147,6 @@ final class ConnectInterceptor implements ServerInterceptor {
     IgnoreCommitProtocolSetting.WarningServerCall<Q, A> notingCall =
         new IgnoreCommitProtocolSetting.WarningServerCall<>(recordingCall);
     return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
-      private Object lastMessage;
       private Q received;
       private ExecutePlanRequest execution;
       private ConfigRequest config;
@@ -199,7 +198,6 @@ final class ConnectInterceptor implements ServerInterceptor {
         hidingCall.onRequest(message, caller);
         SessionSettings.onRequest(message, headers);
         ResultCache.onRequest(message, headers, pool);
-        lastMessage = message;
         super.onMessage(message);
       }
 
@@ -234,7 +232,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         context.serve(
             () -> {
               if (config == null || !StableSettings.failCallIfInUse(call, config)) {
-                OperationStarts.inTurn(lastMessage, super::onHalfClose);
+                OperationStarts.inTurn(received, super::onHalfClose);
               }
             });
       }
