@@ -303,7 +303,8 @@ class CommitsTest {
         List<Calls> calls = onBoth("INSERT " + verb + " @_days VALUES (1, 1)");
         assertEquals(size, loaded.getCount() - before, "only plain Spark loads all");
         assertEquals(1, calls.get(1).count("catalog.get_partitions_by_names"), calls.toString());
-        System.err.println("CALLS " + verb + calls);
+        assertTrue(
+            calls.get(1).count("catalog.") <= calls.get(0).count("catalog."), calls.toString());
       }
     }
     assertTrue(
