@@ -9,6 +9,7 @@ use libra_proto::registry::{StatementRecord, StatementState};
 use libra_proto::types::{JobId, UserName};
 use libra_service::{Caller, Credentials, ErrorCode, Held, Limit, ServiceError};
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use crate::Services;
@@ -98,6 +99,8 @@ pub(crate) struct Call<'a> {
     pub(crate) sender: &'a Sender,
     pub(crate) caller: Caller,
     pub(crate) sequence: i32,
+    /// Cancelled when the client no longer waits for the answer.
+    pub(crate) abandoned: CancellationToken,
     pub(crate) request: &'a Value<'a>,
     /// The call's part of the node's limit of requests.
     pub(crate) held: Mutex<Held>,

@@ -5,6 +5,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use libra_middleware::with_leader_wait;
 use libra_service::{ErrorCode, Limit, ServiceError};
+use tokio_util::sync::CancellationToken;
 
 use crate::call::{Call, Failure, Sender, Thrift, invalid_request};
 use crate::codec::{CALL, EXCEPTION, Fields, Message, ParseError, REPLY, read_message};
@@ -61,9 +62,13 @@ pub(crate) async fn answer(
     message: Bytes,
 ) -> Result<Vec<u8>, ServiceError> {
     let (thrift, sender) = (thrift.clone(), sender.clone());
+    let abandoned = CancellationToken::new();
+    let _client_waits = abandoned.clone().drop_guard();
     let task = tokio::spawn(async move {
         match read_message(&mut &message[..]) {
-            Ok(message) if message.kind == CALL => answer_parsed(&thrift, &sender, &message).await,
+            Ok(message) if message.kind == CALL => {
+                answer_parsed(&thrift, &sender, &message, abandoned).await
+            }
             Err(ParseError::Invalid(reason)) => Err(invalid_request(reason)),
             Ok(_) | Err(ParseError::Incomplete) => Err(invalid_request("it is no whole call")),
         }
@@ -75,6 +80,7 @@ async fn answer_parsed(
     thrift: &Thrift,
     sender: &Sender,
     message: &Message<'_>,
+    abandoned: CancellationToken,
 ) -> Result<Vec<u8>, ServiceError> {
     let name = message.method;
     let Some(method) = method_for_statement(name).or(method_for_session(name)) else {
@@ -98,6 +104,7 @@ async fn answer_parsed(
             sender,
             caller: with_leader_wait(caller),
             sequence: message.sequence,
+            abandoned,
             request: message.body.field(Body::REQ),
             held: access.holder().hold(Limit::Requests, 1)?.into(),
         };

@@ -9,7 +9,6 @@ use libra_proto::sql::quoted;
 use libra_proto::types::{ErrorClass, JobId};
 use libra_service::{ErrorCode, SHOW_METADATA, ServiceError, StatementSnapshot};
 use serde_json::json;
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -138,9 +137,13 @@ pub(crate) async fn list(call: &Call<'_>, kind: i32, what: &str) -> Result<Field
     };
     // Without its number, a repeated call gets a new statement, and not the cancelled one.
     let job = session.submit(call, 0, request, &[]).await?.job();
-    let answered = cancel_unless_answered(call, &session, job);
-    let outcome = until_succeeded(call.services, job).await;
-    let _ = answered.send(());
+    let waiting = until_succeeded(call.services, job);
+    let Some(outcome) = call.abandoned.run_until_cancelled(waiting).await else {
+        // The client has no handle yet, so it could not cancel the statement itself.
+        let caller = with_leader_wait(session.caller.clone());
+        call.services.statements.cancel(&caller, job, None).await?;
+        return Ok(Fields::new());
+    };
     match outcome {
         Ok(_) => Ok(with_handle(&session, job, kind)),
         Err(Failure::Statement(record))
@@ -155,21 +158,6 @@ pub(crate) async fn list(call: &Call<'_>, kind: i32, what: &str) -> Result<Field
         }
         Err(failure) => Err(failure),
     }
-}
-
-/// Cancels a statement if the returned sender is dropped unused. A client that stops waiting has no handle to do so.
-fn cancel_unless_answered(call: &Call<'_>, session: &Session, job: JobId) -> oneshot::Sender<()> {
-    let (services, caller) = (call.services.clone(), session.caller.clone());
-    let (sender, answered) = oneshot::channel();
-    tokio::spawn(async move {
-        if answered.await.is_err() {
-            let caller = with_leader_wait(caller);
-            if let Err(error) = services.statements.cancel(&caller, job, None).await {
-                tracing::warn!(job_id = %job, %error, "cannot cancel the listing of a disconnected client");
-            }
-        }
-    });
-    sender
 }
 
 pub(crate) async fn status(call: &Call<'_>) -> Result<Fields, Failure> {

@@ -71,6 +71,8 @@ def a_native_scan_is_charged_like_that_of_spark():
     equal(alice.rows_of(native), bob.rows_of(plain))
     until_operator(alice, native, "CometNativeScan")
     until_operator(bob, plain, "Scan parquet")
+    # The report of a running statement lacks tasks.
+    eventually(lambda: [usage(alice, native)["tasks"], usage(bob, plain)["tasks"]], [2, 2], "the tasks")
     native, plain = usage(alice, native), usage(bob, plain)
     print(native, plain)
     assert native["readBytes"] > ROWS and native["coreSeconds"] > 0 and native["shuffleBytes"] > 0, native
