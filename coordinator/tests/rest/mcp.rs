@@ -131,7 +131,6 @@ async fn an_invalid_tool_call_returns_an_explanatory_tool_error() {
             "0 to 45",
         ),
         ("result", json!({"jobId": "job-1"}), "statement-not-found"),
-        ("profile", json!({"jobId": "job-1"}), "statement-not-found"),
         ("cancel", json!({"jobId": "job-1"}), "statement-not-found"),
     ] {
         let text = error_of(&client, tool, arguments).await;
@@ -149,8 +148,8 @@ async fn an_invalid_tool_call_returns_an_explanatory_tool_error() {
 async fn the_mcp_mode_determines_the_listed_tools() {
     for (mcp, count) in [
         (McpMode::Off, None),
-        (McpMode::Read, Some(6)),
-        (McpMode::Write, Some(7)),
+        (McpMode::Read, Some(5)),
+        (McpMode::Write, Some(6)),
     ] {
         let config = Config {
             mcp,

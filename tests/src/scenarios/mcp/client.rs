@@ -63,7 +63,7 @@ impl Client {
         };
         let tools = client.next_answer().await?;
         ensure!(
-            tools == "query execute result cancel profile tables describe",
+            tools == "query execute result cancel tables describe",
             "{kind} lists {tools}"
         );
         Ok(client)

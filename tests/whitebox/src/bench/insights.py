@@ -139,8 +139,8 @@ def healthy_queries_get_no_insight():
 
 def a_reader_learns_about_files_until_a_policy_applies():
     admin.sql("GRANT SELECT ON clicks TO bob")
-    job = bob.tool("query", sql="SELECT min(id) FROM clicks").split()[0]
-    wait_until("the advice for an agent", lambda: "covers 500 files" in bob.tool("profile", jobId=job), 30)
+    bob.rows_of(statement := bob.run("SELECT min(id) FROM clicks"))
+    wait_until("the advice for a reader", lambda: "covers 500 files" in str(profile(statement, bob)), 30)
     admin.sql("CREATE POLICY even ON clicks ROW FILTER (id % 2 = 0)")
     bob.rows_of(statement := bob.run("SELECT max(id) FROM clicks"))
     shown = profile(statement, bob)

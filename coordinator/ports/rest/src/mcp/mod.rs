@@ -1,7 +1,7 @@
 //! The endpoint for agents: the Model Context Protocol over streamable HTTP (modelcontextprotocol.io/specification).
 //!
 //! - `protocol`: JSON-RPC, and the revisions of MCP. `oauth`: tells clients where they get a token.
-//! - `tools`: what the tools do; `tools.json` describes them to the model. `arguments`: what it sends.
+//! - `tools`: what the six tools do; `tools.json` describes them to the model. `arguments`: what it sends.
 //! - `answer`, `table`: the text that it reads.
 //! - `bookmark`: the id with which a client continues a call on any node.
 //!

@@ -1,4 +1,4 @@
-//! The tools: what they ask of the service.
+//! The six tools: what they ask of the service.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -86,10 +86,6 @@ impl Call {
                     .cancel(job_id("jobId", arguments.job_id)?)
                     .await
                     .map(Started::Done);
-            }
-            "profile" => {
-                let job = job_id("jobId", arguments.job_id)?;
-                return self.profile(job).await.map(Started::Done);
             }
             "result" => (job_id("jobId", arguments.job_id)?, false),
             _ => {
@@ -229,17 +225,6 @@ impl Call {
         let table =
             Table::new(&summary, page.rows.get(), source).map_err(ServiceError::internal)?;
         Ok(Some(table.into_text(bookmark.offset)))
-    }
-
-    async fn profile(&self, job: JobId) -> Result<Answer, ServiceError> {
-        let statements = &self.services.statements;
-        statements.statement_of_agent(&self.caller, job).await?;
-        let profile = statements.profile(&self.caller, job, None).await?;
-        Ok(Answer {
-            text: format!("{job}: {}", profile.summary().join("\n")),
-            is_error: false,
-            receipt: None,
-        })
     }
 
     async fn cancel(&self, job: JobId) -> Result<Answer, ServiceError> {
