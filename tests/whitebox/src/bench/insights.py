@@ -14,7 +14,7 @@ TABLES = {
     "customers": "AS SELECT id, id % 7 AS region FROM range(0, 100000, 1, 2)",
     "orders": "AS SELECT id, if(id % 10 > 0, 7, id DIV 10 % 100000) AS customer, id % 97 AS price FROM range(0, 6000000, 1, 2)",
     "events": "PARTITIONED BY (day) AS SELECT id AS second, string(id) AS page, id DIV 86400 AS day FROM range(0, 30 * 86400, 1, 2)",
-    "clicks": "OPTIONS (maxRecordsPerFile 100) AS SELECT id, id % 20 AS page FROM range(0, 50000, 1, 2)",
+    "clicks": "OPTIONS (maxRecordsPerFile 20) AS SELECT id, id % 20 AS page FROM range(0, 50000, 1, 2)",
     "compacted": "AS SELECT /*+ REBALANCE */ * FROM clicks",
     "totals": "PARTITIONED BY (day) AS SELECT '' AS total, 0 AS day",
 }
@@ -140,7 +140,7 @@ def healthy_queries_get_no_insight():
 def a_reader_learns_about_files_until_a_policy_applies():
     admin.sql("GRANT SELECT ON clicks TO bob")
     bob.rows_of(statement := bob.run("SELECT min(id) FROM clicks"))
-    wait_until("the advice for a reader", lambda: "covers 500 files" in str(profile(statement, bob)), 30)
+    wait_until("the advice for a reader", lambda: "covers 2,500 files" in str(profile(statement, bob)), 30)
     admin.sql("CREATE POLICY even ON clicks ROW FILTER (id % 2 = 0)")
     bob.rows_of(statement := bob.run("SELECT max(id) FROM clicks"))
     shown = profile(statement, bob)
