@@ -62,6 +62,10 @@ pub async fn run(options: &Options) -> Result<Report> {
     .await?;
     add_rows(&mut report, &std::fs::read_to_string(file)?, &SIDES)?;
     for kind in KINDS {
+        // `LIBRA_TEST_CASES` can leave a kind out.
+        if report.values(kind, "before").is_empty() {
+            continue;
+        }
         report.medians(kind, &SIDES, "ms");
         let ratio = median(&report.ratios(kind, "after", "before"));
         report.judge(
