@@ -98,7 +98,7 @@ pub(super) fn complete(error: &mut StatementError, response: FetchErrorDetailsRe
     limit(error);
 }
 
-/// The causes of the error at index `root`. Spark lists each cause after its error, so the chain has no circle.
+/// The causes of the error at index `root`. Spark lists each cause after its error, so the chain has no cycle.
 fn causes_of(errors: &[Error], root: usize) -> impl Iterator<Item = ErrorCause> {
     let next = |index: &usize| {
         let cause = usize::try_from(errors.get(*index)?.cause_idx?).ok()?;

@@ -18,7 +18,7 @@ pub(crate) struct ByGroup {
     common: (String, Arc<dyn Launcher>),
     /// Finds the drivers on this machine, whichever master they have.
     local: Arc<dyn Launcher>,
-    /// The master and the launcher, by group.
+    /// Maps each group with its own launch settings to its master URL and its launcher.
     own: BTreeMap<String, (String, Arc<dyn Launcher>)>,
 }
 

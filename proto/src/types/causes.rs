@@ -41,7 +41,7 @@ impl StatementError {
 }
 
 impl Command {
-    /// The command as a node reads it that does not know causes. `None` if it has no error.
+    /// Returns the command without its error's causes, as an older node decodes it. `None` if it has no error.
     pub fn without_causes(&self) -> Option<Self> {
         let has_error = match self.kind.as_ref()? {
             Kind::Finish(it) => it.error.is_some(),

@@ -32,7 +32,7 @@ const FILLER_BYTES: u64 = 110 << 20;
 
 struct Balancer {
     process: GroupProcess,
-    /// In the order of [`PORTS`].
+    /// Has one HTTP client for each entry of [`PORTS`].
     ports: Vec<Api>,
 }
 

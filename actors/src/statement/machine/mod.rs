@@ -349,7 +349,7 @@ impl Machine {
     }
 
     /// A query that has only just started was probably accepted after its owner's death, and never sent. It is too early to
-    /// attach and find out. A write waits for that: a refusal of its second request would not say what the first one does.
+    /// attach and find out. A write must wait: if Spark refused a second request, the first could still be running.
     fn may_send_at_takeover(&self, now: Now) -> bool {
         self.has_sent()
             && now.running_for_ms < MAX_OPERATION_START_MS

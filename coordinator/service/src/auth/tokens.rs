@@ -122,8 +122,8 @@ pub(crate) fn is_active(registry: &Registry, token: &TokenRecord) -> bool {
     token.revoked_at_ms == 0 && !is_replaced()
 }
 
-/// Why nobody can act as this user now. The first administrators have no other login than their tokens. They keep their
-/// role without a valid one, but only so that their views go on working.
+/// Returns why this user cannot log in. The initial administrators log in only with tokens. Without a valid token they
+/// keep their role, so that their views still work.
 pub(crate) fn why_locked_out(registry: &Registry, user: &str, now_ms: u64) -> Option<&'static str> {
     if registry.is_disabled(user) {
         return Some("is disabled");

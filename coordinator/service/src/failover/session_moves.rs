@@ -306,7 +306,7 @@ impl Servers {
         }
     }
 
-    /// Treats the open sessions whose state only this lost server had as after its restart. Then they can move.
+    /// Resets the open sessions whose state was lost with this server, so that they can move.
     async fn reset_unkept(&self, server: &str, reason: &str) {
         if !self.can_place() {
             return;

@@ -45,7 +45,7 @@ struct Site {
     cluster: Cluster,
     servers: Vec<SparkServer>,
     new_plugin: PathBuf,
-    /// In the order of [`PORTS`].
+    /// Has one client and its load balancer for each entry of [`PORTS`].
     clients: Vec<(GroupProcess, Arc<Balancer>)>,
 }
 

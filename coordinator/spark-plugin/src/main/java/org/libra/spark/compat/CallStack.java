@@ -220,7 +220,7 @@ public final class CallStack {
                         && it.getMethodName().startsWith("normalize")));
   }
 
-  /** Returns whether a class of these packages has caused a log event. It has only its logger. */
+  /** Returns whether a class of these packages is on the stack. A log event does not say so. */
   public static boolean isInPackages(Pattern packages) {
     return has(type -> packages.matcher(type).lookingAt());
   }
