@@ -25,6 +25,8 @@ pub struct DriverLog {
     pub lines: Vec<DriverLogLine>,
     /// The number of earlier lines.
     pub dropped_lines: u64,
+    /// Why the server collects no logs. `None` if it does.
+    pub problem: Option<String>,
 }
 
 /// One event of the driver's log.

@@ -29,9 +29,16 @@ pub struct Report {
     /// The plug-in of protocol 8 does not say so, but also leaves out what a policy hides.
     #[serde(default)]
     has_policies: bool,
+    /// Who has run the plans, if the plug-in knows it.
+    user: Option<String>,
 }
 
 impl Report {
+    /// Whether the plans are those of anybody but `user`. Clients of Spark Connect choose their operation ids.
+    pub fn is_of_others(&self, user: &str) -> bool {
+        self.user.as_ref().is_some_and(|it| it != user)
+    }
+
     /// Whether Spark knows a plan of the statement.
     pub fn has_plan(&self) -> bool {
         !self.plans.is_empty()
@@ -353,6 +360,7 @@ mod tests {
         let mut example: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
         let report = Report::deserialize(&example).unwrap();
         assert_eq!(report.plans[0][0].rows, Some(94));
+        assert!(report.is_of_others("eve") && !report.is_of_others("ann"));
         assert!(
             report.has_policies
                 && report.plans[0][0]

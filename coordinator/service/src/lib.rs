@@ -128,6 +128,7 @@ use libra_storage::live::LiveStatuses;
 use registry::StoredSettings;
 use registry::waits::Waiters;
 use spark::drivers::ReportTimes;
+use spark::clients::SharedClients;
 use spark::operations::SparkOperations;
 
 /// What all services of a node share: the registry, stored results, the configuration, limits and the audit log.
@@ -163,6 +164,7 @@ pub struct ServerService {
     core: Arc<Core>,
     report_times: ReportTimes,
     spark_operations: SparkOperations,
+    clients: SharedClients,
 }
 
 /// Grants, and what they allow each user.
@@ -338,6 +340,7 @@ impl BackgroundService {
             core: core.clone(),
             report_times: ReportTimes::default(),
             spark_operations: SparkOperations::default(),
+            clients: SharedClients::default(),
         });
         let privileges = Arc::new(PrivilegeService {
             core: core.clone(),

@@ -362,6 +362,23 @@ impl Registry {
         self.statement(job)
     }
 
+    /// Whether a statement of anybody but `user` has this operation id.
+    pub fn is_operation_of_others(&self, operation_id: &str, user: &str) -> bool {
+        let prefix = forwarded_key("", operation_id);
+        let forwarded = self.index.operations.range(prefix.clone()..);
+        let forwarded = forwarded.take_while(|(key, _)| key.starts_with(&prefix));
+        let jobs = forwarded
+            .map(|(_, job)| *job)
+            .chain(self.by_operation(operation_id));
+        // The index lacks the new id that a query gets after it has waited for a cached result.
+        let running = self
+            .running_statements()
+            .filter(|it| it.operation_id == operation_id);
+        jobs.filter_map(|job| self.statement(job))
+            .chain(running)
+            .any(|it| it.user != user)
+    }
+
     /// The queued and running operations whose clients are connected to the node process with this boot id. Streaming
     /// queries are left out, because they need no client.
     pub fn connected_operations<'a>(

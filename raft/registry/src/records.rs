@@ -248,9 +248,9 @@ pub(super) fn operation_key(statement: &StatementRecord) -> Cow<'_, str> {
     }
 }
 
-/// The key under which the registry's index lists a forwarded operation.
+/// The key under which the registry's index lists a forwarded operation. Equal ids of all sessions are neighbors.
 pub(super) fn forwarded_key(session_id: &str, operation_id: &str) -> String {
-    format!("{session_id}/{operation_id}")
+    format!("{operation_id}/{session_id}")
 }
 
 /// Whether the statement was cancelled or has timed out. Such a statement may still run.

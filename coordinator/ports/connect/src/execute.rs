@@ -61,6 +61,11 @@ impl Connect {
         let max = self.services.core.config().limits.code_bytes;
         let execution = Execution::read(&message, max);
         let operation_id = call.ids.operation_id.clone().unwrap_or_default();
+        if call.upstream.statement(&operation_id).is_none() {
+            self.services
+                .operations
+                .check_operation_id(&call.caller, &operation_id)?;
+        }
         let plan = call.with_spark_user(&message, Some(&operation_id))?;
         let kind = match execution.kind {
             // The query may name what is lost. As a statement, it is refused with that reason.

@@ -1,5 +1,6 @@
 //! Spark servers and server groups, and what Libra asks them.
 
+pub(crate) mod clients;
 pub(crate) mod directory;
 pub(crate) mod drivers;
 pub(crate) mod group_load;

@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use libra_actors::spark::{Client, ClientOptions, DriverLog, DriverLogLine, SparkErrorKind};
+use libra_actors::spark::{ClientOptions, DriverLog, DriverLogLine, SparkErrorKind};
 use libra_api::{Cause, LogLine, StatementLog, Timestamp};
 use libra_proto::registry::{ErrorCause, StatementRecord, StatementState};
 use libra_proto::secrets::{REDACTED, redactor_of};
@@ -73,8 +73,16 @@ impl StatementService {
         let Ok(Some(address)) = self.core.options.servers.of_session(&statement.server) else {
             return Ok(None);
         };
-        let client = Client::new(&address, options).map_err(ServiceError::internal)?;
+        let client = self
+            .servers
+            .clients
+            .get(&address, options)
+            .map_err(ServiceError::internal)?;
         match client.statement_log(statement).await {
+            Ok(Some(DriverLog {
+                problem: Some(problem),
+                ..
+            })) => Err(unknown(job, &problem)),
             Ok(log) => Ok(log.map(|it| without_secrets(statement, it))),
             Err(error) if error.kind == SparkErrorKind::Unimplemented => {
                 Err(unknown(job, &error.error.message))

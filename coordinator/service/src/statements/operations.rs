@@ -68,6 +68,19 @@ impl OperationService {
             .view(|registry| registry.forwarded(session, operation_id).cloned())
     }
 
+    /// Checks the id that a client has chosen. Usage, profiles, locks and Spark's jobs are found by that id alone.
+    ///
+    /// # Errors
+    /// When a statement of another user has the id.
+    pub fn check_operation_id(&self, caller: &Caller, id: &str) -> Result<(), ServiceError> {
+        let user = caller.user.as_str();
+        if self.core.view(|it| it.is_operation_of_others(id, user)) {
+            let allowed = "a UUID that no other user has used";
+            return Err(ServiceError::invalid("operation_id", id, allowed));
+        }
+        Ok(())
+    }
+
     /// Whether a client's new query may be sent to Spark before its statement is committed. Each node may use only its
     /// share of the free slots for such queries, so that all nodes together do not use more slots than are free.
     /// `ahead` is the number of this node's other queries that were sent to Spark, but are not committed yet.

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use libra_actors::spark::{Client, ClientOptions};
+use libra_actors::spark::ClientOptions;
 use libra_api::Profile;
 use libra_profile::{Report, Statement, explain};
 use libra_proto::registry::StatementRecord;
@@ -80,14 +80,18 @@ impl StatementService {
         let Ok(Some(address)) = address else {
             return Err(unknown(forgotten));
         };
-        let client = Client::new(&address, options).map_err(ServiceError::internal)?;
+        let client = self
+            .servers
+            .clients
+            .get(&address, options)
+            .map_err(ServiceError::internal)?;
         let report = client.profile(&statement.operation_id).await;
         let report = report.map_err(|error| {
             tracing::debug!(%error, %job, "Spark does not tell a plan");
             unknown("Spark does not answer")
         })?;
         let report: Report = report.ok_or_else(|| unknown("Spark has no plug-in of Libra"))?;
-        if !report.has_plan() {
+        if !report.has_plan() || report.is_of_others(&statement.user) {
             return Err(unknown(forgotten));
         }
         let shown = secrets::redact_statement(statement);

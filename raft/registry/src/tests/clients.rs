@@ -58,6 +58,17 @@ impl Bench {
 }
 
 #[test]
+fn an_operation_id_belongs_to_the_user_of_its_statement() {
+    let mut bench = bench();
+    bench.forward("a", "running", true);
+    let user = bench.accept(forwarded("b", "queued", true)).user;
+    for (id, is_taken) in [("running", true), ("queued", true), ("queue", false)] {
+        assert_eq!(bench.registry.is_operation_of_others(id, "eve"), is_taken);
+        assert!(!bench.registry.is_operation_of_others(id, &user));
+    }
+}
+
+#[test]
 fn creating_a_client_session_twice_yields_one_session() {
     let mut bench = bench();
     bench.done(Kind::CreateSession(client_session("a", "spark-a")));

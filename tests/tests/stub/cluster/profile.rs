@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use libra_api::Profile;
 use libra_tests::harness::{Api, until};
+use libra_tests::stub::conformance::probe::Probe;
 use serde_json::{Value, json};
 
 use super::{TIME_LIMIT, assert_succeeded, sql, stub, three_nodes};
@@ -56,6 +57,12 @@ async fn the_profile_of_a_slow_statement_survives_a_spark_restart() -> Result<()
         })
         .await?;
     }
+    // Another user cannot get at the plan by choosing the same operation id.
+    let port = cluster.node(cluster.leader().await?)?.connect();
+    let hostile = Probe::at(&format!("http://127.0.0.1:{port}")).await?;
+    let read = hostile.read_all(&long.operation_id, "SELECT 1").await?;
+    let refusal = read.failure.map(|it| it.message).unwrap_or_default();
+    ensure!(refusal.contains("no other user"), "{refusal}");
     stub.restart_driver().await?;
     for api in cluster.apis() {
         let text = slowest_step(&api, &long.job_id).await?;

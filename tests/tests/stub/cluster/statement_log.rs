@@ -41,6 +41,16 @@ async fn the_log_of_a_failed_statement_has_no_secret_and_survives_a_spark_restar
         })
         .await?;
     }
+    // A server that collects no logs must not seem to have an empty one.
+    let mute = json!({"lines": [], "droppedLines": 0, "problem": "Spark does not use Log4j 2"});
+    stub.configure(json!({"log": mute})).await?;
+    let later = cluster
+        .any()?
+        .run("default", &sql("rows=1"), TIME_LIMIT)
+        .await?;
+    let path = format!("statements/{}/log", later.job_id);
+    let answer = cluster.any()?.get(&path).await?.json::<Value>(&[404])?;
+    ensure!(answer.to_string().contains("not use Log4j 2"), "{answer}");
     stub.restart_driver().await?;
     for api in cluster.apis() {
         let text = log(&api, &job).await?;
