@@ -20,6 +20,18 @@ const ONLY_IN_SESSION: [&str; 9] = [
 
 /// Whether the statement certainly changes nothing, so that it can run twice.
 pub fn only_reads(sql: &str) -> bool {
+    is_read_as_written(sql) && !variable_decides_kind(sql)
+}
+
+/// Whether a `${…}` can turn the text into a write. Spark replaces variables before it parses, also in comments and strings.
+pub fn variable_decides_kind(sql: &str) -> bool {
+    sql.split_once("${").is_some_and(|(before, _)| {
+        let first = words(before).next();
+        first.is_none_or(|first| is_one_of(first, &["WITH", "FROM"]))
+    })
+}
+
+fn is_read_as_written(sql: &str) -> bool {
     let mut words = words(sql);
     match words.next() {
         Some(first) if is_one_of(first, &READS) => true,
@@ -31,7 +43,7 @@ pub fn only_reads(sql: &str) -> bool {
 }
 
 /// Whether the statement can change tables, files or the catalog. False for queries, and for statements that change
-/// only their session or Spark's caches.
+/// only their session or Spark's caches. It ignores variables: see [`variable_decides_kind`].
 pub fn can_write(sql: &str) -> bool {
     let mut words = words(sql);
     let first = words.next().unwrap_or_default();
@@ -39,7 +51,7 @@ pub fn can_write(sql: &str) -> bool {
         let kind = words.find(|word| !is_one_of(word, &["OR", "REPLACE", "GLOBAL"]));
         return !kind.is_some_and(|kind| is_one_of(kind, &["TEMP", "TEMPORARY"]));
     }
-    !is_one_of(first, &ONLY_IN_SESSION) && !only_reads(sql)
+    !is_one_of(first, &ONLY_IN_SESSION) && !is_read_as_written(sql)
 }
 
 /// Whether the statement is a query, and not a command such as SHOW or INSERT.
@@ -178,6 +190,9 @@ mod tests {
             ("SHOW TABLES", true),
             ("WITH t AS (SELECT 1) SELECT * FROM t", true),
             ("FROM t SELECT x", true),
+            ("SELECT ${column} FROM t", true),
+            ("FROM t ${rest}", false),
+            ("${select} 1", false),
             ("WITH t AS (SELECT 1) INSERT INTO u SELECT * FROM t", false),
             ("FROM t INSERT INTO u SELECT x", false),
             ("INSERT INTO t SELECT 1", false),

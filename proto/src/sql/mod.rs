@@ -9,7 +9,7 @@ mod script;
 pub(crate) use effects::words;
 pub use effects::{
     can_write, is_one_of, is_query, may_add_to_session, may_change_session, may_name_table,
-    only_reads,
+    only_reads, variable_decides_kind,
 };
 pub use result_cache::{is_connection_setup, query_hash};
 pub use script::{Script, split};

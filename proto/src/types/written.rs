@@ -40,7 +40,8 @@ impl Written {
 impl StatementRecord {
     /// Whether the statement can change tables, files or the catalog. True in doubt.
     pub fn can_write(&self) -> bool {
-        !self.is_query() && (self.has_plan_around_sql() || can_write(&self.code))
+        !self.is_query()
+            && (self.has_unknown_kind || self.has_plan_around_sql() || can_write(&self.code))
     }
 
     /// Whether a client has sent a plan that does more than its SQL text, for example write the selected rows.

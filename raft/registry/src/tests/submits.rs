@@ -246,3 +246,15 @@ fn sessions_cannot_be_created_before_the_settings_are_seeded() {
     );
     bench.rejects(create("a", "s"), RejectionCode::SettingsVersion);
 }
+
+#[test]
+fn a_text_that_a_variable_can_turn_into_a_write_counts_as_a_write() {
+    let mut bench = Bench::with_open_session(1);
+    for (code, can_write) in [("FROM t ${rest}", true), ("SELECT ${column}", false)] {
+        let statement = bench.accept(Submit {
+            code: code.to_owned(),
+            ..submit_to("a", "default", code)
+        });
+        assert_eq!(statement.can_write(), can_write, "{code}");
+    }
+}
