@@ -128,6 +128,10 @@ const EXCEPTIONS: &[(&str, &str)] = &[
         r#"serialize_with = "crate::json::setting""#,
     ),
     (
+        "SettingsChanged.values",
+        r#"skip_serializing_if = "std::collections::BTreeMap::is_empty""#,
+    ),
+    (
         "Statement.owner_node",
         r#"serialize_with = "crate::json::known""#,
     ),
@@ -302,6 +306,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".libra.registry.v1.Finish.cache")
         .boxed(".libra.registry.v1.NoteRangerPoll.copy")
         .message_attribute(".libra.registry.v1.ServerGroupSettings", "#[derive(Eq)]")
+        .message_attribute(".libra.registry.v1.PoolRecord", "#[derive(Eq)]")
         // The plug-in sends these messages as JSON.
         .message_attribute(".libra.registry.v1.StreamProgress", FROM_PLUGIN)
         .message_attribute(".libra.registry.v1.LifecycleChange", FROM_PLUGIN)
@@ -313,6 +318,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .field_attribute(".libra.registry.v1.Lock.job", "#[serde(skip)]")
         .field_attribute(".libra.registry.v1.Lock.requested_at_ms", "#[serde(skip)]")
         .btree_map(".libra.raft.v1")
+        .btree_map(".libra.events.v1.SettingsChanged")
         .btree_map(".libra.admin.v1")
         // Comments of a .proto are prose, not doctests.
         .disable_comments(["."])

@@ -10,7 +10,8 @@ use libra_proto::registry::{
     AddServers, NodeRecord, PoolRecord, PutServerGroup, RegisterNode, RejectionCode, RemoveServer,
     RemoveServerGroup, SeedPools, ServerRecord, command,
 };
-use libra_proto::types::DEFAULT_GROUP;
+use libra_proto::secrets::redact_pool;
+use libra_proto::types::{DEFAULT_GROUP, SECOND_LEVEL};
 use libra_service::{NodeIdentity, ProposalError, RaftRegistry, servers_of_file};
 use sha2::{Digest as _, Sha256};
 
@@ -50,10 +51,23 @@ pub(crate) async fn register(
     seed_server_groups(registry, config).await?;
     commit_settings(registry, config).await?;
     seed_servers(registry, config).await?;
-    // A pool must not run on other servers than those that its file names.
     let mut pools = config.pools.clone();
+    // Only a new cluster gets the built-in pools. A removed one would come back open to everybody, and without a budget.
+    if config.spark.allocation_file.is_none() && registry.view(|it| it.pool("default").is_some()) {
+        pools.clear();
+    }
+    // A pool must not run on other servers than those that its file names.
     registry
         .view(|it| pools.retain(|pool| it.server_group_names().any(|name| name == pool.group())));
+    // Older nodes would store such a pool without its budget.
+    if registry.view(|it| it.feature_level() < SECOND_LEVEL) {
+        for pool in pools.extract_if(.., |it| it.max_core_seconds_per_day != 0) {
+            tracing::warn!(
+                pool = pool.name,
+                "a pool with maxCoreSecondsPerDay is taken from the file only when all coordinators are upgraded"
+            );
+        }
+    }
     let seed = command::Kind::SeedPools(SeedPools { pools });
     propose(registry, "seeding the pools", seed).await?;
     warn_of_different_pools(registry, config);
@@ -239,7 +253,7 @@ fn warn_of_different_pools(registry: &RaftRegistry, config: &Config) {
         let differs = PoolRecord::allocation_fields()
             .map(|field| ((field.get)(wanted), (field.get)(present)))
             .any(|(in_file, in_registry)| !in_file.is_null() && in_file != in_registry);
-        differs.then_some((wanted, present))
+        differs.then(|| (wanted, redact_pool(present)))
     });
     let (file, present): (Vec<_>, Vec<_>) = pairs.unzip();
     if !file.is_empty() {

@@ -135,6 +135,12 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "Pool {{ $labels.pool }} has a queue and starts nothing"
+      - alert: LibraBudgetLow
+        expr: max by (job, pool) (libra_pool_budget_used_core_seconds / (libra_pool_budget_core_seconds > 0)) >= 0.8
+        labels: {severity: ticket}
+        annotations:
+          summary: "Pool {{ $labels.pool }} has used {{ $value | humanizePercentage }} of its daily budget"
+          description: At 100% the pool refuses new statements and batches until 00:00 UTC.
       - alert: LibraRequestsFail
         expr: >-
           sum by (job) (rate(http_server_requests_seconds_count{status=~"5.."}[5m]))

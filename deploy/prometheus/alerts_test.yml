@@ -231,6 +231,23 @@ tests:
           - exp_labels: {job: "libra", pool: "p", severity: "page"}
             exp_annotations:
               summary: 'Pool p has a queue and starts nothing'
+  - name: LibraBudgetLow
+    interval: 15s
+    input_series:
+      - {series: 'libra_pool_budget_core_seconds{job="libra",instance="a",pool="p"}', values: '100x4'}
+      - {series: 'libra_pool_budget_used_core_seconds{job="libra",instance="a",pool="p"}', values: '80x4'}
+      - {series: 'libra_pool_budget_core_seconds{job="libra",instance="a",pool="below"}', values: '100x4'}
+      - {series: 'libra_pool_budget_used_core_seconds{job="libra",instance="a",pool="below"}', values: '79x4'}
+      - {series: 'libra_pool_budget_core_seconds{job="libra",instance="a",pool="unlimited"}', values: '0x4'}
+      - {series: 'libra_pool_budget_used_core_seconds{job="libra",instance="a",pool="unlimited"}', values: '80x4'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: LibraBudgetLow
+        exp_alerts:
+          - exp_labels: {job: "libra", pool: "p", severity: "ticket"}
+            exp_annotations:
+              summary: 'Pool p has used 80% of its daily budget'
+              description: 'At 100% the pool refuses new statements and batches until 00:00 UTC.'
   - name: LibraRequestsFail
     interval: 15s
     input_series:

@@ -337,6 +337,14 @@ def settings(nodes):
     nodes[2].invalid("results.max-rows", "ChangeSettings", changes=[wrong])
 
 
+def setup(nodes):
+    exported = nodes[0].call("ExportSetup").setup
+    assert "default" in [pool.name for pool in exported.pools], exported
+    planned = nodes[1].call("ApplySetup", setup={"pools": [{"name": "new"}]}, dry_run=True)
+    assert [it.name for it in planned.differences] == ["new"], planned
+    nodes[2].invalid("pools[0].weight", "ApplySetup", setup={"pools": [{"name": "new", "fields": {"weight": "0"}}]})
+
+
 def main(rest_url, fourth, fourth_grpc, fresh_grpc, *node_grpcs):
     rest = Rest(rest_url)
     nodes = [Client(address) for address in node_grpcs]
@@ -351,6 +359,7 @@ def main(rest_url, fourth, fourth_grpc, fresh_grpc, *node_grpcs):
     grants(nodes[1])
     events(nodes)
     settings(nodes)
+    setup(nodes)
     nodes_themselves(nodes[0])
     new = members(nodes, int(fourth), fourth_grpc)
     closed = nodes[1].call("CloseSession", session_id="cem")

@@ -22,7 +22,7 @@ MAY_DECLARE = {
     "libra-api": {"libra-proto"},
     "libra-doctor": {"libra-proto"},
     "libra-gssapi": set(),
-    "libra-cli": {"libra-api", "libra-doctor", "libra-gssapi"},
+    "libra-cli": {"libra-api", "libra-config", "libra-doctor", "libra-gssapi"},
     "libra-config-derive": set(),
     "libra-config": {"libra-proto", "libra-config-derive"},
     "libra-storage": {"libra-config", "libra-raft", "libra-actors", "libra-api"},

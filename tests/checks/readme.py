@@ -3,12 +3,13 @@
 A PAGE is one of `PAGES`, such as `README.md` or `cluster.md`. It runs after the pages that it continues. Without a PAGE
 all pages run.
 
-Each `bash` block runs in a shell. Each `python` block is saved under the file name in the text. Other blocks are
-ignored. A line `cargo dev` starts that program in the background, like a second terminal, and ends the previous one.
+Each `bash` block runs in a shell. Each `python` block, and the `yaml` block of the page on teams, is saved under the
+file name in the text. Other blocks are ignored.
+A line `cargo dev` starts that program in the background, like a second terminal, and ends the previous one.
 The second `cargo dev` requires tokens: all earlier blocks run again, after the login commands that it prints. Nothing
 is compiled: a fake `cargo`, first in PATH, runs `libra dev` from BIN_DIR.
 
-The tutorial of policies starts its own cluster, and repeats nothing. The page of the examples runs only once, on the
+The tutorials start their own clusters, and repeat nothing. The page of the examples runs only once, on the
 plain `cargo dev`. Each of its `text` blocks lists lines that the block before it must print.
 
 After the first steps, a newcomer tries what `cargo dev` offers: a notebook with views, and `kill -9` of Spark.
@@ -30,9 +31,11 @@ FRONT_PAGE = "README.md"
 FIRST_STEPS = "deploy/docs/first-steps.md"
 EXAMPLES = "deploy/examples/README.md"
 # In the order in which they run. All continue the front page, and the later ones continue the first steps.
-LATER = "concepts troubleshooting coordinator-cache cluster operation high-availability policies"
+LATER = "concepts troubleshooting coordinator-cache cluster operation high-availability policies teams"
 PAGES = [FRONT_PAGE, FIRST_STEPS] + [f"deploy/docs/{name}.md" for name in LATER.split()]
 CLUSTER, HIGH_AVAILABILITY, POLICIES = (f"deploy/docs/{name}.md" for name in ("cluster", "high-availability", "policies"))
+TEAMS = "deploy/docs/teams.md"
+TUTORIALS = (POLICIES, TEAMS)
 # The last page on the plain `cargo dev`: while its cancelled batch ends, no query would hit the coordinator cache.
 PAGES.insert(PAGES.index(CLUSTER), EXAMPLES)
 # What the text of a page says about the output of its commands.
@@ -41,6 +44,7 @@ EXPECTED_OUTPUT = {
     "deploy/docs/coordinator-cache.md": "succeeded coordinator None",
     HIGH_AVAILABILITY: "127.0.0.1:8083",
     POLICIES: "***-**-6789",
+    TEAMS: "***@example.org",
 }
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
 WITH_LOGIN = " --set libra.security.authentication=token"
@@ -160,8 +164,8 @@ def prepare(binaries, directory):
 
 def run(language, text, directory, environment, login=""):
     """Runs one block after the lines `login`; its functions and exported variables hold for the next ones. Returns its output."""
-    if language == "python":
-        names = {"def run_sql": "libra_sql.py", "SparkSession": "notebook.py", "flightsql": "flight.py"}
+    if language != "bash":
+        names = {"def run_sql": "libra_sql.py", "SparkSession": "notebook.py", "flightsql": "flight.py", "pools:": "marketing.yml"}
         (name,) = (name for part, name in names.items() if part in text)
         (directory / name).write_text(text)
         return ""
@@ -203,7 +207,7 @@ def select(names):
         page = name if name in PAGES else f"deploy/docs/{name}"
         if page not in PAGES:
             sys.exit(f"unknown page '{name}'; the pages are {', '.join(PAGES)}")
-        selected |= {page} if page in (FRONT_PAGE, EXAMPLES) else {FIRST_STEPS, page}
+        selected |= {page} if page in (FRONT_PAGE, EXAMPLES, *TUTORIALS) else {FIRST_STEPS, page}
         if page == HIGH_AVAILABILITY:
             selected.add(CLUSTER)
     return [page for page in PAGES if page in selected]
@@ -212,7 +216,8 @@ def select(names):
 def blocks_of(page):
     """The blocks to run, each as language and text. A page without any is an error: its commands have moved."""
     blocks = BLOCK.findall((ROOT / page).read_text(encoding="utf-8"))
-    return [block for block in blocks if block[0] in ("bash", "python")] or sys.exit(f"{page} has no commands")
+    languages = ("bash", "yaml" if page == TEAMS else "python")
+    return [block for block in blocks if block[0] in languages] or sys.exit(f"{page} has no commands")
 
 
 def main():
@@ -239,15 +244,15 @@ def main():
                         command = text.splitlines()[0].split("#")[0].strip()
                         if dev:
                             dev.stop()
-                            command += "" if page == POLICIES else WITH_LOGIN
-                        if page == POLICIES:
+                            command += "" if page in TUTORIALS else WITH_LOGIN
+                        if page in TUTORIALS:
                             environment.pop("LIBRA_TOKEN", None)
                             done.clear()
                         dev = Dev(command, directory, environment)
                         for earlier in done:
                             run(*earlier, directory, environment, dev.login())
                     else:
-                        output += run(language, text, directory, environment, "" if page == POLICIES else dev.login())
+                        output += run(language, text, directory, environment, "" if page in TUTORIALS else dev.login())
                         done.append((language, text))
                 if EXPECTED_OUTPUT.get(page, "") not in output:
                     sys.exit(f"the commands of {page} have not printed {EXPECTED_OUTPUT[page]}")

@@ -15,6 +15,7 @@ pub mod load;
 pub mod report;
 pub mod scenarios;
 pub mod scene;
+pub mod setups;
 pub mod stub;
 
 pub use checkers::{Class, Verdict, Violation, Write, speakers};

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
+use chrono::Utc;
 
 use crate::harness::{
     Cluster, ClusterBuilder, Marker, State, Statement, Submit, built_binary, until,
@@ -20,6 +21,27 @@ pub const TIME_LIMIT: Duration = Duration::from_secs(40);
 
 /// An address without a Spark server, for coordinators that launch their own servers.
 pub const NOWHERE: &str = "sc://127.0.0.1:1";
+
+/// Runs a test that midnight (UTC) would spoil. If midnight comes, the test starts again.
+///
+/// # Errors
+/// If the test fails within one day.
+pub async fn within_one_day(test: impl AsyncFn() -> Result<()>) -> Result<()> {
+    let today = Utc::now().date_naive();
+    let is_today = || Utc::now().date_naive() == today;
+    let midnight = async {
+        while is_today() {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    };
+    tokio::select! {
+        result = Box::pin(test()) => if is_today() {
+            return result;
+        },
+        () = midnight => {}
+    }
+    Box::pin(test()).await
+}
 
 /// Starts a stub as a process.
 ///

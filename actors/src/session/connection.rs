@@ -116,7 +116,12 @@ pub(super) fn open(state: &mut State, to: &ActorRef<Message>, conf: Conf) {
             cloned?;
             let mut incarnation = defaults.open(&client, &spark_session_id, &conf.own).await?;
             let session = client.session(&incarnation);
-            let restored = session.restore_state(&conf.user, conf.state.as_deref(), is_clone);
+            let restored = session.restore_state(
+                &conf.user,
+                conf.state.as_deref(),
+                is_clone,
+                &conf.settings_pool,
+            );
             let restored = restored.await?;
             // After a loss, the registry can list objects that the session lacks.
             if let Some(whole) = restored
@@ -152,6 +157,8 @@ pub(super) struct Conf {
     pub(super) state: Option<Arc<SessionStateRecord>>,
     /// The user who owns the views and functions in `state`. Empty = the user that Spark runs as.
     pub(super) user: String,
+    /// The pool under whose Spark settings `state` is restored. Empty = none.
+    pub(super) settings_pool: String,
     /// Whether to apply the default settings. False if Spark was launched with them, and for a clone.
     pub(super) with_defaults: bool,
 }

@@ -147,6 +147,7 @@ fn start(me: &Me, state: &mut State, view: &SessionView) {
         with_defaults: view.launched_with.is_none() && clone_of.is_none(),
         clone_of,
         state: view.state.clone(),
+        settings_pool: view.session.settings_pool.clone(),
         user: spark_user_name(&view.session.user),
     };
     connection::open(state, me, conf);

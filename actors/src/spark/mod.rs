@@ -52,13 +52,13 @@ pub use open::{supports_operation_status, until_ui_answers};
 pub use options::ClientOptions;
 pub use plugin_calls::{
     CatalogObject, CoreWait, Cores, GrantRequest, GuaranteeReport, Operations, OwnedObjects,
-    PolicyRequest, SparkOperation, StoppedWrite, TableWait, VisibleChanges,
+    PolicyBinding, PolicyRequest, SparkOperation, StoppedWrite, TableWait, VisibleChanges,
 };
 pub use plugin_protocol::GrantAnswer;
 pub use poison::Poisoned;
 pub use pushed_state::{
-    AUTHORIZATION_ON, GrantMessage, OwnershipMessage, PolicyMessage, PushedPool, PushedPrivileges,
-    PushedRanger, PushedState, PushedUser, Revision, StateSource,
+    AUTHORIZATION_ON, GrantMessage, OwnershipMessage, PolicyMessage, PoolSettings, PushedPool,
+    PushedPrivileges, PushedRanger, PushedState, PushedUser, Revision, StateSource,
 };
 pub use session::{POOL_HEADER, SparkSession, USER_HEADER};
 pub use session_state::{Restored, unknown_changes};

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +22,9 @@ use tonic::body::Body;
 use super::client::Client;
 use super::error::{SparkError, SparkErrorKind};
 use super::plugin_protocol::{Call, GrantAnswer, OperationKey};
-use super::pushed_state::{GrantMessage, OwnershipMessage, PolicyMessage, PushedState};
+use super::pushed_state::{
+    GrantMessage, OwnershipMessage, PolicyMessage, PoolSettings, PushedState,
+};
 
 /// Time limit for a look-up in the log of a table, or for a commit to it.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(120);
@@ -31,6 +34,8 @@ const REVISION_HEADER: &str = "libra-revision";
 const BEHIND_TRAILER: &str = "libra-behind";
 /// The request header with the id of the registry in which a statement takes its locks.
 const REGISTRY_HEADER: &str = "libra-registry";
+/// The request header with the id of the [`PoolSettings`] that the session must have, or `none`.
+const SETTINGS_HEADER: &str = "libra-settings";
 /// The request header that asks for the result key of a query.
 pub(super) const CACHE_HEADER: &str = "libra-cache-bin";
 
@@ -38,6 +43,8 @@ pub(super) const CACHE_HEADER: &str = "libra-cache-bin";
 const CALL_LIMIT: Duration = Duration::from_secs(3);
 /// A state with Ranger's copy can have many megabytes, from which the plug-in builds Ranger's engine.
 const RANGER_PUSH_LIMIT: Duration = Duration::from_secs(20);
+/// The check of a policy loads its tables, and may be the first use of their catalog.
+const BIND_LIMIT: Duration = Duration::from_secs(60);
 /// For a result key, the plug-in may have to list all partitions of a large table.
 const CACHE_REPORT_LIMIT: Duration = Duration::from_secs(30);
 /// To find what a user owns, the plug-in reads all tables of all catalogs.
@@ -198,6 +205,15 @@ pub enum VisibleChanges {
     Possible,
     /// The commit of a write has begun, and was not undone.
     InCommit,
+}
+
+/// What Spark says about a policy. Both texts are empty if one of its tables is missing.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PolicyBinding {
+    /// What the policy's names mean, if it is valid.
+    pub bindings: String,
+    /// Why it is not valid.
+    pub problem: String,
 }
 
 impl Client {
@@ -384,6 +400,17 @@ impl Client {
             .await
     }
 
+    /// Tries a policy on its table. `None` without a plug-in.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time.
+    pub async fn bind_policy(
+        &self,
+        policy: &PolicyMessage,
+    ) -> Result<Option<PolicyBinding>, SparkError> {
+        self.call_plugin(Call::BindPolicy(policy), BIND_LIMIT).await
+    }
+
     /// What a user owns. `None` without a plug-in.
     ///
     /// # Errors
@@ -428,6 +455,54 @@ impl Client {
             self.note_plugin();
         }
         Ok(())
+    }
+
+    /// Sends the settings of a pool to the plug-in. Returns why Spark refuses some of them, by key. `None` without a plug-in.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time, or has the previous plug-in.
+    pub async fn push_settings(
+        &self,
+        settings: &PoolSettings,
+    ) -> Result<Option<BTreeMap<String, String>>, SparkError> {
+        self.call_plugin(Call::PushSettings(settings), CALL_LIMIT)
+            .await
+    }
+
+    /// Returns the header that gives a request's session the settings of its pool. The settings are pushed each time, because
+    /// only that call shows that the server does not ignore the header.
+    ///
+    /// # Errors
+    /// When the server cannot enforce the settings, or gives no answer in time.
+    pub async fn settings_header(&self, access: &StatementAccess) -> Result<HeaderMap, Status> {
+        let pool = &access.settings_pool;
+        let Some(state) = self.state().filter(|_| !pool.is_empty()) else {
+            return Ok(HeaderMap::new());
+        };
+        let settings = state.settings.get(pool);
+        if let Some(settings) = settings {
+            let problem = match self.push_settings(settings).await.map_err(not_pushed)? {
+                Some(refused) => refused
+                    .into_keys()
+                    .next()
+                    .map(|key| format!("Spark refuses {key} or its value")),
+                None => Some("Libra's plug-in is not installed there".to_owned()),
+            };
+            if let Some(problem) = problem {
+                let what = self.at_server(&format!(
+                    "Libra cannot apply the Spark settings of the pool `{pool}`"
+                ));
+                return Err(Status::failed_precondition(format!(
+                    "the statement did not run: {what}, because {problem}"
+                )));
+            }
+        }
+        let id = HeaderValue::from_str(settings.map_or("none", |it| &it.id));
+        let id = id.map_err(|error| Status::internal(error.to_string()))?;
+        Ok(HeaderMap::from_iter([(
+            HeaderName::from_static(SETTINGS_HEADER),
+            id,
+        )]))
     }
 
     /// Fails if the sender's privileges must be checked but Spark has no plug-in to check them.
@@ -488,9 +563,11 @@ impl Client {
         F: Future<Output = Result<T, Status>>,
     {
         self.require_plugin(access).await?;
+        let settings = Box::pin(self.settings_header(access)).await?;
         let begun = Instant::now();
         // All attempts require the same revision. The latest one could be ahead of the plug-in each time.
-        let required = state_headers(self.state().as_deref());
+        let mut required = state_headers(self.state().as_deref());
+        required.extend(settings);
         for _ in 0..MAX_ATTEMPTS {
             match send(required.clone()).await {
                 Err(status) if is_behind(&status) => {}
@@ -531,6 +608,12 @@ fn not_pushed(error: SparkError) -> Status {
     match error.kind {
         SparkErrorKind::Rejected | SparkErrorKind::Unimplemented => {
             Status::failed_precondition(error.error.message)
+        }
+        // The caller must learn that the server is down, and has not got the statement.
+        SparkErrorKind::Refused => {
+            let mut status = Status::unavailable(error.to_string());
+            status.set_source(Arc::new(io::Error::from(io::ErrorKind::ConnectionRefused)));
+            status
         }
         _ => Status::unavailable(error.to_string()),
     }
@@ -574,11 +657,12 @@ mod tests {
             "protocol": PLUGIN_PROTOCOL,
             "keys": [CALL_KEY, RESULT_KEY],
             "headers": [CALL_HEADER, REVISION_HEADER, BEHIND_TRAILER, POOL_HEADER, USER_HEADER, CALLER_HEADER,
-                CANCEL_JOBS_HEADER, DEFAULTS_HEADER, REGISTRY_HEADER, CACHE_HEADER, STATEMENT_HEADER],
+                CANCEL_JOBS_HEADER, DEFAULTS_HEADER, REGISTRY_HEADER, CACHE_HEADER, STATEMENT_HEADER, SETTINGS_HEADER],
         });
         assert_eq!(names, example("names"));
         check::<OwnedObjects>("owned");
         check::<Cores>("cores");
+        check::<PoolSettings>("pool-settings");
         check::<super::super::DriverLog>("statement-log");
         check::<LockReport>("lock-report");
         check::<LockAnswer>("lock-answer");
@@ -640,20 +724,27 @@ mod tests {
             Call::NextGrantRequest,
             Call::AnswerGrant { id, answer },
             Call::CatalogObject(grant),
+            Call::BindPolicy(&PolicyMessage::default()),
             Call::OwnedObjects(""),
             Call::ViewsByOwner,
             Call::TakeMissingPrivileges,
+            Call::PushSettings(&read("pool-settings")),
             Call::OpenSession(&read("session-open")),
             Call::SessionChanges(&read("session-changes-request")),
         ]
         .map(|call| json!(call)["call"].take());
         assert_eq!(json!(names), example("calls"));
+        assert_eq!(
+            json!(read::<PolicyBinding>("policy-binding")),
+            example("policy-binding")
+        );
     }
 
     fn example_state() -> PushedState {
         let privileges = &example("state")["privileges"];
         PushedState {
             registry_id: None,
+            settings: BTreeMap::new(),
             revision: Revision {
                 clock_ms: 1_767_225_600_042,
                 index: 17,
@@ -672,6 +763,7 @@ mod tests {
                 policies: from_value(privileges["policies"].clone()).unwrap(),
                 owners: from_value(privileges["owners"].clone()).unwrap(),
                 ranger: from_value(privileges["ranger"].clone()).unwrap(),
+                own_groups: from_value(privileges["ownGroups"].clone()).unwrap(),
                 users: from_value(privileges["users"].clone()).unwrap(),
                 groups: ["analysts".to_owned()].into(),
             },
@@ -684,9 +776,11 @@ mod tests {
         assert_eq!(json!(state), example("state"));
         let header = state.caller_header(&StatementAccess {
             groups: ["analysts".to_owned()].into(),
+            own_groups: ["analysts".to_owned()].into(),
             is_admin: true,
             is_reader: true,
             runs_again: true,
+            ..StatementAccess::default()
         });
         let headers = MetadataMap::from_headers([header].into_iter().collect());
         let caller = headers.get_bin(CALLER_HEADER).unwrap().to_bytes().unwrap();

@@ -19,7 +19,7 @@ use tonic::metadata::MetadataValue;
 
 use super::client::{Client, Rpc, user_context};
 use super::error::{SparkError, SparkErrorKind};
-use super::pushed_state::{GrantMessage, PushedState};
+use super::pushed_state::{GrantMessage, PolicyMessage, PoolSettings, PushedState};
 use super::session_messages::{ChangesRequest, Open};
 
 /// Id of the Spark session for calls that are about the server. All nodes use the same id, so that these calls leave
@@ -64,10 +64,12 @@ pub(super) enum Call<'a> {
         answer: &'a GrantAnswer,
     },
     CatalogObject(&'a GrantMessage),
+    BindPolicy(&'a PolicyMessage),
     /// With the name of a user.
     OwnedObjects(&'a str),
     ViewsByOwner,
     TakeMissingPrivileges,
+    PushSettings(&'a PoolSettings),
     OpenSession(&'a Open),
     SessionChanges(&'a ChangesRequest),
 }
@@ -77,7 +79,9 @@ impl Call<'_> {
     fn feature(&self) -> Option<PluginFeature> {
         match self {
             Self::ErrorCauses(_) => Some(PluginFeature::CauseMessages),
+            Self::BindPolicy(_) => Some(PluginFeature::ApplySetup),
             Self::StatementLog(_) => Some(PluginFeature::StatementLog),
+            Self::PushSettings(_) => Some(PluginFeature::PoolSettings),
             _ => None,
         }
     }
@@ -134,10 +138,16 @@ impl Client {
         }
     }
 
-    /// Whether the server has a plug-in of [`PREVIOUS_PLUGIN_PROTOCOL`]. False if it does not answer within `limit`.
-    pub async fn has_previous_plugin(&self, limit: Duration) -> bool {
+    /// Whether the server has a plug-in of [`PREVIOUS_PLUGIN_PROTOCOL`].
+    ///
+    /// # Errors
+    /// When the server does not tell within `limit`.
+    pub async fn has_previous_plugin(&self, limit: Duration) -> Result<bool, SparkError> {
         let answer = self.call_in_version::<String>(Call::SparkVersion, PLUGIN_PROTOCOL, limit);
-        answer.await.is_err_and(|it| is_from_previous_plugin(&it))
+        match answer.await {
+            Err(error) if is_from_previous_plugin(&error) => Ok(true),
+            other => other.map(|_| false),
+        }
     }
 
     async fn call_in_version<T: DeserializeOwned>(

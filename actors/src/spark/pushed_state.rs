@@ -1,6 +1,6 @@
 //! The state that Libra pushes to its plug-in in Spark (`coordinator/spark-plugin`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -48,6 +48,23 @@ pub struct PushedPool {
     pub preempt_after_ms: Option<u32>,
 }
 
+/// The Spark settings and locks of a pool.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PoolSettings {
+    /// A hash of the other fields.
+    pub id: String,
+    pub pool: String,
+    pub config: BTreeMap<String, String>,
+    pub locked: Vec<String>,
+}
+
+/// Leaves out the values, which can be secrets.
+impl fmt::Debug for PoolSettings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "settings {} of pool {}", self.id, self.pool)
+    }
+}
+
 /// What the plug-in must know before it runs a statement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PushedState {
@@ -58,6 +75,9 @@ pub struct PushedState {
     /// header, because several clusters can share a Spark server.
     #[serde(skip)]
     pub registry_id: Option<String>,
+    /// By pool. They can have secrets, so a server gets them only with the requests that need them.
+    #[serde(skip)]
+    pub settings: BTreeMap<String, PoolSettings>,
 }
 
 /// Who may do what in Spark.
@@ -72,6 +92,9 @@ pub struct PushedPrivileges {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ranger: Option<PushedRanger>,
     pub users: Vec<PushedUser>,
+    /// The groups that Libra keeps, by user.
+    #[serde(rename = "ownGroups")]
+    pub own_groups: BTreeMap<String, Vec<String>>,
     /// The groups that a grant, a policy or Ranger's copy names.
     #[serde(skip)]
     pub groups: BTreeSet<String>,
@@ -217,6 +240,8 @@ impl GrantMessage {
 #[serde(rename_all = "camelCase")]
 struct Caller<'a> {
     groups: Vec<&'a String>,
+    /// Where `groups` has those that only Libra gives the user. Their names would take too much room.
+    own_group_positions: Vec<usize>,
     has_all_groups: bool,
     is_admin: bool,
     is_reader: bool,
@@ -248,6 +273,7 @@ impl PushedState {
     pub fn caller_header(&self, access: &StatementAccess) -> (HeaderName, HeaderValue) {
         let mut caller = Caller {
             groups: access.groups.iter().collect(),
+            own_group_positions: own_positions(access, access.groups.iter()),
             has_all_groups: true,
             is_admin: access.is_admin,
             is_reader: access.is_reader,
@@ -257,6 +283,7 @@ impl PushedState {
             caller
                 .groups
                 .retain(|it| self.privileges.groups.contains(*it));
+            caller.own_group_positions = own_positions(access, caller.groups.iter().copied());
             caller.has_all_groups = caller.groups.len() == access.groups.len();
         }
         json_header(CALLER_HEADER, &caller)
@@ -266,6 +293,16 @@ impl PushedState {
     pub fn needs_plugin(&self, access: &StatementAccess) -> bool {
         self.privileges.mode == AUTHORIZATION_ON || access.is_reader
     }
+}
+
+fn own_positions<'a>(
+    access: &StatementAccess,
+    groups: impl Iterator<Item = &'a String>,
+) -> Vec<usize> {
+    let own = groups
+        .enumerate()
+        .filter(|(_, it)| access.own_groups.contains(it));
+    own.map(|(position, _)| position).collect()
 }
 
 /// If [`PushedPrivileges::mode`] has this value, a missing privilege stops the statement.

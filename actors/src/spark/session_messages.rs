@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::pushed_state::PoolSettings;
+
 /// An object of a session, as the plug-in writes it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ObjectMessage {
@@ -22,6 +24,9 @@ pub(super) struct Open {
     pub(super) is_clone: bool,
     pub(super) last: u64,
     pub(super) entries: Vec<ObjectMessage>,
+    /// The settings under which the entries are restored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) settings: Option<PoolSettings>,
 }
 
 impl Open {

@@ -34,7 +34,8 @@ pub struct Restored {
 impl SparkSession {
     /// Restores the state that the session had in another Spark session. From then on, the plug-in records changes.
     /// `user` owns the views and functions. `is_clone` means that the state comes from another session, which stays
-    /// open. Returns `None` if Spark has no plug-in that can restore a state.
+    /// open. Views are analyzed with the settings of `settings_pool`, if it is not empty.
+    /// Returns `None` if Spark has no plug-in that can restore a state.
     ///
     /// # Errors
     /// When Spark gives no answer in time, or the session is gone.
@@ -43,11 +44,16 @@ impl SparkSession {
         user: &str,
         state: Option<&SessionStateRecord>,
         is_clone: bool,
+        settings_pool: &str,
     ) -> Result<Option<Restored>, SparkError> {
         let objects = state.into_iter().flat_map(|state| &state.objects);
         let request = Open {
             act_as: user.to_owned(),
             is_clone,
+            settings: self
+                .client()
+                .state()
+                .and_then(|it| it.settings.get(settings_pool).cloned()),
             last: state.map_or(0, |state| state.last),
             entries: objects.map(message_of).collect(),
             ..Open::empty(self.user_id(), &self.session_id())

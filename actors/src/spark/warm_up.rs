@@ -50,7 +50,7 @@ impl Client {
     /// When Spark gives no answer, or cannot run a plain query.
     pub async fn warm_up(&self, rounds: usize) -> Result<(), SparkError> {
         let session = self.warm_up_session().await?;
-        let has_plugin = session.restore_state("", None, false).await?.is_some();
+        let has_plugin = session.restore_state("", None, false, "").await?.is_some();
         run_optional(&session, &OBJECTS).await?;
         run(&session, &QUERIES).await?;
         let mut state = None;
@@ -67,7 +67,7 @@ impl Client {
         for _ in 0..rounds {
             let session = self.warm_up_session().await?;
             if state.is_some() {
-                session.restore_state("", state.as_ref(), false).await?;
+                session.restore_state("", state.as_ref(), false, "").await?;
                 run_optional(&session, &[ANALYSIS; ANALYSES_PER_ROUND]).await?;
                 run_optional(&session, &[QUERY_OF_OBJECTS]).await?;
             }

@@ -445,6 +445,10 @@ impl Runner {
                 response.body,
                 Body::Result(ResultPart::Schema(_) | ResultPart::Batch { .. })
             );
+            // Spark sends the schema before it starts the query's tasks.
+            if answered && let Some(error) = self.statement.cache_miss_error() {
+                return Event::CacheMiss(error);
+            }
             if let Some(event) = self.store(response, writer).await {
                 return event;
             }

@@ -17,7 +17,7 @@ pub struct Pool {
     /// The pool's name.
     #[schema(example = "high-priority")]
     pub name: String,
-    /// Only administrators and viewers see the lists of users and groups.
+    /// Only administrators and viewers see the lists of users and groups, and `config`.
     #[serde(
         flatten,
         serialize_with = "write_settings",
@@ -38,6 +38,10 @@ pub struct Pool {
     /// Start time of the running statement that started first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub running_since: Option<Timestamp>,
+    /// The core time that counts against `maxCoreSecondsPerDay` today (UTC). Missing if the pool has no budget, and for
+    /// users who may not use the pool.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub core_seconds_today: Option<f64>,
 }
 
 /// All pools, sorted by name.
@@ -49,7 +53,7 @@ pub struct PoolList {
 
 impl Pool {
     /// Converts a pool's registry record. `queued` and `running` say how many of its statements are queued and
-    /// running. [`Self::running_since`] and [`Self::waiting_for_core`] stay `None`.
+    /// running. The optional fields stay `None`.
     pub fn of(record: &PoolRecord, queued: u64, running: u64) -> Self {
         Self {
             name: record.name.clone(),
@@ -59,6 +63,7 @@ impl Pool {
             running,
             running_since: None,
             waiting_for_core: None,
+            core_seconds_today: None,
         }
     }
 }
@@ -67,7 +72,7 @@ impl Pool {
 fn write_settings<S: Serializer>(pool: &PoolRecord, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_map(
         pool.values()
-            .filter(|(_, it)| !it.is_null() && *it != json!([])),
+            .filter(|(_, it)| !it.is_null() && *it != json!([]) && *it != json!({})),
     )
 }
 

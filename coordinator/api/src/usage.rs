@@ -70,9 +70,15 @@ impl From<Usage> for registry::Usage {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct UsageSum {
-    /// The name of the user or of the pool, or the tag.
+    /// The name of the user or of the pool, or the tag. In a report by pool and user, it is `POOL/USER`.
     #[schema(example = "alice")]
     pub name: String,
+    /// The pool, only in a report by pool and user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pool: Option<String>,
+    /// The user, only in a report by pool and user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
     /// Number of ended statements, including those without tasks.
     pub statements: u64,
     /// What they have consumed.

@@ -185,6 +185,9 @@ pub(crate) enum UsageBy {
     /// A user counts for each group that they are in now.
     Group,
     Pool,
+    /// Each user of each pool. The rows of a pool add up to its total.
+    #[value(name = "pool,user")]
+    PoolAndUser,
     /// A statement counts for each of its tags.
     Tag,
 }

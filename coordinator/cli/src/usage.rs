@@ -29,6 +29,7 @@ pub(super) async fn usage(arguments: UsageArguments) -> Result<(), Failure> {
         UsageBy::User => "user",
         UsageBy::Group => "group",
         UsageBy::Pool => "pool",
+        UsageBy::PoolAndUser => "pool,user",
         UsageBy::Tag => "tag",
     };
     let mut path = format!("usage?by={by}");
@@ -55,11 +56,12 @@ fn row(by: UsageBy, sum: &UsageSum) -> Fields {
     let title = match by {
         UsageBy::User => "USER",
         UsageBy::Group => "GROUP",
-        UsageBy::Pool => "POOL",
+        UsageBy::Pool | UsageBy::PoolAndUser => "POOL",
         UsageBy::Tag => "TAG",
     };
-    vec![
-        (title, Cell::text(&sum.name)),
+    let mut fields = vec![(title, Cell::text(sum.pool.as_ref().unwrap_or(&sum.name)))];
+    fields.extend(sum.user.as_ref().map(|it| ("USER", Cell::text(it))));
+    fields.extend([
         ("STATEMENTS", Cell::number(sum.statements)),
         (
             "CORE SECONDS",
@@ -75,7 +77,8 @@ fn row(by: UsageBy, sum: &UsageSum) -> Fields {
         ("TASKS", Cell::number(usage.tasks).optional()),
         ("FAILED", Cell::number(usage.failed_tasks).optional()),
         ("CACHE HITS", Cell::number(sum.cache_hits).optional()),
-    ]
+    ]);
+    fields
 }
 
 #[cfg(test)]
@@ -101,6 +104,8 @@ mod tests {
         };
         let sum = UsageSum {
             name: "nightly".to_owned(),
+            pool: None,
+            user: None,
             statements: 17,
             cache_hits: 9,
             saved_core_seconds: 30.0,

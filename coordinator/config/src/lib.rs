@@ -34,7 +34,7 @@ pub mod server_groups;
 mod settings;
 mod single;
 mod validate;
-mod yaml;
+pub mod yaml;
 
 #[cfg(test)]
 mod tests;

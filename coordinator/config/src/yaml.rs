@@ -1,4 +1,4 @@
-//! Reads a YAML text as a list of leaves, each with its dotted path, its value as written, and its line.
+//! Reads a YAML text as a tree, or as a list of leaves with dotted paths. Each value has its line.
 //!
 //! Uses the parser's events, because a deserializer would turn `4.10` into 4.1.
 //!
@@ -32,28 +32,40 @@ pub(super) struct Leaf {
 
 /// An error in the YAML text.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Malformed {
-    pub(super) key: String,
-    pub(super) problem: String,
+pub struct Malformed {
+    /// The path of the value. Empty for an error of syntax.
+    pub key: String,
+    /// What is wrong, and what is allowed.
+    pub problem: String,
     /// Number of the line, from 1.
-    pub(super) line: u64,
+    pub line: u64,
 }
 
 /// Maximum depth of nested sections.
 const MAX_DEPTH: usize = 32;
-/// Maximum number of values, including those that aliases repeat.
+/// Maximum number of values in a configuration file.
 const MAX_NODES: usize = 20_000;
 
-/// Reads all leaves, in the order of the text.
-pub(super) fn leaves(text: &str) -> Result<Vec<Leaf>, Malformed> {
+/// Reads the only document of a text. `None` if the text is empty.
+///
+/// # Errors
+/// The text is not YAML, has a tag or a duplicate key, or has more than `max_nodes` values, including those that
+/// aliases repeat.
+pub fn tree(text: &str, max_nodes: usize) -> Result<Option<Node>, Malformed> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let mut builder = Builder {
         parser: Parser::new_from_str(text),
         anchors: HashMap::new(),
         nodes: 0,
+        max_nodes,
     };
+    builder.document()
+}
+
+/// Reads all leaves, in the order of the text.
+pub(super) fn leaves(text: &str) -> Result<Vec<Leaf>, Malformed> {
     let mut leaves = Vec::new();
-    if let Some(root) = builder.document()? {
+    if let Some(root) = tree(text, MAX_NODES)? {
         root.flatten(None, &mut leaves)?;
     }
     Ok(leaves)
@@ -72,14 +84,16 @@ fn line_of(span: Span) -> u64 {
 }
 
 /// A YAML node with its line.
-#[derive(Clone)]
-struct Node {
-    line: u64,
-    content: Content,
+#[derive(Debug, Clone)]
+pub struct Node {
+    /// Number of the line, from 1. A value in a map has the line of its key.
+    pub line: u64,
+    pub content: Content,
 }
 
-#[derive(Clone)]
-enum Content {
+/// The value of a [`Node`]. A map keeps the order of the text.
+#[derive(Debug, Clone)]
+pub enum Content {
     Nothing,
     Text(String),
     List(Vec<Node>),
@@ -145,6 +159,7 @@ struct Builder<'a> {
     parser: Parser<'a, StrInput<'a>>,
     anchors: HashMap<usize, Node>,
     nodes: usize,
+    max_nodes: usize,
 }
 
 impl<'a> Builder<'a> {
@@ -207,8 +222,8 @@ impl<'a> Builder<'a> {
 
     fn count(&mut self, more: usize, line: u64) -> Result<(), Malformed> {
         self.nodes = self.nodes.saturating_add(more);
-        if self.nodes > MAX_NODES {
-            let problem = format!("too many values; allowed: {MAX_NODES}");
+        if self.nodes > self.max_nodes {
+            let problem = format!("too many values; allowed: {}", self.max_nodes);
             return Err(malformed(line, problem));
         }
         Ok(())
@@ -228,18 +243,18 @@ impl<'a> Builder<'a> {
         let mut entries = Vec::new();
         let mut keys = BTreeSet::new();
         loop {
-            let key = match self.next()? {
+            let (key, line) = match self.next()? {
                 (Event::MappingEnd, _) => return Ok(Content::Map(entries)),
                 (Event::Scalar(key, _, 0, None), line) => {
                     if !keys.insert(key.to_string()) {
                         let problem = format!("duplicate key `{key}`; allowed: once in a section");
                         return Err(malformed(line, problem));
                     }
-                    key.into_owned()
+                    (key.into_owned(), line)
                 }
                 (_, line) => return Err(malformed(line, "a key must be a single plain value")),
             };
-            let (event, line) = self.next()?;
+            let (event, _) = self.next()?;
             entries.push((key, self.node(event, line, depth + 1)?));
         }
     }

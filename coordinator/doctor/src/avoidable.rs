@@ -7,6 +7,9 @@ use std::collections::BTreeMap;
 use libra_proto::admin::AvoidableLimit;
 use libra_proto::registry::{Members, PoolRecord};
 
+/// The name of the daily budget among the limits.
+pub(crate) const BUDGET: &str = "maxCoreSecondsPerDay";
+
 /// The name of a user, and the user's groups.
 type User = (String, Vec<String>);
 
@@ -19,7 +22,7 @@ pub fn avoidable_limits(
     let mut avoidable = Vec::new();
     for pool in pools {
         let mut escapes: BTreeMap<_, Vec<String>> = BTreeMap::new();
-        for other in pools {
+        for other in pools.iter().filter(|it| it.name != pool.name) {
             let limits = looser_limits(pool, other);
             if limits.is_empty() {
                 continue;
@@ -66,6 +69,8 @@ fn looser_limits(pool: &PoolRecord, other: &PoolRecord) -> Vec<String> {
             other.max_run_seconds.into(),
         ),
         ("maxReadBytes", pool.max_read_bytes, other.max_read_bytes),
+        // The other pool's budget adds to this one, however low it is.
+        (BUDGET, pool.max_core_seconds_per_day, 0),
     ];
     let looser = limits
         .into_iter()
@@ -108,6 +113,19 @@ mod tests {
 
     fn words(text: &str) -> Vec<String> {
         text.split_whitespace().map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn a_budget_is_avoidable_through_any_other_pool() {
+        let pools = [("sales", 60), ("tiny", 1), ("same", 60), ("free", 0)].map(
+            |(name, max_core_seconds_per_day)| PoolRecord {
+                max_core_seconds_per_day,
+                ..PoolRecord::named(name)
+            },
+        );
+        let of_sales = &avoidable_limits(&pools, &[], true)[0];
+        assert_eq!(of_sales.limits, ["maxCoreSecondsPerDay"]);
+        assert_eq!(of_sales.other_pools, ["tiny", "same", "free"]);
     }
 
     #[test]

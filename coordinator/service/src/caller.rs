@@ -54,6 +54,8 @@ pub struct Identity {
     pub user: UserName,
     /// The groups that Libra keeps and those in `external`, when the request arrived. Sorted.
     pub groups: Vec<String>,
+    /// Those of `groups` that only Libra gives the user.
+    pub(crate) own_groups: Vec<String>,
     /// What an identity provider, LDAP or a certificate says. `None` for a token that an administrator has created.
     pub(crate) external: Option<ExternalGroups>,
     pub role: Role,

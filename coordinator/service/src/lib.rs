@@ -5,7 +5,7 @@
 //!
 //! Each subject has a directory, with its background [`tasks`]: `statements`, `results`, `sessions`, `failover` (of
 //! sessions), `writes`, `pools`, `batches`, `spark` (servers and their groups), `cluster` (use cases of operators), `users`,
-//! `auth`, `privileges`, `lineage` and `audit`. All of them use `registry` and `error`.
+//! `auth`, `privileges`, `setup` (export and apply), `lineage` and `audit`. All of them use `registry` and `error`.
 //!
 //! Reads are linearizable unless the caller accepts stale data. A call that changes something returns once this node
 //! has applied the change. Every wait ends at the caller's deadline.
@@ -34,6 +34,7 @@ mod privileges;
 mod registry;
 mod results;
 mod sessions;
+mod setup;
 mod snapshots;
 mod spark;
 mod statements;
@@ -127,8 +128,8 @@ use libra_storage::ResultStore;
 use libra_storage::live::LiveStatuses;
 use registry::StoredSettings;
 use registry::waits::Waiters;
-use spark::drivers::ReportTimes;
 use spark::clients::SharedClients;
+use spark::drivers::ReportTimes;
 use spark::operations::SparkOperations;
 
 /// What all services of a node share: the registry, stored results, the configuration, limits and the audit log.

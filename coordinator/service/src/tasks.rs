@@ -16,6 +16,7 @@ pub use crate::privileges::grant_requests::run as grants;
 pub use crate::privileges::ranger_poller::run as ranger;
 pub use crate::results::cleaner::run as result_cleaner;
 pub use crate::results::repair::run as result_repair;
+pub use crate::setup::unresolved::run as unresolved_policies;
 pub use crate::spark::scaling::run as scaling;
 pub use crate::statements::read_limits::run as read_limits;
 pub use crate::statements::usage_recorder::run as usage;

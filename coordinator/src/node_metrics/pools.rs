@@ -5,6 +5,7 @@ use libra_proto::registry::PoolRecord;
 use libra_proto::types::{PoolShare, shares};
 use libra_raft::registry::Registry;
 use libra_service::BackgroundService;
+use libra_service::clock::now_ms;
 
 use super::scrape::Scrape;
 
@@ -20,6 +21,7 @@ struct PoolValues {
 }
 
 pub(super) fn collect(scrape: &mut Scrape, service: &BackgroundService) {
+    service.view(|registry| collect_budgets(scrape, registry));
     let waiting = service.statements_waiting_for_core();
     for pool in service.view(read) {
         let name = &pool.name;
@@ -53,6 +55,26 @@ pub(super) fn collect(scrape: &mut Scrape, service: &BackgroundService) {
                 .label("pool", name)
                 .set(share);
         }
+    }
+}
+
+fn collect_budgets(scrape: &mut Scrape, registry: &Registry) {
+    let now_ms = now_ms().max(registry.clock_ms());
+    for pool in registry.pools() {
+        scrape
+            .gauge(
+                "libra_pool_budget_core_seconds",
+                "Daily budget of the pool; 0 if it has none",
+            )
+            .label("pool", &pool.name)
+            .set(pool.max_core_seconds_per_day);
+        scrape
+            .gauge(
+                "libra_pool_budget_used_core_seconds",
+                "Core time that the pool has used today (UTC), whole cluster",
+            )
+            .label("pool", &pool.name)
+            .set_float(registry.core_ms_today(&pool.name, now_ms) as f64 / 1_000.0);
     }
 }
 

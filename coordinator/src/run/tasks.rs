@@ -138,6 +138,10 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
 
     // Spark servers.
     tasks.spawn("grants", tasks::grants(registry(), service(), client));
+    tasks.spawn(
+        "unresolved-policies",
+        tasks::unresolved_policies(registry(), service(), client),
+    );
     tasks.spawn("ranger", tasks::ranger(registry(), service()));
     tasks.spawn("locks", tasks::locks(registry(), service(), client));
     tasks.spawn("spark-operations", service().watch_spark_operations(client));

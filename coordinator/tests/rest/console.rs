@@ -52,6 +52,7 @@ async fn console_pages_are_served_only_to_browsers() {
         "/pools",
         "/pools?new=true",
         "/usage?by=group&since=2999-01-01",
+        "/usage?by=pool,user",
         "/servers",
         "/servers?group=default",
         "/usage",

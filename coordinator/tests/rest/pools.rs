@@ -114,3 +114,101 @@ async fn a_retried_statement_loses_access_that_its_user_has_lost() {
         .unwrap();
     assert!(access().unwrap_err().contains("interactive"));
 }
+
+#[tokio::test]
+async fn a_pool_refuses_spark_settings_that_no_session_can_have() {
+    let node = TestNode::shared().await;
+    for key in [
+        "spark.executor.memory",
+        "spark.sql.extensions",
+        "spark.scheduler.pool",
+        "libra.pool",
+        "a b",
+    ] {
+        let body = json!({ "config": { key: "1" } }).to_string();
+        node.client
+            .patch(POOL, &body)
+            .await
+            .assert_invalid(&format!("config.{key}"));
+    }
+    for pattern in ["*", "spark.*.enabled", "a=b", "kyuubi.*"] {
+        let body = json!({ "locked": [pattern] }).to_string();
+        node.client
+            .patch(POOL, &body)
+            .await
+            .assert_invalid("locked");
+    }
+}
+
+#[tokio::test]
+async fn a_secret_of_a_pool_is_never_shown_and_its_mask_keeps_it() {
+    let node = TestNode::with_users().await;
+    let admin = node.user_with_role("root", "admin").await;
+    let body = r#"{"config":{"fs.s3a.secret.key":"hunter2","team.day":"monday"}}"#;
+    let shown = admin.patch(POOL, body).await;
+    shown.assert_status(200).assert_lacks("hunter2");
+    assert!(shown.header("libra-warning").contains("could check"));
+    let masked = json!({ "config": shown.json["config"] }).to_string();
+    admin.patch(POOL, &masked).await.assert_status(200);
+    let stored = node
+        .service
+        .view(|it| it.pool("interactive").unwrap().conf.clone());
+    assert_eq!(stored["fs.s3a.secret.key"], "hunter2");
+    let copied = admin.patch("/api/v1/pools/default", &masked).await;
+    copied.assert_invalid("config.fs.s3a.secret.key");
+
+    let form = admin.browse("/pools?change=interactive").await;
+    form.assert_contains("team.day=monday")
+        .assert_lacks("hunter2");
+    let of_user = node.user("eve").await.get("/api/v1/pools").await;
+    of_user.assert_status(200).assert_lacks("monday");
+}
+
+#[tokio::test]
+async fn a_new_session_cannot_bring_another_value_for_a_locked_key() {
+    let node = TestNode::isolated().await;
+    let body = r#"{"config":{"team.day":"monday"},"locked":["team.*"]}"#;
+    node.client
+        .patch("/api/v1/pools/default", body)
+        .await
+        .assert_status(200);
+    let open = async |conf: Value| {
+        node.client
+            .post("/api/v1/sessions", &json!({ "conf": conf }).to_string())
+            .await
+    };
+    for key in ["team.day", "TEAM.other"] {
+        open(json!({ key: "sunday" }))
+            .await
+            .assert_invalid(&format!("conf.{key}"));
+    }
+    open(json!({ "team.day": "monday", "teams": "2" }))
+        .await
+        .assert_status(201);
+}
+
+#[tokio::test]
+async fn a_new_lock_refuses_new_requests_but_not_repeated_ones() {
+    let node = TestNode::isolated().await;
+    for (path, body) in [
+        (
+            "/api/v1/batches",
+            r#"{"file":"/a.py","conf":{"spark.a":"1"}}"#,
+        ),
+        ("/api/v1/sessions", r#"{"conf":{"spark.a":"1"}}"#),
+    ] {
+        let send = async |key: &str| {
+            node.client
+                .post_with(path, body, &[("idempotency-key", key)])
+                .await
+        };
+        let change = async |body: &str| node.client.patch("/api/v1/pools/default", body).await;
+        change(r#"{"locked":[]}"#).await.assert_status(200);
+        let first = send("old").await;
+        change(r#"{"locked":["spark.a"]}"#).await.assert_status(200);
+        let again = send("old").await;
+        again.assert_status(201);
+        assert_eq!(again.header("location"), first.header("location"));
+        send("new").await.assert_invalid("conf.spark.a");
+    }
+}

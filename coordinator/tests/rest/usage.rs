@@ -26,8 +26,11 @@ async fn end(node: &TestNode, jobs: u64) {
         ..StatementUsage::default()
     });
     let statements = statements.collect();
-    node.propose(Kind::RecordUsage(RecordUsage { statements }))
-        .await;
+    node.propose(Kind::RecordUsage(RecordUsage {
+        statements,
+        ..RecordUsage::default()
+    }))
+    .await;
 }
 
 #[tokio::test]
@@ -52,6 +55,10 @@ async fn usage_is_aggregated_as_json_and_csv() {
         ("", vec![("bob", 1, 3.0), ("ann", 1, 1.5)]),
         ("?by=pool&since=1h", vec![("default", 2, 4.5)]),
         (
+            "?by=pool,user",
+            vec![("default/bob", 1, 3.0), ("default/ann", 1, 1.5)],
+        ),
+        (
             "?by=tag",
             vec![("all", 2, 4.5), ("a,b", 1, 3.0), ("nightly", 1, 1.5)],
         ),
@@ -68,6 +75,15 @@ async fn usage_is_aggregated_as_json_and_csv() {
         );
     }
     let csv = [("accept", "text/csv")];
+    let bill = node
+        .client
+        .get_with("/api/v1/usage?by=pool,user", &csv)
+        .await;
+    let bill = bill.text();
+    assert!(
+        bill.starts_with("pool,user,statements,") && bill.contains("\ndefault,bob,1,3.0,"),
+        "{bill}"
+    );
     let csv = node.client.get_with("/api/v1/usage?by=tag", &csv).await;
     let lines = [
         "name,statements,coreSeconds,readBytes,writtenBytes,shuffleBytes,spillBytes,tasks,failedTasks,coreWaitSeconds,preemptedTasks,preemptedCoreSeconds,cacheHits,savedCoreSeconds",
@@ -90,5 +106,11 @@ async fn users_see_only_their_own_usage() {
     for user in ["alice", "bob"] {
         let usage = node.user(user).await.get("/api/v1/usage").await;
         assert_eq!(usage.each("usage", "name"), json!([user]));
+        let bill = node
+            .user(user)
+            .await
+            .get("/api/v1/usage?by=pool,user")
+            .await;
+        assert_eq!(bill.each("usage", "user"), json!([user]));
     }
 }

@@ -36,7 +36,7 @@ pub enum Kind {
     Choice(&'static [&'static str]),
     /// The name of a server group. The caller checks that the group exists.
     ServerGroup,
-    /// Names of users or groups.
+    /// Names of users, groups or Spark settings.
     Names,
     /// Spark settings. The caller checks their keys.
     SparkConfig,
@@ -66,7 +66,14 @@ impl Kind {
                     let names = text.split(',').map(str::trim);
                     Some(names.filter(|name| !name.is_empty()).collect())
                 }),
-            Self::ServerGroup | Self::SparkConfig => None,
+            Self::SparkConfig => {
+                let lines = text.lines().filter(|line| !line.trim().is_empty());
+                let pairs = lines.map(|line| line.split_once('='));
+                pairs
+                    .map(|pair| pair.map(|(key, value)| (key.trim(), value.trim())))
+                    .collect()
+            }
+            Self::ServerGroup => None,
         };
         value.unwrap_or_else(|| text.into())
     }
@@ -87,7 +94,9 @@ impl Kind {
             Self::Names => value
                 .as_array()
                 .is_some_and(|names| names.len() <= MAX_NAMES && names.iter().all(is_name)),
-            Self::SparkConfig => value.is_object(),
+            Self::SparkConfig => value
+                .as_object()
+                .is_some_and(|it| it.values().all(Value::is_string)),
         }
     }
 
@@ -108,7 +117,9 @@ impl Kind {
             Self::Names => {
                 format!("at most {MAX_NAMES} names, each of 1 to {MAX_NAME_CHARS} characters")
             }
-            Self::SparkConfig => "Spark settings by their keys".to_owned(),
+            Self::SparkConfig => {
+                "Spark settings by their keys; as text, a line KEY=VALUE for each".to_owned()
+            }
         }
     }
 

@@ -93,6 +93,7 @@ impl<M: FieldTable> Field<M> {
     pub fn default_in_words(&self) -> String {
         match self.kind.without_value() {
             Some(words) => words.to_owned(),
+            None if self.kind == Kind::SparkConfig => "none".to_owned(),
             None => self.text(&M::default().with_defaults()),
         }
     }
@@ -122,6 +123,10 @@ pub fn text_of(value: &Value) -> String {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),
         Value::Array(items) => items.iter().map(text_of).collect::<Vec<_>>().join(", "),
+        Value::Object(settings) => {
+            let line = |(key, value)| format!("{key}={}", text_of(value));
+            settings.iter().map(line).collect::<Vec<_>>().join("\n")
+        }
         other => other.to_string().trim_end_matches(".0").to_owned(),
     }
 }

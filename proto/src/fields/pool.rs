@@ -14,6 +14,7 @@ use crate::registry::{PoolRecord, SchedulingMode};
 use crate::types::stored_group;
 
 const MAX: u64 = 1_000_000;
+const MAX_CORE_SECONDS: u64 = 1_000_000_000_000;
 /// Up to this value, a JSON number stays exact when a program reads it as floating point.
 const MAX_BYTES: u64 = 1 << 53;
 
@@ -72,6 +73,18 @@ impl FieldTable for PoolRecord {
             if_missing: Reset,
             get: |pool| limit(pool.max_read_bytes),
             set: |pool, value| pool.max_read_bytes = typed(value),
+        },
+        Field {
+            name: "maxCoreSecondsPerDay",
+            label: "Daily budget (core seconds)",
+            help: "Core time that the pool may use in a day (UTC). After that, new statements and batches are \
+                refused. Needs Libra's plug-in in Spark",
+            kind: Kind::Limit {
+                max: MAX_CORE_SECONDS,
+            },
+            if_missing: Reset,
+            get: |pool| limit(pool.max_core_seconds_per_day),
+            set: |pool, value| pool.max_core_seconds_per_day = typed(value),
         },
         Field {
             name: "maxStalenessSeconds",
@@ -159,6 +172,26 @@ impl FieldTable for PoolRecord {
             get: |pool| json!(pool.default_for.clone().unwrap_or_default().groups),
             set: |pool, value| pool.default_for.get_or_insert_default().groups = typed(value),
         },
+        Field {
+            name: "config",
+            label: "Spark settings",
+            help: "Spark settings for the sessions and batches of the users whose default pool this is. Secrets \
+                are hidden. To keep a secret, send its masked value back unchanged",
+            kind: Kind::SparkConfig,
+            if_missing: Keep,
+            get: |pool| json!(pool.conf),
+            set: |pool, value| pool.conf = typed(value),
+        },
+        Field {
+            name: "locked",
+            label: "Locked Spark settings",
+            help: "The Spark settings that the users whose default pool this is cannot change: keys, or prefixes \
+                that end with `*`",
+            kind: Kind::Names,
+            if_missing: Keep,
+            get: |pool| json!(pool.locked),
+            set: |pool, value| pool.locked = typed(value),
+        },
     ];
 
     fn with_defaults(&self) -> Self {
@@ -182,7 +215,22 @@ impl PoolRecord {
 
     /// The fields that an allocation file can set. `application.yml` has the members.
     pub fn allocation_fields() -> impl Iterator<Item = &'static Field<Self>> {
-        Self::FIELDS.iter().filter(|it| it.kind != Kind::Names)
+        Self::text_fields().filter(|it| it.kind != Kind::Names)
+    }
+
+    /// Whether the pool has Spark settings or locks.
+    pub fn has_spark_settings(&self) -> bool {
+        !self.conf.is_empty() || !self.locked.is_empty()
+    }
+
+    /// Whether `locked` matches the key. Hadoop trims keys, and catalogs ignore their case.
+    pub fn locks(&self, key: &str) -> bool {
+        let key = key.trim().to_lowercase();
+        let mut patterns = self.locked.iter().map(|it| it.to_lowercase());
+        patterns.any(|pattern| match pattern.strip_suffix('*') {
+            Some(prefix) => key.starts_with(prefix),
+            None => key == pattern,
+        })
     }
 }
 

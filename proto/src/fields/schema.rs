@@ -38,7 +38,9 @@ pub(super) fn response_schema<M: FieldTable>() -> RefOr<Schema> {
             .kind
             .without_value()
             .map(|it| format!(" Missing = {it}."));
-        if note.is_none() {
+        // A pool shows its Spark settings only to some callers.
+        let may_be_hidden = field.kind == Kind::SparkConfig && field.if_missing == IfMissing::Keep;
+        if note.is_none() && !may_be_hidden {
             object = object.required(field.name);
         }
         let mut schema = property(field, &note.unwrap_or_default(), false);

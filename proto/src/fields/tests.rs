@@ -17,7 +17,7 @@ fn extremes(kind: Kind) -> Vec<Value> {
         Kind::Choice(words) => words.iter().map(|word| json!(word)).collect(),
         Kind::ServerGroup => vec![json!("default"), json!("bi")],
         Kind::Names => vec![json!([]), json!(["ann", "ben"])],
-        Kind::SparkConfig => vec![json!({}), json!({"spark.a": "1"})],
+        Kind::SparkConfig => vec![json!({}), json!({"spark.a": "1", "b": "c=d"})],
     }
 }
 
@@ -32,9 +32,7 @@ fn check_table<M: FieldTable>() {
                 let expected = if name == field.name { &value } else { &default };
                 assert_eq!(&stored, expected, "{name} after a change of {}", field.name);
             }
-            if field.kind != Kind::SparkConfig {
-                assert_eq!(field.kind.parse(&field.text(&message)), value);
-            }
+            assert_eq!(field.kind.parse(&field.text(&message)), value);
         }
     }
 }

@@ -11,8 +11,8 @@ mod values;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use crate::events::{BatchAccepted, Event, PolicyChanged, ServerGroupChanged, event};
-use crate::registry::{BatchProgram, StatementRecord};
+use crate::events::{BatchAccepted, Event, PolicyChanged, PoolChanged, ServerGroupChanged, event};
+use crate::registry::{BatchProgram, PoolRecord, StatementRecord};
 use statement::StatementSecrets;
 
 pub use names::{add_pattern, check_pattern, is_secret};
@@ -33,6 +33,14 @@ pub fn redact_conf(conf: &BTreeMap<String, String>) -> BTreeMap<String, String> 
     let shown =
         |(key, value): (&String, &String)| (key.clone(), redact_setting(key, value).into_owned());
     conf.iter().map(shown).collect()
+}
+
+/// Returns the pool with the secrets in its Spark settings replaced.
+pub fn redact_pool(pool: &PoolRecord) -> PoolRecord {
+    PoolRecord {
+        conf: redact_conf(&pool.conf),
+        ..pool.clone()
+    }
 }
 
 /// Returns the arguments of a program with all secrets replaced. The value after an option such as `--password` is a
@@ -59,6 +67,7 @@ pub fn redact_program(program: &BatchProgram) -> BatchProgram {
         class_name: program.class_name.clone(),
         args: redact_arguments(&program.args),
         conf: redact_conf(&program.conf),
+        pool_conf: BTreeMap::new(),
         py_files: all_hidden(&program.py_files),
         jars: all_hidden(&program.jars),
         files: all_hidden(&program.files),
@@ -77,6 +86,10 @@ pub fn redact_event(event: &Event) -> Cow<'_, Event> {
                 ..it.clone()
             })
         }),
+        Some(event::Kind::PoolChanged(it)) => Some(event::Kind::PoolChanged(PoolChanged {
+            pool: it.pool.as_ref().map(redact_pool),
+            made: it.made,
+        })),
         // The reason of a failed start quotes Spark's log.
         Some(event::Kind::ServerGroupChanged(it)) => changed(&it.reason).map(|reason| {
             event::Kind::ServerGroupChanged(ServerGroupChanged {

@@ -11,17 +11,26 @@ pub const PREVIOUS_PLUGIN_PROTOCOL: u32 = PLUGIN_PROTOCOL - 1;
 pub enum PluginFeature {
     StatementLog,
     CauseMessages,
+    PoolSettings,
+    ApplySetup,
 }
 
 impl PluginFeature {
     /// All variants.
-    pub const ALL: &[Self] = &[Self::StatementLog, Self::CauseMessages];
+    pub const ALL: &[Self] = &[
+        Self::StatementLog,
+        Self::CauseMessages,
+        Self::PoolSettings,
+        Self::ApplySetup,
+    ];
 
     /// The name in messages.
     pub fn name(self) -> &'static str {
         match self {
             Self::StatementLog => "statement logs",
             Self::CauseMessages => "messages in the causes of errors",
+            Self::ApplySetup => "groups, grants and policies from `libra admin apply`",
+            Self::PoolSettings => "the Spark settings and locks of pools",
         }
     }
 }

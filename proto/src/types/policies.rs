@@ -36,6 +36,16 @@ impl Privilege {
 }
 
 impl Policy {
+    /// The bindings of a policy that Spark has not resolved yet. They match no table, so each version of the plug-in refuses
+    /// the users whom the policy binds.
+    pub const UNRESOLVED: &str =
+        r#"{"columns":[{"table":"","path":[],"type":"unresolved"}],"tables":[],"columnIds":{}}"#;
+
+    /// See [`Self::UNRESOLVED`].
+    pub fn is_unresolved(&self) -> bool {
+        self.bindings == Self::UNRESOLVED
+    }
+
     /// The privilege to read the table, for a user, a group or everyone.
     pub fn select_for(&self, to: &str) -> Grant {
         Grant {

@@ -12,6 +12,15 @@ impl Members {
 }
 
 impl StatementRecord {
+    /// The error with which the query fails unless it is a cache hit; `None` if it may run.
+    pub fn cache_miss_error(&self) -> Option<StatementError> {
+        let (pool, budget) = (&self.pool, self.cache.as_ref()?.exceeded_budget?);
+        Some(ErrorClass::LimitExceeded.error(format!(
+            "the query has no valid cached result, and pool `{pool}` has used up its daily budget \
+             (maxCoreSecondsPerDay is {budget}); the budget resets at 00:00 UTC"
+        )))
+    }
+
     /// The error of a statement that has exceeded a limit of its pool; `None` if it has exceeded none.
     pub fn limit_error(&self) -> Option<StatementError> {
         let exceeded = self.exceeded_limit.as_ref()?;

@@ -10,6 +10,7 @@
 mod apply;
 mod batch_index;
 mod batches;
+mod budgets;
 mod cluster;
 mod coordinator_cache;
 mod default_sessions;

@@ -7,15 +7,17 @@ use std::sync::Arc;
 use libra_proto::registry::{
     BatchRecord, ChosenSettings, ContentRecord, DirectoryVersions, FileRecord, GrantRecord,
     LineageProgress, LockOwner, NodeRecord, OrphanedOperationRecord, Ownership,
-    PastKey as PastKeyRecord, PolicyRecord, PoolRecord, RangerCopy, RangerPolls, RequestRecord,
-    Revisions, ServerGroupRecord, ServerRecord, SessionRecord, SessionState, SessionStateRecord,
-    Settings, SnapshotRecord, StatementRecord, StatementState, TokenRecord, UsedKerberosTokens,
-    UserRecord,
+    PastKey as PastKeyRecord, PolicyRecord, PoolCharges, PoolRecord, RangerCopy, RangerPolls,
+    RequestRecord, Revisions, ServerGroupRecord, ServerRecord, SessionRecord, SessionState,
+    SessionStateRecord, Settings, SnapshotRecord, StatementRecord, StatementState, TokenRecord,
+    UsedKerberosTokens, UserRecord,
 };
 use libra_proto::text::hex;
 pub use libra_proto::types::FEATURE_LEVEL;
 use libra_proto::types::{BatchId, JobId};
 use xxhash_rust::xxh3::xxh3_128;
+
+pub(super) const DAY_MS: u64 = 86_400_000;
 
 /// Maximum number of resets that a session record keeps.
 pub(super) const MAX_RESETS: usize = 100;
@@ -91,6 +93,8 @@ pub(super) struct Records {
     pub(super) directory_versions: Option<DirectoryVersions>,
     pub(super) revisions: Revisions,
     pub(super) lineage: LineageProgress,
+    /// `None` until the first charge.
+    pub(super) pool_charges: Option<PoolCharges>,
     /// Answered requests, by the log position of their command.
     pub(super) requests: BTreeMap<LogPosition, Arc<RequestRecord>>,
     /// The backup that is being restored, if there is one.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use libra_proto::registry::{PoolRecord, StatementRecord};
+use libra_proto::registry::{PoolRecord, StatementRecord, Submit};
 use libra_proto::types::CacheRequest;
 
 use super::state::Registry;
@@ -54,6 +54,21 @@ impl Registry {
     /// The statement whose result `statement` has got; `None` unless it is a cache hit.
     pub fn result_source(&self, statement: &StatementRecord) -> Option<&Arc<StatementRecord>> {
         self.statement(statement.cache_source()?)
+    }
+
+    /// Whether a result of the new query is stored, which Spark may find valid. Only results that its pool or its user
+    /// has got count, because the answer must not tell which queries others run.
+    pub(super) fn may_hit_in_spark(&self, command: &Submit) -> bool {
+        let cache = command.cache.as_ref();
+        let Some(cache) = cache.filter(|it| it.refusal.is_empty() && self.caches_results()) else {
+            return false;
+        };
+        self.cached_results(&cache.query).any(|(_, source)| {
+            let hits = self.index.dependents.get(&source.job).into_iter().flatten();
+            std::iter::once(source)
+                .chain(hits.filter_map(|job| self.statement(*job)))
+                .any(|it| it.pool == command.pool || it.user == command.user)
+        })
     }
 
     /// Keys and their statements, the newest first.

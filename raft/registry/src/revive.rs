@@ -102,6 +102,7 @@ pub(super) fn revive(
             None => present.chosen_settings.clone(),
         },
         pools: backup.pools,
+        pool_charges: backup.pool_charges,
         grants: backup.grants,
         owners: backup.owners,
         policies: backup.policies,

@@ -203,6 +203,7 @@ fn header(records: &Records) -> SnapshotHeader {
         last_server: records.last_server,
         revisions: Some(records.revisions.clone()),
         lineage: Some(records.lineage.clone()),
+        pool_charges: records.pool_charges.clone(),
         ranger_polls: Some(records.ranger_polls.clone()),
     }
 }
@@ -226,6 +227,7 @@ fn records_of(header: &SnapshotHeader, known_level: u32) -> Result<Records, Rest
         last_batch: header.last_batch,
         last_server: header.last_server,
         lineage: header.lineage.clone().unwrap_or_default(),
+        pool_charges: header.pool_charges.clone(),
         ranger_polls: header.ranger_polls.clone().unwrap_or_default(),
         revisions: header
             .revisions

@@ -7,9 +7,9 @@ use libra_proto::registry::{
 };
 use libra_proto::types::{BatchId, JobId};
 
+use super::records::DAY_MS;
 use super::state::Registry;
 
-const DAY_MS: u64 = 86_400_000;
 /// A little more than the 13 months for which the history keeps its sums.
 const MAX_DAYS: usize = 400;
 

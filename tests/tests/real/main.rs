@@ -2,6 +2,7 @@
 
 mod batches;
 mod browser;
+mod budgets;
 mod catalog;
 mod causes;
 mod commits;
@@ -18,6 +19,7 @@ mod livy;
 mod lost_server;
 mod mcp;
 mod plugin_version;
+mod pool_settings;
 mod pools;
 mod privileges;
 mod profile;

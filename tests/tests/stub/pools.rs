@@ -65,7 +65,7 @@ async fn the_allocation_file_defines_only_the_initial_pools() -> Result<()> {
 
     // A later file adds pools, but changes none.
     Client::new(&libra.api)
-        .json(r#"PATCH pools/alpha {"weight": 7}"#)
+        .json(r#"PATCH pools/alpha {"weight": 7, "config": {"fs.s3a.secret.key": "hunter2"}}"#)
         .await?;
     libra.kill()?;
     assert!(!libra.log()?.contains("pools differ"));
@@ -82,6 +82,7 @@ async fn the_allocation_file_defines_only_the_initial_pools() -> Result<()> {
     let differ = logged_once(&libra, "pools differ")?;
     assert_contains(&differ, &[" WARN ", "alpha", "beta"]);
     assert!(!differ.contains("gamma"), "{differ}");
+    assert!(!differ.contains("hunter2"), "{differ}");
     Ok(())
 }
 
@@ -276,4 +277,20 @@ async fn a_statement_runs_while_pools_change_faster_than_spark_receives_them() -
         statement = api.statement(&statement.job_id).await?;
     }
     succeeded(&statement)
+}
+
+#[tokio::test]
+async fn a_removed_built_in_pool_stays_removed_after_a_restart() -> Result<()> {
+    let (_spark, mut libra) = one_node(&[]).await?;
+    Admin::of(&libra)
+        .run("pools remove interactive --yes")
+        .await?
+        .expect(0)?;
+    let before = pools(&libra.api).await?;
+    libra.kill()?;
+    libra.start().await?;
+    // Statements run only after the node has seeded its pools.
+    run_ok(&libra.api, "default", &Submit::sql("SELECT 1")).await?;
+    assert_eq!(pools(&libra.api).await?, before);
+    Ok(())
 }

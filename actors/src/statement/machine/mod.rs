@@ -94,6 +94,7 @@ impl Machine {
             }
             Event::Complete => finish(End::Succeeded),
             Event::Skipped => Action::ReportSkip,
+            Event::CacheMiss(error) => stop_in_spark(End::Failed(error, Written::No)),
             Event::Cut => stop_in_spark(End::Succeeded),
             Event::StreamEnded => {
                 self.on_answer();

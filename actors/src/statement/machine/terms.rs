@@ -161,6 +161,8 @@ pub enum Event {
     Cut,
     /// The plug-in has skipped the query, because an equal one has its result. Nothing was stored.
     Skipped,
+    /// Spark has begun to run a query that was accepted only as a cache hit. Nothing was stored.
+    CacheMiss(StatementError),
     /// The server ended the stream before the operation's end.
     StreamEnded,
     Failed(Failure),

@@ -17,6 +17,8 @@ const EXIT_UNAVAILABLE: u8 = 3;
 const ADVICE_FOR_CA: &str = "specify the CA of the server's certificate with --ca or LIBRA_CA";
 /// Exit code: timed out. The change may still take effect.
 const EXIT_UNKNOWN: u8 = 4;
+/// Exit code: the cluster differs from the file of `apply --dry-run`.
+const EXIT_DRIFT: u8 = 5;
 
 /// A node that could not be reached.
 #[derive(Debug)]
@@ -64,6 +66,12 @@ pub(super) enum AdminError {
     /// Invalid combination of arguments.
     #[error("{what}")]
     Arguments { what: String, next: String },
+    /// The file of `apply` has mistakes. Each begins with file name and line.
+    #[error("cannot apply the file; nothing was changed:\n  {}", mistakes.join("\n  "))]
+    InvalidSetup { mistakes: Vec<String> },
+    /// A dry run has found differences, and has printed them.
+    #[error("the cluster differs from the file")]
+    Drift,
     /// A local file cannot be read or written.
     #[error("cannot {action} {}", path.display())]
     File {
@@ -126,7 +134,10 @@ impl AdminError {
                 Code::DeadlineExceeded | Code::Cancelled => EXIT_UNKNOWN,
                 _ => EXIT_FAILED,
             },
-            Self::NoTerminal { .. } | Self::Arguments { .. } => EXIT_USAGE,
+            Self::NoTerminal { .. } | Self::Arguments { .. } | Self::InvalidSetup { .. } => {
+                EXIT_USAGE
+            }
+            Self::Drift => EXIT_DRIFT,
             _ => EXIT_FAILED,
         }
     }
@@ -152,13 +163,19 @@ impl AdminError {
             Self::NeedsTls { .. } => ADVICE_FOR_CA,
             Self::TimedOut { .. } => ADVICE_AFTER_TIMEOUT,
             Self::Refused { status, .. } => return explain(status).next,
-            Self::Partial { .. } => "fix the errors above, and run the command again",
+            Self::Partial { .. } | Self::InvalidSetup { .. } => {
+                "fix the errors above, and run the command again"
+            }
             Self::NoTerminal { .. } => "add --yes to confirm",
             Self::Arguments { next, .. } => next,
             Self::Exists { .. } => "choose another name, or overwrite the file with --force",
             Self::BackupFormat { .. } => "restore it with the version of Libra that wrote it",
             Self::Damaged { .. } => "make a new backup; this file cannot be restored",
-            Self::Declined | Self::DataDirectory { .. } | Self::File { .. } | Self::Output(_) => {
+            Self::Declined
+            | Self::Drift
+            | Self::DataDirectory { .. }
+            | Self::File { .. }
+            | Self::Output(_) => {
                 return None;
             }
         };

@@ -16,7 +16,8 @@ use super::admin;
 use super::backup::tests::example;
 use crate::arguments::{Cli, ClientCommand};
 
-/// A command for each method. `FILE` = a backup file, `NEW` = a file that does not exist.
+/// A command for each method. `FILE` = a backup file, `NEW` = a file that does not exist,
+/// `SETUP` = a file for `apply`.
 const CALLS: &[(&str, &str)] = &[
     ("ClusterStatus", "status"),
     ("AddNode", "nodes add 4 h:1"),
@@ -70,6 +71,8 @@ const CALLS: &[(&str, &str)] = &[
     ),
     ("ListSettings", "settings list"),
     ("ChangeSettings", "settings set session.max-sessions 50"),
+    ("ExportSetup", "export"),
+    ("ApplySetup", "apply -f SETUP"),
     ("WatchEvents", "events --follow"),
     ("Backup", "backup NEW"),
     ("Restore", "restore FILE --yes"),
@@ -119,10 +122,13 @@ async fn every_admin_command_calls_its_rpc() {
     let file = directory.path().join("backup");
     std::fs::write(&file, example()).unwrap();
     let new = directory.path().join("new");
+    let setup = directory.path().join("setup");
+    std::fs::write(&setup, "grants: []").unwrap();
     for (call, line) in CALLS {
         let words = line.split(' ').map(|word| match word {
             "FILE" => file.display().to_string(),
             "NEW" => new.display().to_string(),
+            "SETUP" => setup.display().to_string(),
             word => word.to_owned(),
         });
         let before = ["libra", "admin", "--endpoint", &endpoint].map(str::to_owned);

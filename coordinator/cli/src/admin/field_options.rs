@@ -49,6 +49,12 @@ impl<M: FieldTable> FromArgMatches for FieldOptions<M> {
     }
 }
 
+/// Parses the value of `--config`.
+pub(super) fn key_and_value(text: &str) -> Result<(String, String), &'static str> {
+    let (key, value) = text.split_once('=').ok_or("allowed: KEY=VALUE")?;
+    Ok((key.to_owned(), value.to_owned()))
+}
+
 fn option<M: FieldTable>(field: &Field<M>) -> Arg {
     let usage = match field.kind {
         Kind::Limit { .. } => "0 = no limit".to_owned(),

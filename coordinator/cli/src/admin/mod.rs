@@ -1,8 +1,8 @@
 //! `libra admin`: commands for operators of a cluster, over gRPC, through any of its nodes.
 //!
 //! Exit codes: 0 success; 1 the command failed or was refused; 2 wrong arguments, or no terminal to ask for
-//! confirmation; 3 no coordinator or no leader can be reached; 4 timed out, the change may still take effect.
-//! `doctor`: 0 no problems, 1 problems found, 2 the check failed.
+//! confirmation; 3 no coordinator or no leader can be reached; 4 timed out, the change may still take effect;
+//! 5 `apply --dry-run` found differences. `doctor`: 0 no problems, 1 problems found, 2 the check failed.
 //!
 //! - Each group of commands ([`nodes`], [`sessions`], …) is one file: arguments, gRPC calls and output tables.
 //! - [`client`] sends a request to one node after the other; [`error`] and [`explain`] describe errors.
@@ -33,6 +33,7 @@ mod server_groups;
 mod servers;
 mod sessions;
 mod settings;
+mod setup;
 mod statements;
 mod tokens;
 mod users;
@@ -59,6 +60,7 @@ Exit codes:
   2  wrong arguments, or the command needs --yes because there is no terminal for a prompt
   3  no coordinator or no leader can be reached; nothing was changed
   4  timed out; the change may still take effect, and the command is safe to repeat
+  5  `apply --dry-run` found differences
 
 `libra admin doctor` has its own exit codes: 0 no problems, 1 problems found, 2 the check failed.";
 
@@ -95,7 +97,7 @@ struct ConnectionArguments {
     )]
     endpoint: Vec<Address>,
     /// How long to wait for an answer, such as 30s or 2m; during a backup, for more data
-    /// [default: 30s; reassign-owned: 10m].
+    /// [default: 30s; apply and reassign-owned: 10m].
     #[arg(
         long,
         global = true,
@@ -167,6 +169,15 @@ enum AdminCommand {
     /// The privileges on tables: list, missing, grant, revoke.
     #[command(subcommand)]
     Privileges(privileges::PrivilegesCommand),
+    /// Prints settings, server groups, pools, groups, grants and policies as one YAML document.
+    ///
+    /// The order is stable, and secrets are left out. `libra admin apply` takes the document.
+    Export,
+    /// Changes the cluster to match a file, and prints the differences.
+    ///
+    /// The file has the format of `libra admin export`, or a part of it. All changes take effect at once. A file with a
+    /// mistake changes nothing.
+    Apply(setup::ApplyArguments),
     /// The certificates of nodes and users: create.
     #[command(subcommand)]
     Certificates(certificates::CertificatesCommand),
@@ -228,7 +239,9 @@ pub(super) async fn admin(
     }
     let security = Security::new(&connection.token.credential()?);
     let timeout = connection.timeout.unwrap_or(match command {
-        AdminCommand::Users(users::UsersCommand::ReassignOwned { .. }) => Duration::from_secs(600),
+        AdminCommand::Apply(_) | AdminCommand::Users(users::UsersCommand::ReassignOwned { .. }) => {
+            Duration::from_secs(600)
+        }
         _ => Duration::from_secs(30),
     });
     let mut client = Client::new(connection.endpoint, timeout, security);
@@ -238,6 +251,7 @@ pub(super) async fn admin(
     }
     match dispatch(&mut client, &sink, command).await {
         Err(error) if error.is_broken_pipe() => Ok(()),
+        Err(drift @ AdminError::Drift) => Err(Failure::silent(drift.exit_code())),
         other => other.map_err(Failure::from),
     }
 }
@@ -263,6 +277,8 @@ async fn dispatch(
         AdminCommand::Groups(command) => groups::groups(client, sink, command).await,
         AdminCommand::Tokens(command) => tokens::tokens(client, sink, command).await,
         AdminCommand::Privileges(command) => privileges::privileges(client, sink, command).await,
+        AdminCommand::Export => setup::export(client, sink).await,
+        AdminCommand::Apply(arguments) => setup::apply(client, sink, arguments).await,
         AdminCommand::Snapshot(arguments) => nodes::snapshot(client, sink, arguments).await,
         AdminCommand::Events(arguments) => events::events(client, sink, arguments).await,
         AdminCommand::Backup(arguments) => backup::backup(client, sink, arguments).await,

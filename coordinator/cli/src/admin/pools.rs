@@ -12,7 +12,8 @@ use super::arguments::{SureArguments, WatchArguments};
 use super::client::{Client, call};
 use super::confirm::confirm;
 use super::error::AdminError;
-use super::field_options::FieldOptions;
+use super::field_options::{FieldOptions, key_and_value};
+use super::setup::warn;
 use crate::output::{
     Cell, Change, Fields, Page, Printable, Sink, bytes, json_name, or_empty, state, watch,
 };
@@ -27,6 +28,12 @@ pub(super) enum PoolsCommand {
         pool: PoolArguments,
         #[command(flatten)]
         settings: FieldOptions<PoolRecord>,
+        /// A Spark setting for the users whose default pool this is, such as spark.sql.ansi.enabled=true. Can be repeated.
+        #[arg(long, value_name = "KEY=VALUE", value_parser = key_and_value)]
+        config: Vec<(String, String)>,
+        /// Removes a Spark setting. Can be repeated.
+        #[arg(long, value_name = "KEY")]
+        remove_config: Vec<String>,
     },
     /// Removes a pool that holds no statements.
     Remove {
@@ -66,12 +73,24 @@ pub(super) async fn pools(
         PoolsCommand::Set {
             pool: PoolArguments { name },
             settings,
+            config,
+            remove_config,
         } => {
             let request = SetPoolRequest {
                 name: name.clone(),
                 settings: settings.texts,
+                config: config.into_iter().collect(),
+                remove_config,
             };
-            let response = call!(client, &format!("set pool {name}"), set_pool(request))?;
+            let action = format!("set pool {name}");
+            let setting = client.call(&action, request, async |admin, request| {
+                let response = admin.set_pool(request).await?;
+                if let Some(warning) = response.metadata().get("libra-warning") {
+                    warn(&[warning.to_str().unwrap_or_default().to_owned()]);
+                }
+                Ok(response)
+            });
+            let response = setting.await?;
             let how = if response.made {
                 "was created"
             } else {
@@ -171,8 +190,17 @@ fn row(view: &PoolView) -> Fields {
     let preempts = pool
         .preempt_after_seconds()
         .map(|it| format!("after {it} s"));
+    let budget = view
+        .pool
+        .core_seconds_today
+        .map(|used| format!("{} of {} s", used.floor(), pool.max_core_seconds_per_day));
     let open_to = members(pool.open_to.as_ref());
     let default_for = members(pool.default_for.as_ref());
+    let config: Vec<_> = pool
+        .conf
+        .iter()
+        .map(|(key, value)| format!("{key}={value}"))
+        .collect();
     vec![
         ("POOL", Cell::key(&pool.name)),
         ("STATE", state(view.state)),
@@ -185,10 +213,13 @@ fn row(view: &PoolView) -> Fields {
         ("SERVERGROUP", Cell::text(pool.group()).optional()),
         ("MAXTIME", Cell::number(or_empty(seconds)).optional()),
         ("MAXREAD", Cell::number(or_empty(read)).optional()),
+        ("BUDGET", Cell::number(or_empty(budget)).optional()),
         ("OPENTO", Cell::text(open_to).optional()),
         ("DEFAULTFOR", Cell::text(default_for).optional()),
         ("RESERVED", Cell::text(or_empty(reserved)).optional()),
         ("PREEMPTS", Cell::text(or_empty(preempts)).optional()),
+        ("CONFIG", Cell::text(config.join(", ")).optional()),
+        ("LOCKED", Cell::text(pool.locked.join(", ")).optional()),
     ]
 }
 

@@ -14,7 +14,7 @@ use super::arguments::{SureArguments, WatchArguments};
 use super::client::{Client, call};
 use super::confirm::confirm;
 use super::error::AdminError;
-use super::field_options::FieldOptions;
+use super::field_options::{FieldOptions, key_and_value};
 use crate::output::{
     Cell, Change, Fields, Page, Printable, Sink, age, json_name, or_empty, state, utc_time, watch,
 };
@@ -75,11 +75,6 @@ pub(super) struct SetArguments {
     /// Removes a Spark setting. Can be repeated.
     #[arg(long, value_name = "KEY")]
     remove_config: Vec<String>,
-}
-
-fn key_and_value(text: &str) -> Result<(String, String), &'static str> {
-    let (key, value) = text.split_once('=').ok_or("allowed: KEY=VALUE")?;
-    Ok((key.to_owned(), value.to_owned()))
 }
 
 /// Runs a command for server groups.

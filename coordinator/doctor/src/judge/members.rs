@@ -1,8 +1,9 @@
 //! Checks who may use which pool.
 
-use libra_proto::admin::AvoidableLimit;
+use libra_proto::admin::{AvoidableLimit, AvoidableSettings};
 
 use super::{Check, Facts, Findings, Severity, listed};
+use crate::avoidable::BUDGET;
 
 /// A finding names at most this many users.
 const MAX_NAMES: usize = 10;
@@ -12,6 +13,34 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     let diagnoses = facts.diagnosed().map(|(_, diagnosis)| diagnosis);
     for limit in distinct(diagnoses.flat_map(|it| &it.avoidable_limits)) {
         avoidable_limit(limit, findings);
+    }
+    for settings in distinct(facts.diagnosed().flat_map(|(_, it)| &it.avoidable_settings)) {
+        avoidable_settings(settings, findings);
+    }
+}
+
+fn avoidable_settings(settings: &AvoidableSettings, findings: &mut Findings) {
+    let pool = &settings.pool;
+    let mut warn = |what: String, cure: String| {
+        findings.add(Check::Limits, Severity::Warning, None, what, cure);
+    };
+    if settings.is_nobodys_default {
+        warn(
+            format!(
+                "the Spark settings and locks of the pool {pool} have no effect, because it is nobody's default pool"
+            ),
+            format!("libra admin pools set {pool} --default-for-groups GROUP"),
+        );
+        return;
+    }
+    for group in &settings.shared_groups {
+        warn(
+            format!(
+                "members of the pool {pool} can use the shared session of the server group {group}, which has the Spark \
+                 settings and locks of the pool default"
+            ),
+            format!("libra admin server-groups set {group} --sharing per-user"),
+        );
     }
 }
 
@@ -41,13 +70,12 @@ fn avoidable_limit(limit: &AvoidableLimit, findings: &mut Findings) {
         limit.pool,
         limit.other_pools.join(", ")
     );
-    findings.add(
-        Check::Limits,
-        severity,
-        None,
-        what,
-        format!("give the other pools the same limits, or {cure}"),
-    );
+    let cure = if limit.limits.iter().any(|it| it == BUDGET) {
+        cure.to_owned()
+    } else {
+        format!("give the other pools the same limits, or {cure}")
+    };
+    findings.add(Check::Limits, severity, None, what, cure);
 }
 
 fn first_names(names: &[String]) -> String {

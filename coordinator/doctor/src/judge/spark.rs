@@ -28,7 +28,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
         reachability(name, by_node, findings);
         versions(name, by_node, findings);
         plugin(name, by_node, findings);
-        read_limits(name, by_node, findings);
+        uncounted_limits(name, by_node, findings);
         safeguards(name, by_node, findings);
         token(name, by_node, findings);
         task_reaper(name, by_node, findings);
@@ -259,22 +259,29 @@ fn token(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
     }
 }
 
-/// Checks whether pools have a read limit that has no effect on the Spark server `name`. The limit needs the plug-in.
-fn read_limits(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
-    let pools = by_node.values().flat_map(|it| &it.pools_without_read_limit);
-    let pools: BTreeSet<&String> = pools.collect();
-    if !pools.is_empty() {
-        findings.add(
-            Check::Plugin,
-            Severity::Warning,
-            None,
-            format!(
-                "maxReadBytes of pool {} has no effect in {name}: that server does not count the bytes read",
-                listed(pools)
-            ),
-            "start Spark with coordinator/spark-plugin (see its README)",
-        );
-    }
+/// Checks whether pools have limits that have no effect on the Spark server `name`, because they need the plug-in.
+fn uncounted_limits(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
+    let mut check = |limit: &str, amount: &str, pools: fn(&ServerDiagnosis) -> &[String]| {
+        let pools: BTreeSet<_> = by_node.values().copied().flat_map(pools).collect();
+        if !pools.is_empty() {
+            findings.add(
+                Check::Plugin,
+                Severity::Warning,
+                None,
+                format!(
+                    "{limit} of pool {} has no effect in {name}: that server does not count {amount}",
+                    listed(pools)
+                ),
+                "start Spark with coordinator/spark-plugin (see its README)",
+            );
+        }
+    };
+    check("maxReadBytes", "the bytes read", |it| {
+        &it.pools_without_read_limit
+    });
+    check("maxCoreSecondsPerDay", "core time", |it| {
+        &it.pools_with_uncounted_budget
+    });
 }
 
 fn plugin(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {

@@ -121,7 +121,6 @@ calls! {
         here Reads UserOrExpired get_statement(GetStatementRequest) -> GetStatementResponse;
         here Changes UserOrExpired cancel_statements(CancelStatementsRequest) -> CancelStatementsResponse;
         here Reads User list_pools(ListPoolsRequest) -> ListPoolsResponse;
-        here Changes Admin set_pool(SetPoolRequest) -> SetPoolResponse;
         here Changes Admin remove_pool(RemovePoolRequest) -> RemovePoolResponse =
             services.pools.delete_pool(caller, &id("name", &request.name)?).await.map(|()| RemovePoolResponse {})?;
         here Changes Admin pause_pool(PausePoolRequest) -> PausePoolResponse =
@@ -173,6 +172,10 @@ calls! {
         here Reads Observer list_settings(ListSettingsRequest) -> ListSettingsResponse =
             ListSettingsResponse { settings: services.cluster.settings(caller).await? };
         here Changes Admin change_settings(ChangeSettingsRequest) -> ChangeSettingsResponse;
+        here Reads Observer export_setup(ExportSetupRequest) -> ExportSetupResponse =
+            services.cluster.export_setup(caller).await?;
+        here Changes Admin apply_setup(ApplySetupRequest) -> ApplySetupResponse =
+            Box::pin(services.cluster.apply_setup(caller, request)).await?;
     }
 
     async fn cluster_status(
@@ -182,6 +185,14 @@ calls! {
         let call = Call::of(&self.middleware, "Admin/cluster_status", CallKind::Diagnoses, RequiredRole::User, &request).await?;
         let work = self.cluster_status(&call, request.into_inner());
         Ok(Response::new(call.run(work).await?))
+    }
+
+    async fn set_pool(
+        &self,
+        request: Request<SetPoolRequest>,
+    ) -> Result<Response<SetPoolResponse>, Status> {
+        let call = Call::of(&self.middleware, "Admin/set_pool", CallKind::Changes, RequiredRole::Admin, &request).await?;
+        call.run(self.set_pool(call.caller(), request.into_inner())).await
     }
 
     type WatchEventsStream = ResponseStream<WatchEventsResponse>;

@@ -33,8 +33,8 @@ use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Service, http};
 use tonic::server::NamedService;
 
-/// Maximum size of a request. A message of `restore` has up to 1 MiB of the backup file.
-const MAX_REQUEST_BYTES: usize = 4 << 20;
+/// Maximum size of a request. That of `apply_setup` has all grants and policies.
+const MAX_REQUEST_BYTES: usize = 8 << 20;
 
 /// The services that this port uses.
 #[derive(Clone)]

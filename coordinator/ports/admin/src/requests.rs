@@ -293,12 +293,33 @@ impl AdminService {
         &self,
         caller: &Caller,
         request: SetPoolRequest,
-    ) -> Result<SetPoolResponse, Failure> {
+    ) -> Result<tonic::Response<SetPoolResponse>, Failure> {
         let name = id("name", &request.name)?;
-        let change = FieldChanges::from_texts::<PoolRecord>(request.settings);
+        let mut change = FieldChanges::from_texts::<PoolRecord>(request.settings);
+        if !request.config.is_empty() || !request.remove_config.is_empty() {
+            let mut pools = self.services.pools.pools(caller).await?.into_iter();
+            let present = pools.find(|it| it.record.name == request.name);
+            let mut config = present.map(|it| it.record.conf).unwrap_or_default();
+            for key in &request.remove_config {
+                if config.remove(key).is_none() {
+                    return Err(invalid("removeConfig", key, "a key of the pool's `config`"));
+                }
+            }
+            config.extend(request.config);
+            change = change.with("config", config);
+        }
         let (pool, made) = self.services.pools.put_pool(caller, &name, &change).await?;
+        // A header can have only ASCII.
+        let warning = pool
+            .warning
+            .as_ref()
+            .map(|it| it.replace(|it: char| !it.is_ascii(), "?"));
         let pool = Some(responses::pool(pool));
-        Ok(SetPoolResponse { pool, made })
+        let mut response = tonic::Response::new(SetPoolResponse { pool, made });
+        if let Some(warning) = warning.and_then(|it| it.parse().ok()) {
+            response.metadata_mut().insert("libra-warning", warning);
+        }
+        Ok(response)
     }
 
     pub(super) async fn set_server_group(

@@ -116,6 +116,7 @@ pub(super) fn statement(services: &Services, snapshot: &StatementSnapshot) -> St
 
 pub(super) fn pool(snapshot: PoolSnapshot) -> Pool {
     Pool {
+        core_seconds_today: snapshot.core_seconds_today(),
         record: Some(snapshot.record),
         queued: snapshot.load.queued,
         running: snapshot.load.running,

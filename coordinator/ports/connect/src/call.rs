@@ -200,7 +200,7 @@ impl Connect {
                 method,
                 path: parts.uri,
                 headers: parts.headers,
-                privileges: self.services.privileges.statement_access(&caller),
+                privileges: self.services.pools.access_in_own_session(&caller),
                 caller,
                 ids,
                 query,
@@ -408,7 +408,11 @@ impl Connect {
             .filter(|_| checks_privileges || call.upstream.keeps_state)
         {
             let pushed = client.push(&state).await;
-            pushed.map_err(|error| Status::unavailable(error.to_string()))?;
+            pushed.map_err(|error| {
+                Status::unavailable(format!(
+                    "nothing was uploaded, because the session's Spark server is unavailable. Try again. Cause: {error}"
+                ))
+            })?;
         }
         let unread = (Some(first), rest, Arc::clone(call));
         let messages = stream::try_unfold(unread, move |(mut next, mut rest, call)| async move {
@@ -587,6 +591,12 @@ impl Call {
         let response = match self.method {
             Method::ExecutePlan | Method::AnalyzePlan => {
                 client.forward_statement(&self.privileges, request).await?
+            }
+            Method::Config => {
+                let settings = client.settings_header(&self.privileges).await?;
+                let mut request = request();
+                request.headers_mut().extend(settings);
+                client.forward(request).await?
             }
             _ => client.forward(request()).await?,
         };

@@ -240,7 +240,7 @@ impl Connect {
             Ok((record, Some(stream))) => (record, stream),
             // The query is not interrupted in Spark: the client will retry with the same id, and then needs the result
             // of this run.
-            Err(Failure::Refused(error)) if error.retry_after_seconds.is_some() => {
+            Err(Failure::Refused(error)) if error.is_worth_retrying() => {
                 return Err(Failure::Refused(error));
             }
             refused => {

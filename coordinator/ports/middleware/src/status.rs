@@ -93,11 +93,15 @@ pub(super) fn for_operators(error: &ServiceError) -> Status {
 }
 
 /// The status for database drivers. Drivers show only the message, and most of them retry a call only if its status is
-/// UNAVAILABLE. So all temporary errors are UNAVAILABLE, unless a user has used up their own share of a limit.
+/// UNAVAILABLE. So all temporary errors are UNAVAILABLE, unless a user's share of a limit or a budget is used up.
 pub(super) fn for_drivers(error: &ServiceError) -> Status {
     let code = code_of(error);
     let status = match status_code(code) {
-        Code::ResourceExhausted if code != ErrorCode::QuotaExceeded => Code::Unavailable,
+        Code::ResourceExhausted
+            if !matches!(code, ErrorCode::QuotaExceeded | ErrorCode::BudgetExceeded) =>
+        {
+            Code::Unavailable
+        }
         status => status,
     };
     let mut message = error.message.clone();
@@ -110,7 +114,8 @@ pub(super) fn for_drivers(error: &ServiceError) -> Status {
     let mut details = ErrorDetails::new();
     let classes = HashMap::from([("classes".to_owned(), EXCEPTION_CLASSES.to_owned())]);
     details.set_error_info(reason(code), DOMAIN, classes);
-    if matches!(status, Code::Unavailable | Code::ResourceExhausted) {
+    // PySpark retries any status that has a delay.
+    if matches!(status, Code::Unavailable | Code::ResourceExhausted) && error.is_worth_retrying() {
         let seconds = error.retry_after_seconds.unwrap_or(1);
         let wait = Duration::from_secs(seconds.min(MAX_RETRY_SECONDS));
         details.set_retry_info(Some(wait));
@@ -140,7 +145,8 @@ mod tests {
         for code in ErrorCode::ALL.iter().copied() {
             let error = ServiceError::new(code, "no");
             let (operators, drivers) = (for_operators(&error).code(), for_drivers(&error).code());
-            let passes = operators == Code::ResourceExhausted && code != ErrorCode::QuotaExceeded;
+            let passes = operators == Code::ResourceExhausted
+                && !matches!(code, ErrorCode::QuotaExceeded | ErrorCode::BudgetExceeded);
             let expected = if passes { Code::Unavailable } else { operators };
             assert_eq!(drivers, expected, "{code:?}");
         }
@@ -215,6 +221,8 @@ mod tests {
         assert_eq!(status.code(), Code::ResourceExhausted);
         assert!(status.message().contains("5 of 10"), "{status}");
         assert!(status.get_details_retry_info().is_some(), "PySpark retries");
+        let status = for_drivers(&ServiceError::new(ErrorCode::BudgetExceeded, "no"));
+        assert!(status.get_details_retry_info().is_none());
         let status = for_drivers(&ServiceError::new(ErrorCode::Forbidden, "no"));
         assert_eq!(status.code(), Code::PermissionDenied);
         assert!(status.get_details_retry_info().is_none());

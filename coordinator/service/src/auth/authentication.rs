@@ -372,6 +372,7 @@ impl AuthService {
             } else {
                 self.role(&record.role, identity.user.as_str(), &identity.groups)
             },
+            own_groups: groups_except(&identity.groups, &record.groups),
             is_reader,
             external,
             token_id: record.id,
@@ -391,8 +392,10 @@ impl AuthService {
         let groups = self
             .core
             .view(|it| sorted_names(claims.groups.iter().chain(it.own_groups(&claims.user))));
+        let own_groups = groups_except(&groups, &claims.groups);
         let identity = self.identity(Claims { groups, ..claims }, hash, leeway_ms)?;
         Some(Identity {
+            own_groups,
             external,
             ..identity
         })
@@ -427,6 +430,7 @@ impl AuthService {
             has_expired: ends_at_ms <= now_ms,
             user: claims.user.parse().ok()?,
             groups: claims.groups,
+            own_groups: Vec::new(),
             expires_at_ms: claims.expires_at_ms,
             ends_at_ms,
             grace_ends_at_ms,
@@ -481,6 +485,15 @@ impl AuthService {
             GroupSource::Unspecified => false,
         }
     }
+}
+
+/// The groups that are not among `external`.
+pub(super) fn groups_except(groups: &[String], external: &[String]) -> Vec<String> {
+    groups
+        .iter()
+        .filter(|it| !external.contains(it))
+        .cloned()
+        .collect()
 }
 
 /// Finds the record of a token. `None` if the secret in the token is wrong, or the token was revoked or replaced.

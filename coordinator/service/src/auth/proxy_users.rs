@@ -16,6 +16,7 @@ use tokio::net::lookup_host;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::auth::authentication::groups_except;
 use crate::auth::tokens::{is_active, is_built_in_user};
 use crate::caller::forbidden;
 use crate::{AuthService, Caller, ErrorCode, Identity, Role, ServiceError};
@@ -285,6 +286,10 @@ impl AuthService {
         }
         let identity = Identity {
             user: user.parse().map_err(ServiceError::internal)?,
+            own_groups: groups_except(
+                &groups,
+                &[in_directory.as_deref().unwrap_or_default(), last_seen].concat(),
+            ),
             groups,
             // The directory's groups must not replace those of an identity provider.
             external: in_directory
@@ -356,6 +361,7 @@ impl AuthService {
         }
         Ok(Some(Identity {
             user: user.parse().map_err(ServiceError::internal)?,
+            own_groups: groups_except(&groups, &external),
             groups,
             role,
             credential: batch.credential,

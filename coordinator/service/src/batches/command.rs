@@ -157,7 +157,17 @@ fn runs_in_pod(launch: &Launch) -> bool {
 /// Returns all Spark settings of a program. `own` are those of the request that count.
 fn conf(config: &Config, launch: &Launch, program: &BatchProgram, own: &Conf) -> Conf {
     let mut conf = config.spark.catalog.conf();
-    conf.extend(launch.conf_of_driver(&config.spark.conf, own));
+    // A session passes all its settings to Hadoop. `spark-submit` needs a prefix for that.
+    let of_pool = program.pool_conf.iter().map(|(key, value)| {
+        let prefix = if key.starts_with("spark.") {
+            ""
+        } else {
+            "spark.hadoop."
+        };
+        (format!("{prefix}{key}"), value.clone())
+    });
+    let own: Conf = of_pool.chain(own.clone()).collect();
+    conf.extend(launch.conf_of_driver(&config.spark.conf, &own));
     launch.apply_limits(&mut conf);
     match launch.manager() {
         Some(Manager::Standalone | Manager::LocalCluster) => launch.limit_cores(&mut conf),

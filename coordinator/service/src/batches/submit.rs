@@ -58,12 +58,25 @@ impl BatchService {
         let pool = request.pool.clone();
         let pool = pool.unwrap_or_else(|| self.pools.default_pool(caller));
         self.pools.check_pool(caller, &pool)?;
+        // A lock may be newer than the batch of this Idempotency-Key. A command without a program finds that batch, and
+        // cannot create one.
+        let (program, locked) = match self.pools.check_unlocked(caller, &request.conf) {
+            Ok(pool_conf) => (
+                Some(BatchProgram {
+                    pool_conf,
+                    ..program_of(&request)
+                }),
+                None,
+            ),
+            Err(error) if submission.idempotency_key.is_empty() => return Err(error),
+            Err(error) => (None, Some(error)),
+        };
         let submit = SubmitBatch {
             user: caller.user.to_string(),
             pool,
             name: request.name.clone().unwrap_or_default(),
             tags: request.tags.clone(),
-            program: Some(program_of(&request)),
+            program,
             timeout_ms: request.timeout_seconds.map_or(0, milliseconds),
             idempotency_key: caller.idempotency_key(submission.idempotency_key),
             idempotency_body_hash: submission.body_hash,
@@ -78,7 +91,7 @@ impl BatchService {
             Err(rejection) if rejection.code() == RejectionCode::UnknownFile => {
                 return Err(unknown_file(&request, &rejection.subject));
             }
-            Err(rejection) => return Err(refused(&rejection)),
+            Err(rejection) => return Err(locked.unwrap_or_else(|| refused(&rejection))),
             Ok(_) => return Err(no_batch()),
         };
         let record = submitted.batch.ok_or_else(no_batch)?;
@@ -202,6 +215,7 @@ fn program_of(request: &SubmitBatchRequest) -> BatchProgram {
         jars: request.jars.clone(),
         files: request.files.clone(),
         archives: request.archives.clone(),
+        ..BatchProgram::default()
     }
 }
 

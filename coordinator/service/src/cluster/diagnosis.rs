@@ -13,7 +13,7 @@ use libra_proto::admin::{
     Build, ComponentDiagnosis, DiagnoseResponse, DiskDiagnosis, FsyncDiagnosis, LeaseDiagnosis,
     PluginState, RaftDiagnosis, Reachable, ServerDiagnosis, SettingDiagnosis, TaskReaper,
 };
-use libra_proto::registry::ServerRecord;
+use libra_proto::registry::{PoolRecord, ServerRecord};
 use libra_raft::registry::{FEATURE_LEVEL, Registry};
 use libra_raft::{DiskPolicy, Formation, Role, Status};
 use tokio::time::Instant;
@@ -51,6 +51,7 @@ impl ClusterService {
             servers_only_in_file: in_file.difference(&in_cluster).cloned().collect(),
             servers_only_in_cluster: in_cluster.difference(&in_file).cloned().collect(),
             settings_version: self.core.view(version),
+            avoidable_settings: self.pools.avoidable_settings(),
             avoidable_limits: self.pools.avoidable_limits(),
             full_history: self.core.registry.history.full(),
             components: self.components(),
@@ -160,10 +161,12 @@ impl ClusterService {
                 Some(_) => PluginState::Missing,
                 None => PluginState::Unknown,
             };
-            let pools_without_read_limit = if state == PluginState::Missing {
-                self.core.view(pools_with_read_limit)
-            } else {
-                Vec::new()
+            let uncounted = |limit: fn(&PoolRecord) -> u64| {
+                if state == PluginState::Missing {
+                    self.core.view(|it| limited_pools(it, &name, limit))
+                } else {
+                    Vec::new()
+                }
             };
             let defect = options.servers.defect(&name);
             let reachable = match options.servers.is_up(&name) {
@@ -174,7 +177,8 @@ impl ClusterService {
             ServerDiagnosis {
                 cure: defect.as_ref().map_or("", |it| it.cure).to_owned(),
                 problem: defect.map(|it| it.problem).unwrap_or_default(),
-                pools_without_read_limit,
+                pools_without_read_limit: uncounted(|it| it.max_read_bytes),
+                pools_with_uncounted_budget: uncounted(|it| it.max_core_seconds_per_day),
                 lacks_token: self.lacks_token(&name),
                 reachable: reachable.into(),
                 pool_interceptor: state.into(),
@@ -303,9 +307,12 @@ fn formation(formation: Formation) -> String {
     }
 }
 
-/// The pools that limit how many bytes each statement may read.
-fn pools_with_read_limit(registry: &Registry) -> Vec<String> {
-    let limited = registry.pools().filter(|pool| pool.max_read_bytes != 0);
+/// The pools that have this limit, and can run statements on the server.
+fn limited_pools(registry: &Registry, server: &str, limit: fn(&PoolRecord) -> u64) -> Vec<String> {
+    let server = registry.server(server);
+    let limited = registry
+        .pools()
+        .filter(|pool| limit(pool) != 0 && server.is_none_or(|it| it.group() == pool.group()));
     limited.map(|pool| pool.name.clone()).collect()
 }
 

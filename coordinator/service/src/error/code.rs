@@ -125,6 +125,8 @@ table! {
     /// The user has used up their share of a limit. Other users are not affected.
     QuotaExceeded: "quota-exceeded", 429, "Your share of a limit is reached",
         "end some of your own requests, sessions or statements, or raise the per-user quota libra.limits.user-share";
+    BudgetExceeded: "budget-exceeded", 429, "The pool's daily budget is used up",
+        "wait until 00:00 UTC, or raise the budget: `libra admin pools set NAME --max-core-seconds-per-day N`";
     HeadersTooLarge: "headers-too-large", 431, "The headers are too long",
         "send smaller headers, or raise libra.limits.header-bytes";
     Internal: "internal", 500, "Internal error",

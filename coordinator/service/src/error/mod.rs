@@ -152,6 +152,11 @@ impl ServiceError {
         }
     }
 
+    /// Whether a driver should repeat the call by itself. A budget resets only after hours, so the user must see its error.
+    pub fn is_worth_retrying(&self) -> bool {
+        self.retry_after_seconds.is_some() && self.code != ErrorCode::BudgetExceeded
+    }
+
     /// Adds a detail for programs.
     pub fn with(mut self, name: &'static str, value: impl ToString) -> Self {
         self.details.push((name, value.to_string()));

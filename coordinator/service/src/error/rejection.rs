@@ -22,6 +22,7 @@ pub(crate) fn refused(rejection: &Rejection) -> ServiceError {
         RejectionCode::TooManyClientSessions => limit(Limit::ClientSessions),
         RejectionCode::TooManyStreamingQueries => limit(Limit::StreamingQueries),
         RejectionCode::QueueFull => limit(Limit::Queued),
+        RejectionCode::BudgetExceeded => budget_exceeded(rejection),
         RejectionCode::QueuedBytes => limit(Limit::QueuedBytes),
         RejectionCode::ActivePerSession => limit(Limit::ActivePerSession),
         RejectionCode::ActivePerUser => limit(Limit::ActivePerUser),
@@ -130,6 +131,22 @@ pub(crate) fn refused(rejection: &Rejection) -> ServiceError {
             }
             None => unexpected(rejection),
         },
+    }
+}
+
+/// The message has the time, because most drivers show nothing else.
+fn budget_exceeded(rejection: &Rejection) -> ServiceError {
+    let (pool, budget) = (&rejection.subject, rejection.limit);
+    let minutes = rejection.retry_after_ms.div_ceil(60_000);
+    let message = format!(
+        "pool `{pool}` has used up its daily budget (maxCoreSecondsPerDay is {budget}); the budget resets at \
+         00:00 UTC, in {} h {} min",
+        minutes / 60,
+        minutes % 60
+    );
+    ServiceError {
+        retry_after_seconds: Some(rejection.retry_after_ms.div_ceil(1_000)),
+        ..ServiceError::new(ErrorCode::BudgetExceeded, message).with("pool", pool)
     }
 }
 

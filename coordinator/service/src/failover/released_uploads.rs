@@ -73,7 +73,7 @@ async fn delete(
     if matches!(taken, Proposed::Applied(it) if it.result == Some(applied::Result::Done(Done { changed: true })))
     {
         spark
-            .restore_state("", take.uploads.as_ref(), false)
+            .restore_state("", take.uploads.as_ref(), false, "")
             .await?;
     }
     Ok(spark.release_session().await?)

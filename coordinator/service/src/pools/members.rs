@@ -9,6 +9,17 @@ use libra_proto::registry::{Members, PoolRecord};
 
 use crate::{Caller, ErrorCode, FieldChanges, PoolService, Role, ServiceError};
 
+/// Whether the caller is among the users of a pool from [`PoolService::with_members`].
+pub(super) fn is_open_to(pool: &PoolRecord, caller: &Caller) -> bool {
+    let members = pool
+        .open_to
+        .as_ref()
+        .filter(|it| **it != Members::default());
+    members
+        .zip(caller.identity())
+        .is_none_or(|(members, it)| members.include(it.user.as_str(), &it.groups))
+}
+
 impl PoolService {
     /// Whether the caller may run statements in the pool.
     pub fn may_use_pool(&self, caller: &Caller, pool: &str) -> bool {
@@ -55,10 +66,11 @@ impl PoolService {
     /// The pool for the statements of a caller who names no pool. A pool that lists the user takes precedence over a
     /// pool that lists one of the user's groups.
     pub fn default_pool(&self, caller: &Caller) -> String {
-        let (user, groups) = (
-            caller.user().as_str(),
-            self.privileges.statement_access(caller).groups,
-        );
+        let groups = self.privileges.statement_access(caller).groups;
+        self.default_pool_of(caller.user().as_str(), &groups)
+    }
+
+    pub(super) fn default_pool_of(&self, user: &str, groups: &[String]) -> String {
         let in_file = self.core.options.config.scheduler.default_pools.get(user);
         self.core.view(|registry| {
             let of = |is_member: &dyn Fn(&Members) -> bool| {

@@ -1,14 +1,19 @@
 //! Use cases: read and change pools.
 
 pub(crate) mod members;
+mod spark_settings;
 
 use std::collections::BTreeMap;
 
 use libra_proto::registry::{DeletePool, PausePool, PoolRecord, PutPool, SeedPools, command};
+use libra_proto::secrets::redact_pool;
 use libra_raft::registry::{PoolLoad, Registry};
 use serde_json::Value;
 
-use crate::{Allowed, Caller, ErrorCode, FieldChanges, PoolName, PoolService, ServiceError};
+use crate::clock::now_ms;
+use crate::{
+    Allowed, Caller, ErrorCode, FieldChanges, FieldError, PoolName, PoolService, ServiceError,
+};
 
 /// A pool and its load.
 #[derive(Debug, Clone)]
@@ -20,10 +25,22 @@ pub struct PoolSnapshot {
     pub running_since_ms: u64,
     /// Number of running statements whose tasks all wait for cores.
     pub waiting_for_core: u64,
+    /// What counts against the pool's daily budget. `None` without a budget, or if the caller may not see it.
+    pub core_ms_today: Option<u64>,
+    /// Only in the result of a change: what the administrator must know about it.
+    pub warning: Option<String>,
+}
+
+impl PoolSnapshot {
+    /// [`Self::core_ms_today`] in seconds.
+    pub fn core_seconds_today(&self) -> Option<f64> {
+        self.core_ms_today.map(|it| it as f64 / 1_000.0)
+    }
 }
 
 impl PoolService {
-    /// Returns all pools with their load, sorted by name. Only administrators and viewers see the members.
+    /// Returns all pools with their load, sorted by name. Only administrators and viewers see the members and
+    /// the Spark settings.
     ///
     /// # Errors
     /// When there is no leader.
@@ -40,7 +57,11 @@ impl PoolService {
         let pools = registry.pools().map(|pool| {
             let mut found = self.pool_snapshot(registry, pool, &since, &core_waits);
             if !sees_members {
+                if !members::is_open_to(&found.record, caller) {
+                    found.core_ms_today = None;
+                }
                 (found.record.open_to, found.record.default_for) = (None, None);
+                found.record.conf.clear();
             }
             found
         });
@@ -65,6 +86,7 @@ impl PoolService {
             .view(|registry| registry.pool(name.as_str()).cloned());
         let present = present.unwrap_or_else(|| PoolRecord::named(name.as_str()));
         let (pool, changed) = self.changed_pool(present, change)?;
+        let warning = self.check_in_spark(&pool).await?;
         // `SeedPools` adds the pool only if it is missing, and says whether it has done so. A check of the registry
         // before the commit would not suffice, because two callers could both find the pool missing.
         let seed = command::Kind::SeedPools(SeedPools {
@@ -79,7 +101,8 @@ impl PoolService {
         {
             self.commit_change(caller, pool, changed).await?;
         }
-        Ok((self.pool_here(name)?, created))
+        let pool = self.pool_here(name)?;
+        Ok((PoolSnapshot { warning, ..pool }, created))
     }
 
     /// Changes the given settings of a pool that exists.
@@ -99,18 +122,35 @@ impl PoolService {
             .view(|registry| registry.pool(name.as_str()).cloned());
         let present = present.ok_or_else(|| ServiceError::unknown_pool(name.as_str()))?;
         let (pool, changed) = self.changed_pool(present, change)?;
+        let warning = self.check_in_spark(&pool).await?;
         self.commit_change(caller, pool, changed).await?;
-        self.pool_here(name)
+        let pool = self.pool_here(name)?;
+        Ok(PoolSnapshot { warning, ..pool })
     }
 
     /// Returns the pool with the change applied, and the names of the changed fields. The error names all invalid values.
-    fn changed_pool(
+    pub(crate) fn changed_pool(
         &self,
         mut pool: PoolRecord,
         change: &FieldChanges,
     ) -> Result<(PoolRecord, Vec<String>), ServiceError> {
-        let change = self.with_members_of_file(&pool, change.clone());
-        let errors = change.apply(&mut pool);
+        let mut change = self.with_members_of_file(&pool, change.clone());
+        let stored = pool.conf.clone();
+        let mut errors = change.apply(&mut pool);
+        errors.extend(self.check_settings(&mut pool, &stored));
+        if !self.supports_settings() {
+            if pool.max_core_seconds_per_day != 0 {
+                errors.push(FieldError::new(
+                    "maxCoreSecondsPerDay",
+                    pool.max_core_seconds_per_day.to_string(),
+                    "no limit, until all coordinators are upgraded",
+                ));
+            }
+            // Older nodes refuse a change that names one of these fields.
+            change.0.retain(|name, _| {
+                !["config", "locked", "maxCoreSecondsPerDay"].contains(&name.as_str())
+            });
+        }
         ServiceError::check_fields(errors)?;
         if let Some(Value::String(group)) = change.0.get("serverGroup") {
             let names: Vec<String> = self
@@ -214,9 +254,13 @@ impl PoolService {
         core_waits: &BTreeMap<String, u64>,
     ) -> PoolSnapshot {
         PoolSnapshot {
-            record: self.with_members(pool),
+            record: redact_pool(&self.with_members(pool)),
             waiting_for_core: core_waits.get(&pool.name).copied().unwrap_or_default(),
             load: registry.pool_load(&pool.name),
+            warning: None,
+            core_ms_today: registry
+                .budget(&pool.name)
+                .map(|_| registry.core_ms_today(&pool.name, now_ms().max(registry.clock_ms()))),
             running_since_ms: running_since.get(&*pool.name).copied().unwrap_or_default(),
         }
     }

@@ -23,7 +23,7 @@ use crate::{Caller, ErrorCode, PrivilegeService, READER, Role, ServiceError};
 pub const ALL: &str = "ALL";
 
 /// Maximum length of a grant's text. Every node and every Spark server keeps all grants in memory.
-const MAX_GRANT_BYTES: usize = 4_096;
+pub(crate) const MAX_GRANT_BYTES: usize = 4_096;
 
 /// Conditions for a list of grants. `None` matches all.
 #[derive(Debug, Clone, Copy, Default)]
@@ -468,10 +468,11 @@ impl PrivilegeService {
         let (user, groups) = (identity.user.as_str(), &identity.groups);
         StatementAccess {
             groups: groups.clone(),
+            own_groups: identity.own_groups.clone(),
             is_admin: identity.role == Role::Admin
                 || self.auth.role("", user, groups) == Role::Admin,
             is_reader: identity.is_reader,
-            runs_again: false,
+            ..StatementAccess::default()
         }
     }
 

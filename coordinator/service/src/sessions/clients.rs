@@ -196,6 +196,7 @@ impl SessionService {
         }
         self.privileges
             .check_locked_settings(caller, new.conf.keys())?;
+        self.pools.check_unlocked(caller, &new.conf)?;
         let user = &caller.user;
         let mut create = self.create_command(id.to_string(), user, &group, new.conf, idle)?;
         let host = if sharing == Sharing::ServerPerUser {

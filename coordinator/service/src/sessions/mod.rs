@@ -117,6 +117,19 @@ impl SessionService {
         )?;
         self.privileges
             .check_locked_settings(caller, new.conf.keys())?;
+        let has_key = !new.idempotency_key.is_empty();
+        let key = session_key(&caller.idempotency_key(new.idempotency_key), &new.body_hash);
+        if let Err(locked) = self.pools.check_unlocked(caller, &new.conf) {
+            // The lock may be newer than the session of this Idempotency-Key.
+            self.core.read_index(caller).await?;
+            let is_repeated = has_key
+                && self
+                    .core
+                    .view(|registry| registry.live_sessions().any(|it| it.idempotency_key == key));
+            if !is_repeated {
+                return Err(locked);
+            }
+        }
         if self.mode(caller).await? != Mode::Isolated {
             return Err(ServiceError::mode_shared());
         }
@@ -126,8 +139,7 @@ impl SessionService {
             .map_or_else(|| format!("s-{}", Uuid::new_v4()), ToString::to_string);
         let timeout = new.timeout_minutes.map(|m| Duration::from_secs(m * 60));
         let mut create = self.create_command(id_text, &caller.user, group, new.conf, timeout)?;
-        create.idempotency_key =
-            session_key(&caller.idempotency_key(new.idempotency_key), &new.body_hash);
+        create.idempotency_key = key;
         let mut has_waited = false;
         let applied = loop {
             let kind = command::Kind::CreateSession(create.clone());

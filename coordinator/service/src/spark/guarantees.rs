@@ -73,7 +73,11 @@ async fn ask(client: &Client) -> Result<Option<Vec<GuaranteeReport>>, SparkError
         client.push(&state).await?;
     }
     let mut reports = client.guarantees().await?;
-    if client.has_previous_plugin(VERSION_TIMEOUT).await {
+    if client
+        .has_previous_plugin(VERSION_TIMEOUT)
+        .await
+        .unwrap_or(false)
+    {
         let missing = Vec::from_iter(PluginFeature::ALL.iter().map(|it| it.name())).join(", ");
         reports.get_or_insert_default().push(GuaranteeReport {
             guarantee: "All features of this release work".to_owned(),

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use libra_actors::spark::{
-    GrantMessage, PushedPool, PushedPrivileges, PushedRanger, PushedState, PushedUser, Revision,
-    StateSource,
+    GrantMessage, PoolSettings, PushedPool, PushedPrivileges, PushedRanger, PushedState,
+    PushedUser, Revision, StateSource,
 };
-use libra_proto::registry::{AuthorizationMode, Grant, Members};
+use libra_proto::registry::{AuthorizationMode, Grant, Members, PoolRecord};
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
 use parking_lot::Mutex;
+use xxhash_rust::xxh3::xxh3_128;
 
 use crate::privileges::rules::ranger;
 
@@ -54,8 +55,8 @@ impl StateSource for PluginState {
         if let Some(new) = new {
             last.seen = new.revision;
             let old = &last.state;
-            if (&new.pools, &new.privileges, &new.registry_id)
-                != (&old.pools, &old.privileges, &old.registry_id)
+            if (&new.pools, &new.privileges, &new.registry_id, &new.settings)
+                != (&old.pools, &old.privileges, &old.registry_id, &old.settings)
             {
                 last.state = Arc::new(new);
             }
@@ -105,6 +106,11 @@ fn state_of(registry: &Registry, group: &str, admins: &Members) -> PushedState {
         revision: revision_of(registry),
         registry_id: registry.registry_id().map(str::to_owned),
         pools: pools.collect(),
+        settings: registry
+            .pools()
+            .filter(|it| it.has_spark_settings())
+            .map(|it| (it.name.clone(), settings_of(it)))
+            .collect(),
         privileges: PushedPrivileges {
             mode: match registry.authorization_mode() {
                 AuthorizationMode::Unspecified | AuthorizationMode::Off => "OFF",
@@ -114,10 +120,26 @@ fn state_of(registry: &Registry, group: &str, admins: &Members) -> PushedState {
             groups: groups.map(str::to_owned).collect(),
             grants: grants.into_iter().map(GrantMessage::from).collect(),
             users: users.collect(),
+            own_groups: registry
+                .users()
+                .filter(|it| !it.own_groups.is_empty())
+                .map(|it| (it.user.clone(), it.own_groups.clone()))
+                .collect(),
             policies: registry.policies().cloned().map(Into::into).collect(),
             owners: registry.owners().cloned().map(Into::into).collect(),
             ranger: ranger_of(registry),
         },
+    }
+}
+
+/// The Spark settings and locks of a pool, as the plug-in gets them.
+pub(crate) fn settings_of(pool: &PoolRecord) -> PoolSettings {
+    let content = serde_json::json!([pool.name, pool.conf, pool.locked]).to_string();
+    PoolSettings {
+        id: format!("{:032x}", xxh3_128(content.as_bytes())),
+        pool: pool.name.clone(),
+        config: pool.conf.clone(),
+        locked: pool.locked.clone(),
     }
 }
 

@@ -74,16 +74,7 @@ impl ServerService {
             let config = self.core.config();
             let (present, revision) = self.present_settings(name.as_str());
             let exists = present.is_some();
-            let mut wanted = apply_change(present.as_ref(), given, others)?;
-            if let Some(present) = &present {
-                check_change(name.as_str(), present, &wanted)?;
-                if present.kind() != wanted.kind() {
-                    // The limits and sizes of one kind of servers do not fit another.
-                    wanted = apply_change(Some(&present.without_launch_settings()), given, others)?;
-                }
-            }
-            check(&config, name.as_str(), &wanted)
-                .map_err(|it| ServiceError::invalid(it.key, it.value, it.allowed))?;
+            let wanted = changed_group(&config, name.as_str(), present.as_ref(), given, others)?;
             let mut changed = false;
             // Until the registry has the group `default`, its present settings are only those of the file.
             if revision == 0 || present.as_ref() != Some(&wanted) {
@@ -232,6 +223,27 @@ impl BackgroundService {
 
 fn has_changed(applied: &applied::Result) -> bool {
     matches!(applied, applied::Result::Done(done) if done.changed)
+}
+
+/// Returns the checked settings of a group after a request.
+pub(crate) fn changed_group(
+    config: &Config,
+    name: &str,
+    present: Option<&ServerGroupSettings>,
+    given: &FieldChanges,
+    others: OtherSettings<'_>,
+) -> Result<ServerGroupSettings, ServiceError> {
+    let mut wanted = apply_change(present, given, others)?;
+    if let Some(present) = present {
+        check_change(name, present, &wanted)?;
+        if present.kind() != wanted.kind() {
+            // The limits and sizes of one kind of servers do not fit another.
+            wanted = apply_change(Some(&present.without_launch_settings()), given, others)?;
+        }
+    }
+    check(config, name, &wanted)
+        .map_err(|it| ServiceError::invalid(it.key, it.value, it.allowed))?;
+    Ok(wanted)
 }
 
 /// Only the group `default` can get another kind of servers, because it cannot be removed.

@@ -114,7 +114,9 @@ impl OperationService {
             let is_new = registry
                 .forwarded(&query.session, &query.operation_id)
                 .is_none();
-            is_new && (ahead + 1).saturating_mul(nodes) <= spare as usize
+            is_new
+                && registry.exceeded_budget(&query.pool, now_ms).is_none()
+                && (ahead + 1).saturating_mul(nodes) <= spare as usize
         })
     }
 
@@ -148,7 +150,7 @@ impl OperationService {
             operation_id: operation.operation_id,
             source: StatementSource::Connect.into(),
             credential: caller.credential(),
-            access: Some(Box::new(self.privileges.statement_access(caller))),
+            access: Some(Box::new(self.pools.access_in_own_session(caller))),
             sender: caller.identity().map(|it| Box::new(it.to_use())),
             failed: operation.failed.map(Box::new),
             forwarded: Some(Box::new(Forwarded {

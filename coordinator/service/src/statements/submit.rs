@@ -218,6 +218,7 @@ impl StatementService {
                     }
                     self.core.read_index(caller).await?;
                     self.sessions.send_to_default(caller, &mut submit)?;
+                    self.pools.choose_settings(&mut submit);
                 }
                 // The server was drained or removed after it was chosen. So another one is chosen.
                 (Err(error), _) if error.code == ErrorCode::ServerNotFound => {
@@ -424,6 +425,7 @@ impl StatementService {
         if !is_client && mode != Mode::Isolated {
             self.sessions.send_to_default(caller, &mut submit)?;
         }
+        self.pools.choose_settings(&mut submit);
         Ok(submit)
     }
 }

@@ -4,6 +4,7 @@
 //! minutes. So the numbers are recorded once they no longer change.
 //!
 //! A streaming query may never end. Its numbers, its tables and its progress are also recorded while it runs.
+//! In a pool with a daily budget, so is the core time of each statement.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -70,11 +71,17 @@ pub async fn run(registry: RaftRegistry, service: BackgroundService) {
         }
         let running: Vec<_> = registry.view(|it| it.running_statements().cloned().collect());
         statements.extend(running.iter().filter_map(|it| interim_usage(&service, it)));
-        if statements.is_empty() {
+        let unsettled = running.iter().map(|it| JobId(it.job));
+        let interim_core_ms =
+            uncharged_core_ms(&service, unsettled.chain(open.statements.keys().copied()));
+        if statements.is_empty() && interim_core_ms.is_empty() {
             continue;
         }
         let jobs: Vec<_> = statements.iter().map(|it| JobId(it.job)).collect();
-        let record = command::Kind::RecordUsage(RecordUsage { statements });
+        let record = command::Kind::RecordUsage(RecordUsage {
+            statements,
+            interim_core_ms,
+        });
         match registry.propose_as_leader(term, record).await {
             Proposed::Applied(_) => jobs.iter().for_each(|job| {
                 open.statements.remove(job);
@@ -83,6 +90,28 @@ pub async fn run(registry: RaftRegistry, service: BackgroundService) {
             failed => tracing::debug!(?failed, "cannot record statement usage; will retry"),
         }
     }
+}
+
+/// The core time of those statements that have used more than their pools' budgets have been charged for, by job.
+fn uncharged_core_ms(
+    service: &BackgroundService,
+    jobs: impl Iterator<Item = JobId>,
+) -> BTreeMap<u64, u64> {
+    let with_budget: Vec<_> = service.view(|registry| {
+        let statements = jobs.filter_map(|job| registry.statement(job));
+        statements
+            .filter(|it| registry.budget(&it.pool).is_some())
+            .cloned()
+            .collect()
+    });
+    let totals = with_budget.iter().filter_map(|it| {
+        let core_ms = service
+            .servers
+            .spark_operation(&it.server, &it.operation_id)?
+            .core_ms;
+        (core_ms > it.charged_core_ms).then_some((it.job, core_ms))
+    });
+    totals.take(MAX_BATCH).collect()
 }
 
 /// What a running statement has consumed so far. `None` if it has no streaming query, or nothing has changed.

@@ -145,6 +145,8 @@ pub enum UsageBy {
     Pool = 1,
     /// A statement counts for each of its tags.
     Tag = 2,
+    /// The names are `POOL/USER`. These sums have no rows in `usage_totals`.
+    PoolAndUser = 3,
 }
 
 /// Selects the usage of statements.
@@ -169,6 +171,11 @@ pub struct NamedUsage {
 }
 
 impl NamedUsage {
+    /// Splits the name of a sum by [`UsageBy::PoolAndUser`]. The name of a pool has no slash.
+    pub fn pool_and_user(&self) -> Option<(&str, &str)> {
+        self.name.split_once('/')
+    }
+
     pub fn add(&mut self, other: &Self) {
         self.statements += other.statements;
         self.usage = sum(self.usage, other.usage);
@@ -189,6 +196,13 @@ impl UsageReport {
         let all_totals =
             format!("name FROM usage_totals WHERE kind IN (?3, ?3 + {FIRST_HIDDEN_KIND})");
         let rows = match (&self.user, self.by) {
+            (None, UsageBy::PoolAndUser) if self.with_hidden_counts => {
+                "pool || '/' || user FROM (SELECT * FROM usage_sums UNION ALL SELECT * FROM hidden_sums) WHERE tag = ''"
+            }
+            (None, UsageBy::PoolAndUser) => "pool || '/' || user FROM usage_sums WHERE tag = ''",
+            (Some(_), UsageBy::PoolAndUser) => {
+                "pool || '/' || user FROM usage_sums WHERE user = ?3 AND tag = ''"
+            }
             (None, _) if self.with_hidden_counts => all_totals.as_str(),
             (None, _) => "name FROM usage_totals WHERE kind = ?3",
             (Some(_), UsageBy::User) => "user FROM usage_sums WHERE user = ?3 AND tag = ''",
@@ -205,7 +219,9 @@ impl UsageReport {
             .clone()
             .map_or(Value::from(self.by as u8), Value::from);
         let Range { start, end } = self.period_ms;
-        let mut rows = query.query((start / DAY_MS, end.div_ceil(DAY_MS), whose))?;
+        let values: [&dyn ToSql; 3] = [&(start / DAY_MS), &end.div_ceil(DAY_MS), &whose];
+        let used = &values[..query.parameter_count()];
+        let mut rows = query.query(used)?;
         while let Some(row) = rows.next()? {
             visit(row.get_ref(name_column)?.as_str()?, row)?;
         }

@@ -404,7 +404,12 @@ async fn an_import_includes_the_usage_of_trimmed_statements() {
     old.write([second_of_day]).await;
     for _ in 0..2 {
         new.history.import(&old.history).await.unwrap();
-        for by in [UsageBy::User, UsageBy::Pool, UsageBy::Tag] {
+        for by in [
+            UsageBy::User,
+            UsageBy::Pool,
+            UsageBy::Tag,
+            UsageBy::PoolAndUser,
+        ] {
             let sums = new.usage(by, 0..10).await;
             assert_eq!(sums, old.usage(by, 0..10).await, "{by:?}");
         }
@@ -905,7 +910,12 @@ async fn hidden_counts_are_reported_only_on_request_and_survive_a_copy() {
         second.history.copy_usage(day.unwrap()).await.unwrap();
     }
     for node in [first, second] {
-        for by in [UsageBy::User, UsageBy::Pool, UsageBy::Tag] {
+        for by in [
+            UsageBy::User,
+            UsageBy::Pool,
+            UsageBy::Tag,
+            UsageBy::PoolAndUser,
+        ] {
             for (user, with_hidden_counts, bytes) in
                 [(None, true, 321), (None, false, 1), (Some("ann"), false, 1)]
             {

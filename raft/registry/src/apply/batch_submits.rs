@@ -31,6 +31,7 @@ impl Step<'_> {
             return Err(malformed("file"));
         }
         let uploads = self.uploads_of(&command.user, program)?;
+        self.registry.check_budget(&command.pool, self.now)?;
         self.check_batch_queue(command, program)?;
         // All checks have passed.
         for upload in &uploads {

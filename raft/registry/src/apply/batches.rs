@@ -136,6 +136,8 @@ impl Step<'_> {
         let replicas = self.registry.replicas_on(&command.log_nodes);
         let has_tables = !(command.reads.is_empty() && command.writes.is_empty());
         let stores_changes = self.registry.feature_level() >= SECOND_LEVEL;
+        self.registry
+            .record_batch_usage(id, command.usage, self.now);
         self.registry.update_batch(id, |batch| {
             batch.driver = Some(driver);
             if has_tables {
@@ -147,7 +149,6 @@ impl Step<'_> {
                         .clone_from(&command.lifecycle_changes);
                 }
             }
-            batch.usage = command.usage.or(batch.usage);
             if !replicas.is_empty() {
                 batch.log.get_or_insert_default().replicas = replicas;
             }
@@ -201,6 +202,8 @@ impl Step<'_> {
             replicas: self.registry.replicas_on(&command.log_nodes),
             ..batch.log.clone().unwrap_or_default()
         };
+        self.registry
+            .record_batch_usage(id, command.usage, self.now);
         self.registry.update_batch(id, |batch| {
             if is_terminated {
                 batch
@@ -208,7 +211,6 @@ impl Step<'_> {
                     .clone_from(&command.termination_evidence);
             }
             batch.exit_code = command.exit_code;
-            batch.usage = command.usage.or(batch.usage);
             batch.log = Some(log).filter(|log| !log.replicas.is_empty());
         });
         if !never_ran {

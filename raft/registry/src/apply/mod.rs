@@ -33,6 +33,7 @@ mod servers;
 mod session_state;
 mod sessions;
 mod settings;
+mod setup;
 mod starts;
 mod submit;
 mod suspension;
@@ -249,6 +250,7 @@ impl Step<'_> {
             Kind::UpdateOperation(command) => self.update_operation(command),
             Kind::RecordUsage(command) => self.record_usage(command),
             Kind::ChangeGrants(command) => self.change_grants(command),
+            Kind::ChangeSetup(command) => self.change_setup(command),
             Kind::SetOwner(command) => self.set_owner(command),
             Kind::ChangePolicy(command) => self.change_policy(command),
             Kind::ReassignPolicies(command) => self.reassign_policies(command),

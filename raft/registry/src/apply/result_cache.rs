@@ -12,6 +12,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::ends::{End, timeout_error};
 use super::{Outcome, Step, done, malformed};
+use crate::budgets::is_exempt_from_budget;
 use crate::records::{has_intent, holds_slot};
 
 /// If a followed query leaves no result, one of its followers runs for the others. If that one fails too, all run.
@@ -27,6 +28,10 @@ impl Step<'_> {
             query: wanted.query.clone(),
             refusal: wanted.refusal.clone(),
             skips_left: MAX_SKIPS,
+            exceeded_budget: self
+                .registry
+                .exceeded_budget(&command.pool, self.now)
+                .filter(|_| !is_exempt_from_budget(command)),
             ..CacheLookup::default()
         }))
     }

@@ -1,7 +1,10 @@
 //! Changes the settings of the cluster.
 
+use std::collections::BTreeMap;
+
 use libra_proto::events::{SettingsChanged, event};
-use libra_proto::registry::{Mode, PutSettings, RejectionCode, Settings, applied};
+use libra_proto::registry::{ChosenSettings, Mode, PutSettings, RejectionCode, Settings, applied};
+use libra_proto::types::SECOND_LEVEL;
 
 use super::{Outcome, Step, malformed};
 use crate::error::over_limit;
@@ -33,12 +36,23 @@ impl Step<'_> {
             ..wanted
         };
         self.registry.records.settings = Some(settings);
-        if let Some(chosen) = &command.chosen {
-            self.registry.records.chosen_settings = Some(chosen.clone());
+        let mut values = BTreeMap::new();
+        if let Some(chosen) = &command.chosen
+            && let Some(before) = self
+                .registry
+                .records
+                .chosen_settings
+                .replace(chosen.clone())
+            && self.registry.feature_level() >= SECOND_LEVEL
+        {
+            values = changed_values(&before, chosen);
         }
         self.settings_changed();
         let version = settings.version;
-        self.emit(event::Kind::SettingsChanged(SettingsChanged { version }));
+        self.emit(event::Kind::SettingsChanged(SettingsChanged {
+            version,
+            values,
+        }));
         self.close_other_modes(settings.mode());
         Ok(applied::Result::Settings(settings))
     }
@@ -54,4 +68,13 @@ impl Step<'_> {
             self.begin_closing(&id, "the session mode was changed");
         }
     }
+}
+
+fn changed_values(before: &ChosenSettings, after: &ChosenSettings) -> BTreeMap<String, String> {
+    let value = |of: &ChosenSettings, name: &str| of.values.get(name).map(|it| it.value.clone());
+    let names = before.values.keys().chain(after.values.keys());
+    names
+        .filter(|name| value(before, name) != value(after, name))
+        .map(|name| (name.clone(), value(after, name).unwrap_or_default()))
+        .collect()
 }

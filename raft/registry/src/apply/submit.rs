@@ -4,11 +4,13 @@ use libra_proto::registry::{
     CreateSession, Rejection, RejectionCode, SessionRecord, SessionState, StatementError,
     StatementRecord, StatementSource, StatementState, Submit, Submitted, Written, applied,
 };
-use libra_proto::types::JobId;
+use libra_proto::sql::variable_decides_kind;
+use libra_proto::types::{JobId, SECOND_LEVEL};
 
 use super::pools::DEFAULT_POOL;
 use super::sessions::refuse_ended;
 use super::{Outcome, Step, malformed};
+use crate::budgets::{has_variables, is_exempt_from_budget};
 use crate::coordinator_cache::Lookup;
 use crate::error::{over_limit, reject};
 use crate::indexes::Target;
@@ -26,6 +28,9 @@ fn record_use(session: &mut SessionRecord, command: &Submit, statement: &Stateme
         session.last_spark_job = statement.job;
     }
     session.has_connect_client |= command.forwarded.is_some();
+    if let Some(access) = &command.access {
+        session.settings_pool.clone_from(&access.settings_pool);
+    }
     if statement.may_change_session() || command.forwarded.is_some() {
         session.last_change_job = statement.job;
     }
@@ -80,6 +85,15 @@ impl Step<'_> {
         }
         let changes_group = redirected.is_none()
             && self.check_group_of_pool(command, create.as_ref().map(|it| &it.0))?;
+        let hits =
+            || create.is_none() && !changes_group && self.registry.would_hit(command, self.now);
+        if let Err(exceeded) = self.registry.check_budget(&command.pool, self.now)
+            && !(is_exempt_from_budget(command)
+                || hits()
+                || (!has_variables(command) && self.registry.may_hit_in_spark(command)))
+        {
+            return Err(exceeded);
+        }
         self.check_active(command)?;
         if self.starts_stream(command) {
             self.check_streaming_queries(command)?;
@@ -87,7 +101,7 @@ impl Step<'_> {
         let starts = create.is_none() && !changes_group && self.starts_at_once(command);
         if !starts
             && let Err(full) = self.check_queue(command)
-            && (create.is_some() || changes_group || !self.registry.would_hit(command, self.now))
+            && !hits()
         {
             return Err(full);
         }
@@ -398,6 +412,8 @@ impl Step<'_> {
                 .map(|requester| requester.proxy)
                 .unwrap_or_default(),
             only_reads: command.only_reads,
+            has_unknown_kind: self.registry.feature_level() >= SECOND_LEVEL
+                && variable_decides_kind(&command.code),
             // A client sends a forwarded operation to Spark itself, so no other node needs the user's privileges.
             access: command
                 .access

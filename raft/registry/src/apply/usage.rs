@@ -8,11 +8,16 @@ use crate::streams::note_running_total;
 
 impl Step<'_> {
     /// Records the final usage of each ended statement once, and the interim usage of running statements. All other
-    /// entries are left out.
+    /// entries are left out. Charges the pools for the new core time.
     pub(super) fn record_usage(&mut self, command: &RecordUsage) -> Outcome {
         let last = self.registry.index.with_usage.last();
         let at_ms = last.map_or(self.now, |(last_ms, _)| self.now.max(last_ms + 1));
         let mut changed = false;
+        for (job, core_ms) in &command.interim_core_ms {
+            changed |= self
+                .registry
+                .charge_statement(JobId(*job), *core_ms, self.now);
+        }
         for entry in &command.statements {
             let job = JobId(entry.job);
             let Ok(statement) = self.statement(job) else {
@@ -58,6 +63,8 @@ impl Step<'_> {
                 lifecycle_changes.clear();
                 let _ = usage.as_mut().map(Usage::take_hidden_counts);
             }
+            self.registry
+                .charge_statement(job, usage.unwrap_or_default().core_ms, self.now);
             self.registry.update_statement(job, |statement| {
                 statement.usage = usage;
                 statement.reads = reads;

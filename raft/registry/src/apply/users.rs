@@ -22,7 +22,9 @@ impl Step<'_> {
             Kind::SubmitBatch(it) => &it.user,
             Kind::CreateSession(it) => &it.user,
             Kind::PutToken(it) => it.token.as_ref().map_or(&self.command.user, |it| &it.user),
-            Kind::DisableUser(_) | Kind::ChangeGroup(_) => &self.command.user,
+            Kind::DisableUser(_) | Kind::ChangeGroup(_) | Kind::ChangeSetup(_) => {
+                &self.command.user
+            }
             _ => return Ok(()),
         };
         let mut users = [user, &self.command.user, &self.command.proxy].into_iter();

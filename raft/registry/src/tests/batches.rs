@@ -16,7 +16,7 @@ fn bench() -> Bench {
     bench
 }
 
-fn submit_file(file: &str) -> SubmitBatch {
+pub(super) fn submit_file(file: &str) -> SubmitBatch {
     SubmitBatch {
         user: "ann".to_owned(),
         pool: "default".to_owned(),

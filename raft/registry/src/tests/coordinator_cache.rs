@@ -23,7 +23,7 @@ use libra_proto::sql::{is_query, only_reads};
 use libra_proto::types::JobId;
 
 use super::bench::*;
-use super::{batches, policies, server_groups};
+use super::{batches, budgets, policies, server_groups};
 use crate::Registry;
 use crate::revive::{Plan, revive};
 
@@ -419,7 +419,10 @@ fn a_cache_hit_records_the_policies_of_the_original_query() {
         ..StatementUsage::default()
     };
     let statements = vec![usage(1, &["eu on t"]), usage(2, &[])];
-    bench.done(Kind::RecordUsage(RecordUsage { statements }));
+    bench.done(Kind::RecordUsage(RecordUsage {
+        statements,
+        ..RecordUsage::default()
+    }));
     assert!(bench.hits());
     for job in [2, 3] {
         assert_eq!(bench.statement(job).policies, ["eu on t"], "job {job}");
@@ -490,4 +493,13 @@ fn a_cache_hit_gets_its_own_lineage_run() {
     assert!(bench.hits());
     let numbers = [3, 4, 5].map(|job| bench.statement(job).lineage_number);
     assert_eq!(numbers, [1, 2, 3]);
+}
+
+#[test]
+fn hits_go_on_beyond_the_budget() {
+    let mut bench = bench();
+    bench.done(budgets::set_budget(1));
+    bench.done(budgets::interim(1, 1_000));
+    bench.rejects(submit("a", "other"), RejectionCode::BudgetExceeded);
+    assert!(bench.hits());
 }

@@ -12,7 +12,10 @@ pub(super) fn reads(job: u64, tables: &[&str]) -> Kind {
         reads: tables.iter().map(ToString::to_string).collect(),
         ..StatementUsage::default()
     }];
-    Kind::RecordUsage(RecordUsage { statements })
+    Kind::RecordUsage(RecordUsage {
+        statements,
+        ..RecordUsage::default()
+    })
 }
 
 pub(super) fn switch(bench: &mut Bench, sends_lineage: bool) {
@@ -104,7 +107,10 @@ fn lifecycle_changes_and_hidden_counts_are_stored_only_from_the_second_level() {
             lifecycle_changes: vec![LifecycleChange::default()],
             ..StatementUsage::default()
         }];
-        bench.done(Kind::RecordUsage(RecordUsage { statements }));
+        bench.done(Kind::RecordUsage(RecordUsage {
+            statements,
+            ..RecordUsage::default()
+        }));
         let stored = bench.statement(1);
         assert_eq!(
             (

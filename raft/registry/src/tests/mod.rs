@@ -2,6 +2,7 @@
 
 mod batches;
 mod bench;
+mod budgets;
 mod clients;
 mod closings;
 mod cluster_moves;
@@ -38,6 +39,7 @@ mod retention;
 mod server_groups;
 mod session_states;
 mod sessions;
+mod setup;
 mod sharing;
 mod snapshots;
 mod statement_limits;

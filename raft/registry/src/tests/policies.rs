@@ -199,7 +199,10 @@ fn the_counts_of_a_statement_are_hidden_if_a_policy_applies() {
             is_interim,
             ..StatementUsage::default()
         }];
-        Kind::RecordUsage(RecordUsage { statements })
+        Kind::RecordUsage(RecordUsage {
+            statements,
+            ..RecordUsage::default()
+        })
     };
     let mut bench = with_authorization();
     bench.run_many(1);

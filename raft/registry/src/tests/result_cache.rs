@@ -28,7 +28,7 @@ fn bench(queries: usize) -> Bench {
     bench_with(&vec!["query"; queries])
 }
 
-fn stores(job: u64, key: &str) -> Finish {
+pub(super) fn stores(job: u64, key: &str) -> Finish {
     let mut finish = finish(job, 1, Succeeded);
     finish.result.as_mut().unwrap().inline = "rows".into();
     finish.cache.get_or_insert_default().key = key.to_owned();
@@ -50,7 +50,7 @@ fn skipped(bench: &Bench, job: u64, key: &str, equal_job: u64) -> ReportCacheLoo
     }
 }
 
-fn skip(bench: &mut Bench, job: u64, key: &str, equal_job: u64) {
+pub(super) fn skip(bench: &mut Bench, job: u64, key: &str, equal_job: u64) {
     let command = Kind::ReportCacheLookup(skipped(bench, job, key, equal_job));
     assert!(bench.changed(command.clone()));
     assert!(!bench.changed(command), "a repeated report changes nothing");

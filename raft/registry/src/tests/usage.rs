@@ -6,7 +6,7 @@ use libra_proto::types::JobId;
 
 use super::bench::*;
 
-fn record(jobs: &[u64], core_ms: u64) -> Kind {
+pub(super) fn record(jobs: &[u64], core_ms: u64) -> Kind {
     let usage = Usage {
         core_ms,
         tasks: 1,
@@ -19,6 +19,7 @@ fn record(jobs: &[u64], core_ms: u64) -> Kind {
     });
     Kind::RecordUsage(RecordUsage {
         statements: statements.collect(),
+        ..RecordUsage::default()
     })
 }
 
@@ -57,7 +58,10 @@ fn a_streaming_query_records_its_usage_daily() {
             is_interim: true,
             ..StatementUsage::default()
         }];
-        Kind::RecordUsage(RecordUsage { statements })
+        Kind::RecordUsage(RecordUsage {
+            statements,
+            ..RecordUsage::default()
+        })
     };
     let mut bench = Bench::with_open_session(1);
     bench.run_many(1);

@@ -51,6 +51,7 @@ impl Engine {
             "catalog-id" if !self.settings.catalog_id.is_empty() => {
                 Some(json!(self.settings.catalog_id))
             }
+            "push-settings" => Some(json!({})),
             "running-tasks" => Some(json!(self.running_tasks())),
             "operations" => self.settings.operations.clone(),
             "profile" => Some(self.plans_of(argument.as_str()?)),

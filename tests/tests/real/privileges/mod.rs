@@ -2,6 +2,8 @@
 //!
 //! The scripts get the arguments that `libra_kit.users` describes.
 
+mod setup;
+
 use anyhow::{Context, Result, ensure};
 use libra_tests::dice::seed;
 use libra_tests::harness::{

@@ -7,5 +7,6 @@ mod doctor;
 mod errors;
 mod files;
 mod server_groups;
+mod setup;
 mod shown;
 mod upgrade;

@@ -41,6 +41,35 @@ async fn the_previous_plugin_runs_statements_and_its_missing_features_are_named(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_server_that_cannot_enforce_a_lock_runs_no_statement_under_it() -> Result<()> {
+    const LOCKED: &str = "SELECT 2";
+    let stub = StubSpark::start(Settings::default()).await?;
+    let node = Libra::on(&stub.connection_string()).start().await?;
+    let admin = Admin::of(&node);
+    admin.run("pools set other --locked a").await?.expect(0)?;
+    run_ok(&node.api, "default", &Submit::sql("SELECT 1")).await?;
+    admin.run("pools set default --locked a").await?.expect(0)?;
+    for (has_plugin, reason) in [
+        (true, "lacks the Spark settings and locks of pools"),
+        (false, "plug-in is not installed"),
+    ] {
+        stub.configure(|it| (it.plug_in, it.has_previous_plugin) = (has_plugin, has_plugin));
+        let job = node
+            .api
+            .submit("default", &Submit::sql(LOCKED))
+            .await?
+            .job_id;
+        let error = node.api.ended(&job, TIME_LIMIT).await?.error;
+        ensure!(
+            error.as_ref().is_some_and(|it| it.message.contains(reason)),
+            "{error:?}"
+        );
+    }
+    ensure!(stub.ledger(|it| it.count_of_code(LOCKED)) == 0);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn undrain_with_wait_succeeds_only_after_the_warm_up() -> Result<()> {
     let stub = StubSpark::start(Settings::default()).await?;
     let server = stub.connection_string();

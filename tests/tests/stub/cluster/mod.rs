@@ -5,6 +5,7 @@
 
 mod anywhere;
 mod backups;
+mod budgets;
 mod clients;
 mod console;
 mod formation;

@@ -8,6 +8,7 @@ mod ports;
 mod proxy_users;
 mod ranger;
 mod restarts;
+mod setup;
 mod thrift;
 mod users;
 

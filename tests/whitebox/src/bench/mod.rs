@@ -4,6 +4,7 @@
 //! **Invariant:** compared values are measured in one run, in turns, on the same server. The report
 //! has the raw measurements of every figure, and the load of the machine.
 
+pub mod apply;
 pub mod cluster;
 mod dashboard;
 pub mod failover;

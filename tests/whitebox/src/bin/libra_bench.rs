@@ -11,7 +11,7 @@ use clap::{Parser, Subcommand};
 use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
 use libra_whitebox::bench::{
-    cluster, failover, insights, policies, reservations, result_cache, scale, start, thrift,
+    apply, cluster, failover, insights, policies, reservations, result_cache, scale, start, thrift,
     warehouse,
 };
 use tokio::runtime::Runtime;
@@ -42,6 +42,8 @@ enum Benchmark {
     Thrift,
     /// From the launch of a Spark server to its first answer, with and without the class archive.
     Start(start::Options),
+    /// `libra admin apply` with 20,000 grants beside 200 single grants, on three nodes and the stub.
+    Apply,
     /// Three nodes beside one, on the stub.
     Cluster(cluster::Options),
     /// The largest known installations, on the stub: 12,000 users, 5,000 sessions and 15 million ended statements.
@@ -71,6 +73,7 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
     Runtime::new()?.block_on(match benchmark {
         Benchmark::Cluster(options) => cluster::run(options).boxed_local(),
         Benchmark::Failover(options) => failover::run(options).boxed_local(),
+        Benchmark::Apply => apply::run().boxed_local(),
         Benchmark::Thrift => thrift::run().boxed_local(),
         Benchmark::ResultCache(options) => result_cache::run(options).boxed_local(),
         Benchmark::Policies(options) => policies::run(options).boxed_local(),

@@ -198,6 +198,16 @@ pub(super) const ROWS: &[Row] = &[
         )],
     ),
     (
+        "a budget needs the plugin",
+        |facts| server(facts).pools_with_uncounted_budget = vec!["etl".to_owned()],
+        &[(
+            Plugin,
+            Warning,
+            None,
+            "maxCoreSecondsPerDay of pool etl has no effect in sc://spark:15002",
+        )],
+    ),
+    (
         "nobody knows of the plugin",
         |facts| {
             change_all(facts, |diagnosis| {

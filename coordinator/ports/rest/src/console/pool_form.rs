@@ -47,7 +47,10 @@ fn input(field: &Field<PoolRecord>, pool: &PoolRecord, server_groups: &[&str]) -
         Kind::Flag => select(name, &["false", "true"], &value),
         Kind::Choice(words) => select(name, words, &value),
         Kind::ServerGroup => select(name, server_groups, &value),
-        Kind::Names | Kind::SparkConfig => html! {
+        Kind::SparkConfig => html! {
+            textarea name=(name) rows="4" wrap="off" placeholder="KEY=VALUE, one in each line" spellcheck="false" { (value) }
+        },
+        Kind::Names => html! {
             input name=(name) value=(value) title="Names, separated by commas" autocomplete="off";
         },
     }
@@ -115,13 +118,16 @@ pub(super) async fn change(
 ) -> Result<Response, Problem> {
     let (change, paused) = change_of(fields);
     let (services, caller) = (visit.api.services(), &visit.caller);
-    if !change.0.is_empty() {
-        services.pools.put_pool(caller, &name, &change).await?;
-    }
+    let warning = if change.0.is_empty() {
+        None
+    } else {
+        let (pool, _) = services.pools.put_pool(caller, &name, &change).await?;
+        pool.warning
+    };
     if let Some(paused) = paused {
         services.pools.pause_pool(caller, &name, paused).await?;
     }
-    Ok(redirect_to("/pools"))
+    Ok(saved(&visit, warning))
 }
 
 pub(super) async fn make(visit: Visit, Form(mut fields): Fields) -> Result<Response, Problem> {
@@ -136,8 +142,21 @@ pub(super) async fn make(visit: Visit, Form(mut fields): Fields) -> Result<Respo
         return Err(refused("a name that no other pool has"));
     }
     let (change, _) = change_of(fields);
-    services.pools.put_pool(caller, &pool, &change).await?;
-    Ok(redirect_to("/pools"))
+    let (pool, _) = services.pools.put_pool(caller, &pool, &change).await?;
+    Ok(saved(&visit, pool.warning))
+}
+
+fn saved(visit: &Visit, warning: Option<String>) -> Response {
+    let Some(warning) = warning else {
+        return redirect_to("/pools");
+    };
+    let title = "Saved, with a warning";
+    let content = html! {
+        h1 data-final { (title) }
+        p.waiting { (warning) }
+        p { a.button href="/pools" { "Back" } }
+    };
+    visit.page(title, "/pools", &content)
 }
 
 pub(super) async fn remove(PoolPath(name): PoolPath, visit: Visit) -> Result<Response, Problem> {

@@ -9,11 +9,14 @@ use libra_service::{PoolName, PoolSnapshot};
 use maud::{Markup, html};
 
 use super::page::Visit;
-use super::parts::{duration, head, percent, state};
+use super::parts::{bar, duration, head, percent, state};
 use super::pool_form;
 use super::query::{of_form, statements_with, with_parameters};
 use crate::problem::Problem;
 use crate::routes::pools::view;
+
+/// From this share of a budget on, its bar has the colour of a warning. The alert `LibraBudgetLow` has the same value.
+const BUDGET_WARNING_PERCENT: f64 = 80.0;
 
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let mut query = of_form(visit.head.uri(), &["change", "new"]);
@@ -88,7 +91,7 @@ fn table(pools: &[PoolSnapshot], may_change: bool) -> Markup {
                         (name_and_load(pool))
                         td.number data-label="Weight" { (record.weight) span.muted { (format!(" ({:.0} %)", share(record, pools))) } }
                         td.number data-label="Minimum share" { (record.min_share) }
-                        td.long { @for limit in limits(record) { div { (limit) } } }
+                        td.long { (budget(pool)) @for limit in limits(record) { div { (limit) } } }
                         td.long data-label="Open to" {
                             (members(record.open_to.as_ref()).as_deref().unwrap_or("everybody"))
                             @if let Some(names) = members(record.default_for.as_ref()) { " " small { "default pool of " (names) } }
@@ -137,6 +140,21 @@ fn share(pool: &PoolRecord, pools: &[PoolSnapshot]) -> f64 {
     )
 }
 
+/// The pool's daily budget, and how much of it is used.
+fn budget(pool: &PoolSnapshot) -> Markup {
+    let seconds = pool.record.max_core_seconds_per_day;
+    html! {
+        @if seconds != 0 { div { "daily budget: " (seconds) " core seconds" } }
+        @if let Some(used_ms) = pool.core_ms_today {
+            @let share = percent(used_ms, seconds.saturating_mul(1_000)).floor();
+            @let text = format!("{share} % used");
+            @let colour = if share < BUDGET_WARNING_PERCENT { "running" } else { "queued" };
+            div { span.meter { (bar(&text, &[(colour, share)])) (text) } }
+            @if used_ms / 1_000 >= seconds { div { strong { "refuses new work until 00:00 UTC" } } }
+        }
+    }
+}
+
 /// The limits and reservations that are set, in words.
 fn limits(pool: &PoolRecord) -> Vec<String> {
     let count = |name: &str, value: u32| (value != 0).then(|| format!("{name}: {value}"));
@@ -150,6 +168,8 @@ fn limits(pool: &PoolRecord) -> Vec<String> {
         count("reserved cores", pool.reserved_cores),
         pool.preempt_after_seconds()
             .map(|it| format!("takes cores from others after {it} s")),
+        (!pool.conf.is_empty()).then(|| format!("Spark settings: {}", pool.conf.len())),
+        (!pool.locked.is_empty()).then(|| format!("locked: {}", pool.locked.join(", "))),
     ];
     limits.into_iter().flatten().collect()
 }

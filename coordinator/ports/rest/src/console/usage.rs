@@ -5,6 +5,7 @@ use std::ops::Range;
 use axum::extract::State;
 use axum::response::Response;
 use chrono::{Datelike as _, Days, Months, NaiveDate};
+use http::Uri;
 use libra_api::readable_bytes;
 use libra_proto::registry::Usage;
 use libra_service::{CacheSummary, DailyUsage, Grouping};
@@ -19,7 +20,7 @@ use crate::Api;
 use crate::extract::accept::CSV;
 use crate::problem::Problem;
 use crate::routes::AnyHead;
-use crate::routes::usage::{BY, PARAMETERS, in_format, selection};
+use crate::routes::usage::{BY, BY_POOL_AND_USER, PARAMETERS, in_format, selection};
 
 const DAY_MS: u64 = 86_400_000;
 /// Without a period, the page shows this many days. They always include all of last week.
@@ -65,11 +66,11 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         nav.views aria-label="Views" {
             @for (name, it) in BY {
                 @let is_this = (it == by).then_some("true");
-                a href=(with_parameters(uri, &[("by", name)])) aria-current=[is_this] { "By " (name) }
+                a href=(with_parameters(uri, &[("by", name)])) aria-current=[is_this] { "By " (title(name)) }
             }
         }
         section { (chart(&usage, &edges_ms)) }
-        section #sums { (table(word, by != Grouping::UserGroup, &usage.sums)) }
+        section #sums { (table(word, by, &usage.sums)) }
         p.muted {
             @if usage.sums.len() > MAX_ROWS { "These are the first " (MAX_ROWS) " of " (usage.sums.len()) ". The download has all. " }
             @if by == Grouping::UserGroup { "A user's usage is counted in each group that the user belongs to today. " }
@@ -124,22 +125,40 @@ pub(super) async fn csv(
     in_format(&api, &head, CSV).await
 }
 
-/// Shows the sums as a table. If `has_links`, `by` is also the search condition that finds the statements of a row.
-fn table(by: &str, has_links: bool, sums: &[NamedUsage]) -> Markup {
+/// A value of the parameter `by`, for people.
+fn title(word: &str) -> String {
+    word.replace(',', " and ")
+}
+
+/// The page with the statements of a sum. No search finds those of a group.
+fn statements_of(word: &str, by: Grouping, sum: &NamedUsage) -> Option<String> {
+    match by {
+        Grouping::UserGroup => None,
+        BY_POOL_AND_USER => sum.pool_and_user().map(|(pool, user)| {
+            let query = with_parameters(&Uri::default(), &[("pool", pool), ("user", user)]);
+            format!("/statements{query}")
+        }),
+        Grouping::Stored(_) => Some(statements_with(word, &sum.name)),
+    }
+}
+
+/// Shows the sums as a table. `word` is the value of the parameter `by`.
+fn table(word: &str, by: Grouping, sums: &[NamedUsage]) -> Markup {
     let total_ms: u64 = sums.iter().map(|sum| sum.usage.core_ms).sum();
     html! {
         @if sums.is_empty() { p.empty { "No statements." } } @else {
             table.stacked {
                 (head(&[
-                    (by, "capital"), ("Share of the core time", ""), ("Core time", "number"), ("Read", "number"),
+                    (title(word).as_str(), "capital"), ("Share of the core time", ""), ("Core time", "number"), ("Read", "number"),
                     ("Written", "number"), ("Shuffled", "number"), ("Spilled", "number"), ("Tasks", "number"),
                     ("Failed tasks", "number"), ("Statements", "number"), ("Cache hits", "number"),
                 ]))
                 tbody {
-                    @for NamedUsage { name, statements, usage } in sums.iter().take(MAX_ROWS) {
+                    @for sum in sums.iter().take(MAX_ROWS) {
+                        @let NamedUsage { name, statements, usage } = sum;
                         @let share = percent(usage.core_ms, total_ms);
                         tr {
-                            th scope="row" { @if has_links { a href=(statements_with(by, name)) { (name) } } @else { (name) } }
+                            th scope="row" { @if let Some(path) = statements_of(word, by, sum) { a href=(path) { (name) } } @else { (name) } }
                             @let text = format!("{share:.0} %");
                             td { span.meter { (bar(&text, &[("running", share)])) (text) } }
                             td.number data-label="Core time" { (duration(usage.core_ms)) }

@@ -27,7 +27,7 @@ use std::time::Duration;
 use axum::extract::FromRequestParts;
 use axum::response::{IntoResponse, Response};
 use http::request::Parts;
-use http::{HeaderMap, Uri};
+use http::{HeaderMap, HeaderValue, Uri};
 use libra_proto::trace::TraceContext;
 use libra_service::{Caller, ServiceError};
 use tokio::time::Instant;
@@ -213,4 +213,19 @@ pub(crate) fn unbuffered(response: impl IntoResponse) -> Response {
         ("cache-control", "no-cache, no-transform"),
     ];
     (headers, response).into_response()
+}
+
+/// Adds a header `Libra-Warning` for each warning.
+fn with_warnings(response: impl IntoResponse, warnings: &[String]) -> Response {
+    const MAX_CHARS: usize = 1_000;
+    let mut response = response.into_response();
+    for warning in warnings {
+        // A header can have only visible ASCII, and proxies limit its length.
+        let letters = warning.chars().take(MAX_CHARS);
+        let visible = letters.map(|it| if (' '..='~').contains(&it) { it } else { '?' });
+        if let Ok(value) = HeaderValue::from_str(&visible.collect::<String>()) {
+            response.headers_mut().append("libra-warning", value);
+        }
+    }
+    response
 }

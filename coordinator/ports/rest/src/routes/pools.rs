@@ -7,7 +7,7 @@ use http::{StatusCode, header};
 use libra_api::{ChangePoolRequest, Pool, PoolList, PutPoolRequest, Timestamp};
 use libra_service::PoolSnapshot;
 
-use super::NoQuery;
+use super::{NoQuery, with_warnings};
 use crate::Api;
 use crate::extract::{JsonBody, NoBody, PoolPath};
 use crate::problem::Problem;
@@ -28,9 +28,11 @@ pub(crate) async fn list(
 #[utoipa::path(put, path = "/api/v1/pools/{name}", operation_id = "putPool", tag = "pools",
     request_body = PutPoolRequest,
     responses(
-        (status = 200, description = "The pool was replaced", body = Pool),
+        (status = 200, description = "The pool was replaced", body = Pool,
+            headers(("Libra-Warning" = String, description = "Sent if no Spark server could check `config`"))),
         (status = 201, description = "Created", body = Pool,
-            headers(("Location" = String, description = "Its URL"))),
+            headers(("Location" = String, description = "Its URL"),
+                ("Libra-Warning" = String, description = "Sent if no Spark server could check `config`"))),
     ))]
 pub(crate) async fn put(
     State(api): State<Api>,
@@ -44,7 +46,7 @@ pub(crate) async fn put(
         .pools
         .put_pool(&caller, &name, &change)
         .await?;
-    let view = Json(view(&pool));
+    let view = with_warnings(Json(view(&pool)), pool.warning.as_slice());
     if made {
         let encoded = percent_encoding::utf8_percent_encode(
             name.as_str(),
@@ -53,7 +55,7 @@ pub(crate) async fn put(
         let location = [(header::LOCATION, format!("/api/v1/pools/{encoded}"))];
         Ok((StatusCode::CREATED, location, view).into_response())
     } else {
-        Ok(view.into_response())
+        Ok(view)
     }
 }
 
@@ -61,7 +63,8 @@ pub(crate) async fn put(
 #[utoipa::path(patch, path = "/api/v1/pools/{name}", operation_id = "changePool", tag = "pools",
     request_body = ChangePoolRequest,
     responses(
-        (status = 200, description = "The pool as it is now", body = Pool),
+        (status = 200, description = "The pool as it is now", body = Pool,
+            headers(("Libra-Warning" = String, description = "Sent if no Spark server could check `config`"))),
         (status = 404, description = "No such pool"),
     ))]
 pub(crate) async fn patch(
@@ -76,7 +79,7 @@ pub(crate) async fn patch(
         .pools
         .change_pool(&caller, &name, &change)
         .await?;
-    Ok(Json(view(&pool)).into_response())
+    Ok(with_warnings(Json(view(&pool)), pool.warning.as_slice()))
 }
 
 /// Deletes a pool that holds no statements.
@@ -100,6 +103,7 @@ pub(crate) fn view(pool: &PoolSnapshot) -> Pool {
     Pool {
         running_since: Timestamp::if_set(pool.running_since_ms),
         waiting_for_core: Some(pool.waiting_for_core).filter(|it| *it > 0),
+        core_seconds_today: pool.core_seconds_today(),
         ..Pool::of(&pool.record, pool.load.queued, pool.load.running)
     }
 }

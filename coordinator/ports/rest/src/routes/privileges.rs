@@ -3,20 +3,18 @@
 use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use http::{HeaderValue, StatusCode};
+use http::StatusCode;
 use libra_api::{Granted, PolicyList, PrivilegeRequest, PrivilegesOfUser};
 use libra_proto::admin::ListGrantsResponse;
 use libra_proto::registry::GrantChange;
 use libra_proto::types::{Naming, UserName};
 use libra_service::{ALL, GrantFilter, GrantOutcome, PrivilegeQuestion, parse_grants};
 
-use super::Head;
 use super::message::respond;
+use super::{Head, with_warnings};
 use crate::Api;
 use crate::extract::{JsonBody, OptionalJsonBody};
 use crate::problem::Problem;
-
-const MAX_WARNING_CHARS: usize = 1_000;
 
 /// Lists the granted privileges. Users see their own, and those on objects for which they have the privilege `OWN`.
 #[utoipa::path(get, path = "/api/v1/privileges", operation_id = "listPrivileges", tag = "privileges",
@@ -165,16 +163,7 @@ pub(crate) async fn revoke(
     };
     query.finish()?;
     let outcome = change(&api, &head, request, GrantChange::Revoke).await?;
-    let mut response = StatusCode::NO_CONTENT.into_response();
-    for warning in outcome.warnings {
-        // A header can have only visible ASCII, and proxies limit its length.
-        let letters = warning.chars().take(MAX_WARNING_CHARS);
-        let visible = letters.map(|it| if (' '..='~').contains(&it) { it } else { '?' });
-        if let Ok(value) = HeaderValue::from_str(&visible.collect::<String>()) {
-            response.headers_mut().append("libra-warning", value);
-        }
-    }
-    Ok(response)
+    Ok(with_warnings(StatusCode::NO_CONTENT, &outcome.warnings))
 }
 
 async fn change(

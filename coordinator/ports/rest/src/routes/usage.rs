@@ -20,16 +20,18 @@ use crate::problem::Problem;
 
 /// The query parameters that select the usage.
 pub(crate) const PARAMETERS: [&str; 3] = ["by", "since", "until"];
+/// The only grouping whose sums have two names.
+pub(crate) const BY_POOL_AND_USER: Grouping = Grouping::Stored(UsageBy::PoolAndUser);
 /// The values of the parameter `by`.
-pub(crate) const BY: [(&str, Grouping); 4] = [
+pub(crate) const BY: [(&str, Grouping); 5] = [
     ("user", Grouping::Stored(UsageBy::User)),
     ("group", Grouping::UserGroup),
     ("pool", Grouping::Stored(UsageBy::Pool)),
+    ("pool,user", BY_POOL_AND_USER),
     ("tag", Grouping::Stored(UsageBy::Tag)),
 ];
-/// The header line of the CSV. The names are those of the JSON fields.
-const CSV_HEADER: [&str; 14] = [
-    "name",
+/// The header line of the CSV, after the names of a sum. The names are those of the JSON fields.
+const CSV_AMOUNTS: [&str; 13] = [
     "statements",
     "coreSeconds",
     "readBytes",
@@ -52,8 +54,8 @@ const CSV_HEADER: [&str; 14] = [
 #[utoipa::path(get, path = "/api/v1/usage", operation_id = "getUsage", tag = "statements",
     params(
         ("by" = Option<String>, Query, description =
-            "One entry for each `user` (default), `group`, `pool` or `tag`. A statement is counted under each of \
-             its tags, and under each current group of its user"),
+            "One entry for each `user` (default), `group`, `pool`, `pool,user` or `tag`. A statement is counted \
+             under each of its tags, and under each current group of its user"),
         ("since" = Option<String>, Query, description = "The first day, such as 2026-12-01"),
         ("until" = Option<String>, Query, description =
             "The end date, exclusive. If you add a time of day, that whole day is included"),
@@ -81,9 +83,9 @@ pub(crate) async fn in_format(api: &Api, head: &Head, format: &str) -> Result<Re
         .statements
         .usage(&caller, by, period_ms)
         .await?;
-    let usage: Vec<UsageSum> = usage.into_iter().map(view).collect();
+    let usage: Vec<UsageSum> = usage.into_iter().map(|it| view(by, it)).collect();
     let response = if format == CSV {
-        let body = csv(&usage).map_err(ServiceError::internal)?;
+        let body = csv(by, &usage).map_err(ServiceError::internal)?;
         ([(header::CONTENT_TYPE, CSV_TYPE)], body).into_response()
     } else {
         Json(UsageList { usage }).into_response()
@@ -103,8 +105,14 @@ pub(crate) fn selection(query: &mut Query) -> (Grouping, Range<u64>) {
     (by, since_ms..until_ms)
 }
 
-fn view(sum: NamedUsage) -> UsageSum {
+fn view(by: Grouping, sum: NamedUsage) -> UsageSum {
+    let (pool, user) = sum
+        .pool_and_user()
+        .filter(|_| by == BY_POOL_AND_USER)
+        .unzip();
     UsageSum {
+        pool: pool.map(str::to_owned),
+        user: user.map(str::to_owned),
         name: sum.name,
         statements: sum.statements,
         usage: sum.usage.into(),
@@ -113,15 +121,24 @@ fn view(sum: NamedUsage) -> UsageSum {
     }
 }
 
-fn csv(usage: &[UsageSum]) -> csv::Result<Vec<u8>> {
+fn csv(by: Grouping, usage: &[UsageSum]) -> csv::Result<Vec<u8>> {
     let mut writer = WriterBuilder::new()
         .has_headers(false)
         .terminator(Terminator::CRLF)
         .from_writer(Vec::new());
-    writer.write_record(CSV_HEADER)?;
+    let titles: &[_] = if by == BY_POOL_AND_USER {
+        &["pool", "user"]
+    } else {
+        &["name"]
+    };
+    writer.write_record(titles.iter().chain(&CSV_AMOUNTS))?;
     for sum in usage {
+        let names = match (&sum.pool, &sum.user) {
+            (Some(pool), Some(user)) => vec![pool, user],
+            _ => vec![&sum.name],
+        };
         writer.serialize((
-            &sum.name,
+            names,
             sum.statements,
             sum.usage,
             sum.cache_hits,

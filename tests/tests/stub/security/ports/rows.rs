@@ -323,6 +323,8 @@ fn admin(job: &str) -> Vec<Row> {
         ("ChangeGrants", ADMINISTER, empty()),
         ("ListSettings", OBSERVE, empty()),
         ("ChangeSettings", ADMINISTER, empty()),
+        ("ExportSetup", OBSERVE, empty()),
+        ("ApplySetup", ADMINISTER, empty()),
         ("WatchEvents", OBSERVE, WatchEventsRequest {
             begin: Some(watch_events_request::Begin::Oldest(true)), ..WatchEventsRequest::default()
         }.encode_to_vec()),

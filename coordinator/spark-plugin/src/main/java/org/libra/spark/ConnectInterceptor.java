@@ -21,6 +21,7 @@ import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.pipelines.PipelineRuns;
 import org.libra.spark.authorization.policies.rules.RedactingServerCall;
 import org.libra.spark.authorization.policies.rules.StableSettings;
+import org.libra.spark.authorization.privileges.RequestGrants;
 import org.libra.spark.cache.results.ResultCache;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
@@ -32,6 +33,8 @@ import org.libra.spark.session.ClearOwnCache;
 import org.libra.spark.session.OperationStarts;
 import org.libra.spark.session.SessionStates;
 import org.libra.spark.session.settings.HideCatalogSettings;
+import org.libra.spark.session.settings.PoolSettings;
+import org.libra.spark.session.settings.PoolSettingsCall;
 import org.libra.spark.session.settings.RenamedSettings;
 import org.libra.spark.session.settings.SessionSettings;
 import org.libra.spark.write.WriteAttempts;
@@ -106,6 +109,7 @@ final class ConnectInterceptor implements ServerInterceptor {
   /** Called once, when the Connect server starts. */
   ConnectInterceptor() {
     JOB_PROPERTIES.forEach(SQLConf::registerStaticConfigKey);
+    SQLConf.registerStaticConfigKey(PoolSettings.ID_KEY);
     TableSettings.registerStaticKeys();
     if (SparkEnv.get() != null) {
       RenamedSettings.refuse(SparkEnv.get().conf());
@@ -141,6 +145,7 @@ final class ConnectInterceptor implements ServerInterceptor {
     String pool = headers.get(Protocol.POOL_HEADER);
     String user = headers.get(Protocol.USER_HEADER);
     boolean cancelJobs = headers.containsKey(Protocol.CANCEL_JOBS_ONLY_HEADER);
+    PoolSettingsCall poolSettings = new PoolSettingsCall(call, headers);
     HideCatalogSettings.InResponses<Q, A> hidingCall = new HideCatalogSettings.InResponses<>(call);
     RedactingServerCall<Q, A> redactingCall = new RedactingServerCall<>(hidingCall);
     CauseRecordingCall<Q, A> recordingCall = new CauseRecordingCall<>(redactingCall);
@@ -168,7 +173,8 @@ final class ConnectInterceptor implements ServerInterceptor {
           stream = RunningStreams.ofRequest(message).orElse(null);
           caller = stream == null ? caller : stream.context().caller();
         }
-        if (RequestCheck.failCallIfDenied(call, message, caller)) {
+        if (poolSettings.applyOrFail(message, ResultCache::onSettingChanged)
+            || RequestCheck.failCallIfDenied(call, message, caller)) {
           isRefused = true;
           return;
         }
@@ -177,6 +183,7 @@ final class ConnectInterceptor implements ServerInterceptor {
           execution = request;
         } else if (message instanceof ConfigRequest request) {
           config = request;
+          message = (Q) PoolSettingsCall.forSpark(request);
         } else if (message instanceof InterruptRequest request
             && !cancel(request, cancelJobs, user != null)) {
           // Spark must answer the request but not interrupt a thread, so give it a dummy id.
@@ -221,6 +228,11 @@ final class ConnectInterceptor implements ServerInterceptor {
         }
         forgetJobProperties();
         RequestContext context = createContext();
+        if (revision != null) {
+          // Only then is the pushed state at least as new as the groups in the header.
+          context.setExternalGroups(Caller.externalGroups(headers));
+          RequestGrants.advance(context);
+        }
         recordingCall.onRequest(received, context);
         if (execution == null || !OperationStarts.isReattachable(execution)) {
           // Spark blocks this listener until it has the answer, so onCancel would come too late.
@@ -231,7 +243,9 @@ final class ConnectInterceptor implements ServerInterceptor {
         }
         context.serve(
             () -> {
-              if (config == null || !StableSettings.failCallIfInUse(call, config)) {
+              if (config == null
+                  || !(StableSettings.failCallIfInUse(call, config)
+                      || poolSettings.changeOrFail(config))) {
                 OperationStarts.inTurn(received, super::onHalfClose);
               }
             });

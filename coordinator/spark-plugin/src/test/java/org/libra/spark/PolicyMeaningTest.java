@@ -7,7 +7,10 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.Function;
+import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 import java.util.regex.Pattern;
 import org.apache.spark.sql.SparkSessionExtensions;
@@ -19,16 +22,28 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.authorization.RequestContext;
+import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.policies.PolicyBarrier;
+import org.libra.spark.authorization.policies.rules.ApplyPolicies;
+import org.libra.spark.authorization.policies.rules.PolicyChecks;
+import org.libra.spark.authorization.privileges.PrivilegeCheck;
+import org.libra.spark.authorization.privileges.RequestGrants;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
+import org.libra.spark.protocol.GrantMessages;
 import scala.collection.immutable.Seq;
 import scala.runtime.BoxedUnit;
 
 /** A policy keeps its meaning, whatever happens to views, schemas, settings and extensions. */
 class PolicyMeaningTest extends PolicyFixture {
+  private static final String UNRESOLVED =
+      """
+      {"columns":[{"table":"","path":[],"type":"unresolved"}],"tables":[],"columnIds":{}}\
+      """;
+
   private static volatile UnaryOperator<LogicalPlan> foreignRule = it -> it;
   private static volatile boolean skipsUnknownNodes;
 
@@ -65,6 +80,173 @@ class PolicyMeaningTest extends PolicyFixture {
   void tameTheExtension() {
     foreignRule = it -> it;
     skipsUnknownNodes = false;
+  }
+
+  @Test
+  void aPlanGetsThePoliciesOfTheStateThatHasAllowedIt() {
+    filter("region = 'eu'");
+    LogicalPlan plan =
+        bob.as(
+            () -> {
+              LogicalPlan query = bob.spark().sql(IDS).queryExecution().analyzed();
+              new PrivilegeCheck(bob.spark()).apply(query);
+              server.prune(schema + ".pay");
+              return new ApplyPolicies(bob.spark()).apply(query);
+            });
+    assertTrue(plan.exists(PolicyBarrier.class::isInstance));
+  }
+
+  @Test
+  void aPlanKeepsItsGroupsAndPoliciesWhenAnotherThreadOfItsRequestAdvances() {
+    alice.run("CREATE POLICY f ON pay ROW FILTER (id = 1) TO GROUP one");
+    server.setGroups("bob", "one");
+    LogicalPlan plan =
+        bob.as(
+            () -> {
+              RequestContext request = RequestContext.ofThread();
+              request.setExternalGroups(List.of());
+              LogicalPlan query = bob.spark().sql(IDS).queryExecution().analyzed();
+              new PrivilegeCheck(bob.spark()).apply(query);
+              server.prune(schema + ".pay");
+              server.setGroups("bob");
+              CompletableFuture.runAsync(
+                      () -> RequestGrants.advance(request), work -> new Thread(work).start())
+                  .join();
+              return new ApplyPolicies(bob.spark()).apply(query);
+            });
+    assertTrue(plan.exists(PolicyBarrier.class::isInstance));
+  }
+
+  @Test
+  void theNextAnalysisOfARunningRequestHasTheLatestGroups() {
+    alice.run("GRANT SELECT ON vault TO GROUP keepers");
+    int columns =
+        bob.as(
+            () -> {
+              RequestContext.ofThread().setExternalGroups(List.of());
+              RequestGrants.advance(RequestContext.ofThread());
+              server.setGroups("bob", "keepers");
+              return bob.spark().sql("TABLE vault").columns().length;
+            });
+    assertEquals(2, columns);
+  }
+
+  @Test
+  void aRunningRequestGetsTheGroupsOfTheLatestState() {
+    alice.run(
+        "CREATE POLICY f ON pay ROW FILTER (id = 1 AND is_member('ldap')) TO GROUP one",
+        "CREATE POLICY g ON pay ROW FILTER (id = 2) TO GROUP two");
+    String rows =
+        bob.as(
+            () -> {
+              RequestContext.ofThread().setExternalGroups(List.of("ldap"));
+              server.setGroups("bob", "one");
+              String first = bob.spark().sql(IDS).collectAsList().toString();
+              server.setGroups("bob", "two");
+              return first + bob.spark().sql(IDS).collectAsList();
+            });
+    assertEquals("[[1]][[2]]", rows);
+  }
+
+  @Test
+  void aStreamStopsWhenItsUserJoinsAGroupWithAPolicy() {
+    alice.run("CREATE POLICY f ON pay ROW FILTER (id = 1) TO GROUP joined");
+    Supplier<Optional<String>> refusal = bobsStreamOf("pay");
+    server.setGroups("bob", "joined");
+    assertTrue(refusal.get().orElseThrow().contains("in a stream"));
+  }
+
+  @Test
+  void aStreamSurvivesTheRenamingOfItsGroupButNotItsLoss() {
+    alice.run("GRANT SELECT ON vault TO GROUP former");
+    server.setGroups("bob", "former");
+    Supplier<Optional<String>> refusal = bobsStreamOf("vault");
+    server.prune(schema + ".vault");
+    alice.run("GRANT SELECT ON vault TO GROUP renamed");
+    server.setGroups("bob", "renamed");
+    assertEquals(Optional.empty(), refusal.get());
+    server.setGroups("bob");
+    assertTrue(refusal.get().orElseThrow().contains("vault"));
+  }
+
+  private Supplier<Optional<String>> bobsStreamOf(String table) {
+    Grants before = Grants.current();
+    Function<Grants, Optional<String>> check =
+        bob.as(
+            () -> {
+              RequestContext.ofThread().setExternalGroups(List.of());
+              RequestGrants.advance(RequestContext.ofThread());
+              return PrivilegeCheck.checkOfStream(
+                  bob.spark().readStream().table(table).queryExecution().analyzed(), bob.spark());
+            });
+    return () -> bob.as(() -> check.apply(before));
+  }
+
+  @Test
+  void aMaskOfAMissingColumnHasTheProblemThatTheCoordinatorKnows() {
+    var mask =
+        new GrantMessages.Policy(
+            List.of("spark_catalog", schema, "pay"),
+            "m",
+            "COLUMN_MASK",
+            List.of("snn"),
+            "NULL",
+            List.of("bob"),
+            List.of(),
+            "alice",
+            "");
+    assertEquals("the table has no column snn", bind(mask).problem());
+  }
+
+  @Test
+  void aPolicyFromAFileMayLackItsTablesButMustFitThoseThatExist() {
+    var waits = new GrantMessages.PolicyBinding("", "");
+    assertEquals(waits, bind(fromFile("later", "id = 1", "")));
+    assertEquals(waits, bind(fromFile("pay", "id IN (SELECT id FROM later)", "")));
+    assertTrue(bind(fromFile("later", "id = = 1", "")).problem().contains("PARSE_SYNTAX_ERROR"));
+    assertTrue(bind(fromFile("pay", "idd = 1", "")).problem().contains("UNRESOLVED_COLUMN"));
+    assertTrue(bind(fromFile("pay", MAPPED, "")).bindings().contains(schema + ".acl"));
+  }
+
+  @Test
+  void anUnresolvedPolicyRefusesReadersAndTrustsNoTableOfTheirs() {
+    GrantMessages.Policy policy = fromFile("pay", "id IN (SELECT id FROM later)", UNRESOLVED);
+    server.addPolicy(policy);
+    bob.run("CREATE TABLE later (id INT) USING parquet", "GRANT SELECT ON later TO alice");
+    assertTrue(bind(policy).problem().contains("belongs to bob"));
+    assertTrue(bob.attempt(IDS).contains("was created after it"));
+    bob.run("DROP TABLE later");
+    alice.run("CREATE TABLE later (other INT) USING parquet");
+    assertEquals("", bind(policy).bindings());
+    alice.run("DROP TABLE later", "CREATE TABLE later (id INT) USING parquet");
+    assertTrue(bind(policy).bindings().contains(schema + ".later"));
+    assertTrue(bob.attempt(IDS).contains("has not resolved it yet"));
+    server.prune(schema + ".pay");
+  }
+
+  @Test
+  void aRestrictedUserCannotGiveAwayATableThatAnUnresolvedPolicyWaitsFor() {
+    server.addPolicy(fromFile("pay", "id IN (SELECT id FROM later)", UNRESOLVED));
+    bob.run("CREATE TABLE later (id INT) USING parquet");
+    assertTrue(bob.attempt("ALTER TABLE later OWNER TO admin").contains("policy"));
+    server.prune(schema + ".pay");
+  }
+
+  private GrantMessages.Policy fromFile(String table, String condition, String bindings) {
+    return new GrantMessages.Policy(
+        List.of("spark_catalog", schema, table),
+        "f",
+        "ROW_FILTER",
+        List.of(),
+        condition,
+        List.of("bob"),
+        List.of(),
+        "alice",
+        bindings);
+  }
+
+  private static GrantMessages.PolicyBinding bind(GrantMessages.Policy policy) {
+    return server.session("").as(() -> PolicyChecks.bindFromFile(policy));
   }
 
   @Test

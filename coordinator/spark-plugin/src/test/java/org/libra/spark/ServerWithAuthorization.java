@@ -2,6 +2,7 @@ package org.libra.spark;
 
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.function.Supplier;
@@ -25,6 +26,7 @@ final class ServerWithAuthorization implements AutoCloseable {
   private final List<GrantMessages.Grant> grants = new ArrayList<>();
   private final List<GrantMessages.Policy> policies = new ArrayList<>();
   private final List<GrantMessages.Ownership> owners = new ArrayList<>();
+  private final Map<String, List<String>> groups = new HashMap<>();
   private final Thread leader = new Thread(this::answerRequests);
 
   /** While this is false, each change fails as if the coordinators were unavailable. */
@@ -163,6 +165,20 @@ final class ServerWithAuthorization implements AutoCloseable {
     push();
   }
 
+  /** Sets the groups that Libra keeps for a user. */
+  void setGroups(String user, String... names) {
+    groups.put(user, List.of(names));
+    push();
+  }
+
+  /** Removes all grants and policies of a table in one change. */
+  void prune(String table) {
+    List<String> name = List.of(("spark_catalog." + table).split("\\."));
+    grants.removeIf(it -> it.name().equals(name));
+    policies.removeIf(it -> it.table().equals(name));
+    push();
+  }
+
   /** Runs an action in another mode: {@code OFF} or {@code REPORT}. */
   <T> T inMode(String other, Supplier<T> action) {
     mode = other;
@@ -179,7 +195,7 @@ final class ServerWithAuthorization implements AutoCloseable {
     var admin = new PoolsAndPrivilegesUpdate.User("admin", List.of(), true, false);
     Grants.update(
         new PoolsAndPrivilegesUpdate.Privileges(
-            mode, grants, List.of(admin), policies, null, owners));
+            mode, grants, List.of(admin), policies, null, owners, Map.copyOf(groups)));
   }
 
   @Override

@@ -142,7 +142,8 @@ class SharedCodeTest {
   private static Client open(Client client, boolean isClone, List<SessionMessages.Entry> state) {
     client.analyze("spark_version {}");
     var request =
-        new SessionMessages.RestoreRequest("u", client.session(), "", isClone, state.size(), state);
+        new SessionMessages.RestoreRequest(
+            "u", client.session(), "", isClone, state.size(), state, null);
     assertEquals(List.of(), SessionStates.restoreAndTrack(request, () -> "").notRestored());
     return client;
   }

@@ -7,6 +7,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.function.Supplier;
+import java.util.stream.IntStream;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.Json;
@@ -90,6 +91,29 @@ public record Caller(
     }
     return PARSED.computeIfAbsent(
         List.of(user == null ? "" : user, new String(header, UTF_8)), Caller::parse);
+  }
+
+  /** Returns the groups in a request that Libra does not keep; null without a valid header. */
+  public static List<String> externalGroups(Metadata headers) {
+    byte[] header = headers.get(Protocol.CALLER_HEADER);
+    if (header == null) {
+      return null;
+    }
+    try {
+      CallerInfo info = Json.read(new String(header, UTF_8), CallerInfo.class);
+      return IntStream.range(0, info.groups().size())
+          .filter(it -> !info.ownGroupPositions().contains(it))
+          .mapToObj(info.groups()::get)
+          .toList();
+    } catch (IOException alreadyLogged) {
+      return null;
+    }
+  }
+
+  Caller withGroups(List<String> groups) {
+    return of(
+        name,
+        new CallerInfo(groups, hasAllGroups, isAdmin, hasReadOnlyToken, retriedAfterServerLoss));
   }
 
   private static Caller parse(List<String> userAndHeader) {

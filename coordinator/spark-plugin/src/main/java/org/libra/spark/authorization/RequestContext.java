@@ -1,11 +1,13 @@
 package org.libra.spark.authorization;
 
 import java.util.Collections;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.WeakHashMap;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BooleanSupplier;
+import java.util.stream.Stream;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.compat.CallStack;
@@ -45,12 +47,15 @@ public final class RequestContext {
   private static final ThreadLocal<RequestContext> OWNER = new ThreadLocal<>();
 
   private final String id = String.valueOf(LAST_ID.incrementAndGet());
-  private final Caller caller;
   private final String user;
   private final Map<String, String> properties;
   private final Set<Thread> threads =
       Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
+  private final Map<Thread, Caller> callersByThread =
+      Collections.synchronizedMap(new WeakHashMap<>());
   private volatile Disclosure disclosure = new Disclosure();
+  private volatile Caller caller;
+  private volatile List<String> externalGroups;
   private volatile boolean isStopped;
   private volatile boolean isInterrupted;
   private volatile BooleanSupplier hasClientLeft = () -> false;
@@ -69,7 +74,30 @@ public final class RequestContext {
   }
 
   public Caller caller() {
-    return caller;
+    return callersByThread.getOrDefault(Thread.currentThread(), caller);
+  }
+
+  /** Names the caller's groups that {@link #setOwnGroups} keeps. With null, no group changes. */
+  public void setExternalGroups(List<String> groups) {
+    externalGroups = groups;
+  }
+
+  /** Replaces those of the caller's groups that Libra keeps. Other threads keep what they set. */
+  public void setOwnGroups(List<String> groups) {
+    if (externalGroups != null) {
+      Caller changed = withOwnGroups(caller, groups);
+      callersByThread.put(Thread.currentThread(), changed);
+      caller = changed;
+    }
+  }
+
+  /** Returns this request's user with other groups that Libra keeps. Other users stay as is. */
+  public Caller withOwnGroups(Caller who, List<String> groups) {
+    if (externalGroups == null || !who.name().equals(caller.name())) {
+      return who;
+    }
+    return who.withGroups(
+        Stream.concat(externalGroups.stream(), groups.stream()).distinct().sorted().toList());
   }
 
   public String user() {

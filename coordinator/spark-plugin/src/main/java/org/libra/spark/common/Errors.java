@@ -70,7 +70,7 @@ public final class Errors {
   /** Returns the first line of an error's message. Spark puts whole plans into the others. */
   public static String firstLine(Throwable error) {
     String message = error.getMessage() == null ? "" : error.getMessage();
-    return message.lines().findFirst().orElse(error.getClass().getSimpleName());
+    return message.strip().lines().findFirst().orElse(error.getClass().getSimpleName());
   }
 
   /** Returns an unchecked exception with the same message and error class. */

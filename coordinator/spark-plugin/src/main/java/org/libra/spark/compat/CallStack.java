@@ -220,6 +220,17 @@ public final class CallStack {
                         && it.getMethodName().startsWith("normalize")));
   }
 
+  /**
+   * Returns whether this thread normalizes, optimizes or plans a query. A rule can analyze another
+   * plan then, and the analyzer is not told.
+   */
+  public static boolean isPastAnalysis() {
+    return has(
+            type -> type.startsWith(QueryExecution.class.getName()),
+            (type, method) -> method.startsWith("normalize"))
+        || INNER_PLANS.stream().anyMatch(Frame::isOnStack);
+  }
+
   /** Returns whether a class of these packages is on the stack. A log event does not say so. */
   public static boolean isInPackages(Pattern packages) {
     return has(type -> packages.matcher(type).lookingAt());

@@ -11,13 +11,25 @@ import java.util.List;
  * @param isAdmin whether the user may do everything
  * @param hasReadOnlyToken whether the user's token is read-only
  * @param retriedAfterServerLoss whether the statement is a retry after the loss of a Spark server
+ * @param ownGroupPositions where {@code groups} has those that only Libra gives the user
  */
 public record CallerInfo(
     List<String> groups,
     boolean hasAllGroups,
     boolean isAdmin,
     @JsonProperty("isReader") boolean hasReadOnlyToken,
-    @JsonProperty("runsAgain") boolean retriedAfterServerLoss) {
+    @JsonProperty("runsAgain") boolean retriedAfterServerLoss,
+    @MayBeAbsent List<Integer> ownGroupPositions) {
   /** Describes a user who has no groups and no special role. */
   public static final CallerInfo PLAIN_USER = new CallerInfo(List.of(), true, false, false, false);
+
+  /** Describes a user whose groups are all external. */
+  public CallerInfo(
+      List<String> groups,
+      boolean hasAllGroups,
+      boolean isAdmin,
+      boolean hasReadOnlyToken,
+      boolean retriedAfterServerLoss) {
+    this(groups, hasAllGroups, isAdmin, hasReadOnlyToken, retriedAfterServerLoss, List.of());
+  }
 }

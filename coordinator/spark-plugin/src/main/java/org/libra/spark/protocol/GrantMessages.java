@@ -40,6 +40,14 @@ public final class GrantMessages {
       String bindings) {}
 
   /**
+   * The result of trying a policy. Both texts are empty if one of its tables is missing.
+   *
+   * @param bindings see {@link Policy#bindings}
+   * @param problem why the policy is not valid
+   */
+  public record PolicyBinding(String bindings, String problem) {}
+
+  /**
    * A statement about a policy.
    *
    * @param action {@code CREATE}, {@code REPLACE}, {@code DROP} or {@code DROP_IF_EXISTS}

@@ -1,6 +1,7 @@
 package org.libra.spark.protocol;
 
 import java.util.List;
+import java.util.Map;
 
 /**
  * The scheduler pools and privileges that a coordinator pushes to this server.
@@ -32,6 +33,7 @@ public record PoolsAndPrivilegesUpdate(String revision, List<Pool> pools, Privil
    * @param mode {@code OFF}, {@code REPORT} or {@code ON}
    * @param ranger null unless Ranger decides on the privileges on tables
    * @param owners the ownership records, in every mode
+   * @param ownGroups the groups that Libra keeps, by user; null from the previous release
    */
   public record Privileges(
       String mode,
@@ -39,10 +41,11 @@ public record PoolsAndPrivilegesUpdate(String revision, List<Pool> pools, Privil
       List<User> users,
       List<GrantMessages.Policy> policies,
       @MayBeAbsent RangerCopy ranger,
-      List<GrantMessages.Ownership> owners) {
+      List<GrantMessages.Ownership> owners,
+      @MayBeAbsent Map<String, List<String>> ownGroups) {
     /** The initial state, until a coordinator pushes grants: privileges are not checked. */
     public static final Privileges OFF =
-        new Privileges("OFF", List.of(), List.of(), List.of(), null, List.of());
+        new Privileges("OFF", List.of(), List.of(), List.of(), null, List.of(), null);
   }
 
   /**

@@ -77,6 +77,12 @@ public final class Protocol {
    */
   public static final Metadata.Key<String> DEFAULT_SETTINGS_HEADER = textKey("libra-defaults");
 
+  /**
+   * The gRPC header with the id of the {@link SessionMessages.SettingsOfPool} that the request's
+   * session must have, or {@code none}.
+   */
+  public static final Metadata.Key<String> POOL_SETTINGS_HEADER = textKey("libra-settings");
+
   /** The gRPC header with the {@link CacheMessages.Request} of a query. */
   public static final Metadata.Key<byte[]> CACHE_HEADER =
       Metadata.Key.of("libra-cache-bin", Metadata.BINARY_BYTE_MARSHALLER);

@@ -2,6 +2,7 @@ package org.libra.spark.protocol;
 
 import com.fasterxml.jackson.annotation.JsonProperty;
 import java.util.List;
+import java.util.Map;
 
 /**
  * The messages with which Libra copies the state of a session, and restores it on another server.
@@ -17,6 +18,7 @@ public final class SessionMessages {
    *     Spark
    * @param isClone whether the entries come from another session that stays open
    * @param lastChangeNumber the sequence number of the session's latest change
+   * @param settings those under which the entries are restored; null for none
    */
   public record RestoreRequest(
       String user,
@@ -24,7 +26,17 @@ public final class SessionMessages {
       @JsonProperty("actAs") String objectOwner,
       boolean isClone,
       @JsonProperty("last") long lastChangeNumber,
-      List<Entry> entries) {}
+      List<Entry> entries,
+      @MayBeAbsent SettingsOfPool settings) {}
+
+  /**
+   * The Spark settings and locks of a pool.
+   *
+   * @param id a hash of the other fields
+   * @param locked keys, or prefixes that end with {@code *}
+   */
+  public record SettingsOfPool(
+      String id, String pool, Map<String, String> config, List<String> locked) {}
 
   /**
    * The answer to a {@link RestoreRequest}.

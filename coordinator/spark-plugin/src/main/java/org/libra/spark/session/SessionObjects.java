@@ -42,6 +42,7 @@ import org.libra.spark.compat.SqlSearchPath;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionObjectFormats;
 import org.libra.spark.protocol.SessionObjectFormats.Fingerprint;
+import org.libra.spark.session.settings.SettingLayers;
 import scala.Option;
 import scala.collection.immutable.Map$;
 import scala.jdk.javaapi.CollectionConverters;
@@ -60,6 +61,9 @@ final class SessionObjects {
    * 'class'}.
    */
   private static final String CLASS_FUNCTION = "hive";
+
+  /** Follows the JSON of a setting that the user has not chosen. Other readers skip a blank. */
+  private static final String INHERITED = " ";
 
   /**
    * A snapshot of one session object.
@@ -102,13 +106,15 @@ final class SessionObjects {
   /** Returns all objects of the session, by kind and name. */
   Map<List<String>, Found> all() {
     Map<List<String>, Found> found = new LinkedHashMap<>();
-    SQLConf conf = session.sessionState().conf();
-    synchronized (conf.settings()) {
-      conf.settings()
-          .forEach(
-              (key, value) ->
-                  found.put(List.of("setting", key), new Found(value, () -> Json.write(value))));
-    }
+    SettingLayers.of(session)
+        .withoutPool()
+        .forEach(
+            (key, value) ->
+                found.put(
+                    List.of("setting", key),
+                    new Found(
+                        value,
+                        () -> Json.write(value.text()) + (value.isInherited() ? INHERITED : ""))));
     // Each commit of Delta sets it. As a change of the session, it would keep the session's other
     // lost writes from running again.
     found.remove(List.of("setting", "spark.databricks.delta.lastCommitVersionInSession"));
@@ -203,11 +209,12 @@ final class SessionObjects {
 
     switch (kind) {
       case "setting" -> {
-        if (isRemoval) {
-          session.sessionState().conf().unsetConf(name);
-        } else {
-          session.sessionState().conf().setConfString(name, Json.read(definition, String.class));
-        }
+        SQLConf conf = session.sessionState().conf();
+        String value = isRemoval ? null : Json.read(definition, String.class);
+        Runnable change =
+            isRemoval ? () -> conf.unsetConf(name) : () -> conf.setConfString(name, value);
+        SettingLayers.of(session)
+            .restore(name, !isRemoval && !definition.endsWith(INHERITED), change);
       }
       case "schema" -> {
         List<String> names = List.of(Json.read(definition, String[].class));

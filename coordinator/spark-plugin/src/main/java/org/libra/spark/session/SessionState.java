@@ -17,6 +17,7 @@ import org.libra.spark.protocol.SessionMessages.RestoreFailure;
 import org.libra.spark.protocol.SessionObjectFormats.RecordedCall;
 import org.libra.spark.protocol.SessionObjectFormats.Upload;
 import org.libra.spark.session.SessionObjects.Found;
+import org.libra.spark.session.settings.SettingLayers;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -77,6 +78,7 @@ final class SessionState {
    * Later calls only return the same result.
    */
   synchronized List<RestoreFailure> restoreOnce(SessionMessages.RestoreRequest request) {
+    SettingLayers.open(holder, request.settings());
     if (notRestored == null) {
       notRestored = restore(request);
       SharedCode.join(holder.session());

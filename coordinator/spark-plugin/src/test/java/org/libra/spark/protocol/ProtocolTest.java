@@ -47,6 +47,7 @@ class ProtocolTest {
           entry("cores", CoresReport.class),
           entry("grant-answer", GrantMessages.Answer.class),
           entry("grant-request", GrantMessages.Request.class),
+          entry("policy-binding", GrantMessages.PolicyBinding.class),
           entry("owned", GrantMessages.Owned.class),
           entry("lock-answer", LockMessages.RegistryResponse.class),
           entry("lock-report", LockMessages.ProcessReport.class),
@@ -64,6 +65,7 @@ class ProtocolTest {
           entry("cache-report", CacheMessages.Report.class),
           entry("statement-key", Diagnostics.Key.class),
           entry("statement-log", StatementLog.class),
+          entry("pool-settings", SessionMessages.SettingsOfPool.class),
           entry("listing", Listing.class),
           entry("state", PoolsAndPrivilegesUpdate.class));
 
@@ -127,7 +129,8 @@ class ProtocolTest {
             Protocol.DEFAULT_SETTINGS_HEADER.name(),
             Protocol.REGISTRY_ID_HEADER.name(),
             Protocol.CACHE_HEADER.name(),
-            Protocol.STATEMENT_HEADER.name());
+            Protocol.STATEMENT_HEADER.name(),
+            Protocol.POOL_SETTINGS_HEADER.name());
     assertEquals(
         example("names"),
         TREES.valueToTree(Map.of("protocol", Protocol.VERSION, "keys", keys, "headers", headers)));

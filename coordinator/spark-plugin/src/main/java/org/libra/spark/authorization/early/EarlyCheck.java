@@ -24,6 +24,7 @@ import org.libra.spark.authorization.owners.ObjectNames;
 import org.libra.spark.authorization.owners.PresentOwners;
 import org.libra.spark.authorization.owners.StatementLookups;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
+import org.libra.spark.authorization.privileges.RequestGrants;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.ViewScope;
@@ -40,6 +41,7 @@ import org.libra.spark.session.settings.Environment;
 public record EarlyCheck(SparkSession session) implements PlanRule {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
+    RequestGrants.beforeAnalysis();
     Grants grants = Grants.current();
     Caller caller = Caller.current();
     List<ViewScope.Level> views = ViewScope.around(plan);

@@ -67,7 +67,10 @@ public final class Grants {
 
   private final Set<String> disabledUsers = new HashSet<>();
 
+  private final Map<String, List<String>> ownGroups;
+
   private Grants(PoolsAndPrivilegesUpdate.Privileges state) {
+    ownGroups = state.ownGroups();
     mode = Mode.valueOf(state.mode());
     allPolicies = state.policies().stream().map(Policy::of).toList();
     policiesByTable =
@@ -206,6 +209,11 @@ public final class Grants {
   /** Returns whether Libra knows other users, but not this one. Without logins it knows none. */
   public boolean isUnknownUser(String name) {
     return !users.isEmpty() && !users.containsKey(name);
+  }
+
+  /** Returns the groups that Libra keeps for a user; nothing if it has not pushed such groups. */
+  public Optional<List<String>> ownGroupsOf(String user) {
+    return Optional.ofNullable(ownGroups).map(it -> it.getOrDefault(user, List.of()));
   }
 
   public boolean isDisabled(String user) {

@@ -23,6 +23,7 @@ import org.libra.spark.authorization.privileges.PrivilegeCheck;
 import org.libra.spark.authorization.privileges.RequiredPrivileges;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.Pipelines;
+import org.libra.spark.session.settings.PoolSettings;
 import scala.Option;
 import scala.Tuple2;
 import scala.jdk.javaapi.CollectionConverters;
@@ -124,6 +125,7 @@ final class PipelinePrivileges {
 
   /** Checks a setting of a flow like a SET statement. Spark applies it without any check. */
   private void checkSetting(String key, String value) {
+    PoolSettings.requireUnlocked(key, value, session);
     PrivilegeCheck.checkAnalyzedPlan(
         new SetCommand(Option.apply(new Tuple2<>(key, Option.apply(value)))), session);
     if (SQLConf.isStaticConfigKey(key)) {

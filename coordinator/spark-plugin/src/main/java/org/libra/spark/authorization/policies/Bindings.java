@@ -57,6 +57,13 @@ public record Bindings(List<Column> columns, List<Table> tables, Map<String, Str
     }
   }
 
+  /** Returns whether a policy has the coordinators' placeholder, because it preceded its tables. */
+  public static boolean areUnresolved(Policy policy) {
+    return of(policy)
+        .filter(it -> it.columns.contains(new Column("", List.of(), "unresolved")))
+        .isPresent();
+  }
+
   /** Returns the name under which bindings know a table. */
   public static String nameOf(Securable table) {
     return table.name().stream()
@@ -102,6 +109,9 @@ public record Bindings(List<Column> columns, List<Table> tables, Map<String, Str
 
   /** Returns whether a policy reads a table of this name that was not this user's. */
   public static boolean readsTableOfOthers(Policy policy, Securable table, Caller user) {
+    if (areUnresolved(policy)) {
+      return mayName(policy, table);
+    }
     return of(policy).stream()
         .flatMap(it -> it.tables.stream())
         .anyMatch(it -> it.name.equals(nameOf(table)) && !it.owner.equals(user.name()));

@@ -68,6 +68,11 @@ public record Policy(
         spelled.withOwner(""), name, kind, columns, expression, to, except, author, bindings);
   }
 
+  /** Returns this policy with the right to read all tables. */
+  public Policy withoutAuthor() {
+    return new Policy(table, name, kind, columns, expression, to, except, "", bindings);
+  }
+
   /** Returns whether TO names this user, and EXCEPT does not. Owners are exempt all the same. */
   public boolean names(Caller user) {
     return !Collections.disjoint(to, user.principals())

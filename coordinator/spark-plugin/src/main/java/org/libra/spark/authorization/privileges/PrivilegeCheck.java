@@ -65,7 +65,7 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
     if (isInExecution && isPartOfCommand()) {
       return plan;
     }
-    Grants grants = Grants.current();
+    Grants grants = RequestGrants.forCheck();
     // A step of a recursive query was checked with the query. It now has the tables of policies
     // too.
     if (isInExecution && grants.hasPolicies() && CallStack.isInRecursion()) {
@@ -93,9 +93,10 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
   public static void checkTimeTravelSubquery(LogicalPlan plan, SparkSession session) {
     if (Grants.current().requiresPrivilegeCheck(Caller.current())
         && CallStack.isInTimeTravelSubquery()) {
-      RequiredPrivileges needs = new RequiredPrivileges(session, Grants.current());
+      Grants grants = RequestGrants.forCheck();
+      RequiredPrivileges needs = new RequiredPrivileges(session, grants);
       needs.addWithoutPolicies(plan, "in a subquery of TIMESTAMP AS OF", Caller.current());
-      refuse(needs, Grants.current());
+      refuse(needs, grants);
     }
   }
 
@@ -136,7 +137,9 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
     if (Grants.current().isEnforcedFor(Caller.current())) {
       PresentOwners.remembering(owners, () -> lookUpOwners(plan, session));
     }
-    return before -> PresentOwners.remembering(owners, () -> newRefusal(plan, session, before));
+    Function<Grants, Caller> callers = RequestGrants.callerByState();
+    return before ->
+        PresentOwners.remembering(owners, () -> newRefusal(plan, session, before, callers));
   }
 
   /** A check asks only for the owners that it needs. After a new policy, it needs more. */
@@ -152,14 +155,16 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
 
   /** What the earlier grants refuse too is no reason, such as a setting of the session. */
   private static Optional<String> newRefusal(
-      LogicalPlan plan, SparkSession session, Grants before) {
-    Set<RequiredPrivilege> missing = enforced(plan, session, Grants.current());
+      LogicalPlan plan, SparkSession session, Grants before, Function<Grants, Caller> callers) {
+    Grants now = Grants.current();
+    Caller caller = callers.apply(now);
+    Set<RequiredPrivilege> missing = caller.call(() -> enforced(plan, session, now));
     if (!missing.isEmpty()) {
-      missing.removeAll(enforced(plan, session, before));
+      missing.removeAll(callers.apply(before).call(() -> enforced(plan, session, before)));
     }
     return missing.isEmpty()
         ? Optional.empty()
-        : Optional.of(message(List.copyOf(missing), Caller.current()));
+        : Optional.of(message(List.copyOf(missing), caller));
   }
 
   private static Set<RequiredPrivilege> enforced(
@@ -191,7 +196,7 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
     }
   }
 
-  private static boolean isInExecution() {
+  static boolean isInExecution() {
     return DriverContext.localProperty(SQLExecution.EXECUTION_ID_KEY()) != null;
   }
 

@@ -158,19 +158,8 @@ public final class PolicyStatements extends StatementParser {
   /** A policy applies to each spelling of its table's name, so the caller must own all of them. */
   private void checkTable(Securable table, boolean isDrop) {
     PrivilegeCheck.requireOwnership(table, session);
-    String catalog = table.name().get(0);
-    CatalogAdapter adapter = CatalogAdapter.of(catalog, session);
-    Optional<String> refusal;
-    if (adapter == CatalogAdapter.NONE) {
-      refusal =
-          Optional.of(
-              "Libra has no adapter for the catalog %s, so it cannot enforce a policy there."
-                  .formatted(catalog));
-    } else if (!table.policyKey().equals(table.lowerCaseName())) {
-      refusal = Optional.of("The table of a policy must be named without '@' or '#'.");
-    } else {
-      refusal = adapter.names.ambiguity(table.name(), true);
-    }
+    CatalogAdapter adapter = CatalogAdapter.of(table.name().get(0), session);
+    Optional<String> refusal = PolicyChecks.whyUnfit(table, adapter);
     if (refusal.isPresent() && !isDrop) {
       throw Errors.raise("LIBRA_CHANGE_REFUSED", "42000", refusal.get());
     }

@@ -30,6 +30,8 @@ final class KeySettings {
               + "|sql[.]codegen[.]cache[.]maxEntries"
               + "|kubernetes[.](driver[.](pod[.]name|label[.].*)|executor[.]podNamePrefix)"
               + "|databricks[.]delta[.]lastCommitVersionInSession"
+              // The values of a pool count, but not which pool has them.
+              + "|libra[.]poolSettings"
               + "|.*Env[.]SPARK_LIBRA_SECRET"
               + "|yarn[.]app[.].*|.*AmIpFilter[.].*|local[.]dir|libra[.]resultCache[.]enabled)");
 

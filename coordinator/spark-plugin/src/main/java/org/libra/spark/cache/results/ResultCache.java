@@ -145,7 +145,8 @@ public final class ResultCache {
     onSettingChanged(DriverContext.localProperty(DriverContext.SESSION_ID_PROPERTY));
   }
 
-  private static void onSettingChanged(String session) {
+  /** Keeps the running queries of the session with this id out of the cache. */
+  public static void onSettingChanged(String session) {
     QUERIES.forEach(
         (id, query) -> {
           if (id.startsWith(session + "/")) {

@@ -9,6 +9,7 @@ import org.apache.spark.SparkContext$;
 import org.libra.spark.authorization.grants.GrantRequest;
 import org.libra.spark.authorization.owners.CatalogLookupResult;
 import org.libra.spark.authorization.owners.OwnedObjects;
+import org.libra.spark.authorization.policies.rules.PolicyChecks;
 import org.libra.spark.cache.results.ResultCache;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.protocol.CallRequest;
@@ -22,12 +23,14 @@ import org.libra.spark.protocol.OperationsReport;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
 import org.libra.spark.protocol.SessionMessages.ChangesRequest;
 import org.libra.spark.protocol.SessionMessages.RestoreRequest;
+import org.libra.spark.protocol.SessionMessages.SettingsOfPool;
 import org.libra.spark.scheduling.CoreScheduler;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
 import org.libra.spark.scheduling.usage.OperationTracker;
 import org.libra.spark.scheduling.usage.ProfileCollector;
 import org.libra.spark.session.CatalogId;
 import org.libra.spark.session.SessionStates;
+import org.libra.spark.session.settings.PoolSettings;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.formats.LostCommits;
 import org.libra.spark.write.locks.registry.LockRegistries;
@@ -64,9 +67,11 @@ public final class CoordinatorCalls {
           call("next-grant-request", () -> GrantRequest.pollNext().orElse(null)),
           call("answer-grant", GrantMessages.Answer.class, CoordinatorCalls::answerGrant),
           call("catalog-object", GrantMessages.Grant.class, CatalogLookupResult::lookUpObjectOf),
+          call("bind-policy", GrantMessages.Policy.class, PolicyChecks::bindFromFile),
           call("owned-objects", String.class, OwnedObjects::reportFor),
           call("views-by-owner", OwnedObjects::viewsByOwner),
           call("take-missing-privileges", OperationTracker::takeMissingPrivileges),
+          call("push-settings", SettingsOfPool.class, PoolSettings::store),
           call(
               "open-session",
               RestoreRequest.class,

@@ -101,12 +101,17 @@ final class ServerRules {
         : ofLibra;
   }
 
+  /** Returns the keys with which a session has launched this server. */
+  Stream<String> keysOfLaunch() {
+    return list(OF_SESSION_KEY);
+  }
+
   /**
    * Returns the locked keys with which a session has launched this server. The coordinator has
    * checked only those of {@code rules.txt}.
    */
   List<String> lockedKeysOfLaunch() {
-    return list(OF_SESSION_KEY)
+    return keysOfLaunch()
         .filter(
             key ->
                 judge(key) == BY_OPERATOR

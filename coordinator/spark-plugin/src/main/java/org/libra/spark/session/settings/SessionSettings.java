@@ -92,7 +92,7 @@ public final class SessionSettings {
   }
 
   /** Returns the key that Spark's SET really changes. */
-  private static String keyOfSet(String written) {
+  static String keyOfSet(String written) {
     return switch (written) {
       case "mapred.reduce.tasks", "mapreduce.job.reduces" -> SQLConf.SHUFFLE_PARTITIONS().key();
       default -> written.replaceFirst("^hivevar:", "");
@@ -139,7 +139,8 @@ public final class SessionSettings {
   }
 
   static boolean isConfigured(String key, String value, SparkSession session) {
-    if (DEFAULTS.contains(List.of(key, value))) {
+    if (DEFAULTS.contains(List.of(key, value))
+        || value.equals(PoolSettings.of(session).config().get(key))) {
       return true;
     }
     String ofServer = session.sparkContext().conf().get(key, null);

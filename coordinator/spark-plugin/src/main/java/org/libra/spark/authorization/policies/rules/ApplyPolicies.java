@@ -21,6 +21,7 @@ import org.libra.spark.authorization.policies.Policy;
 import org.libra.spark.authorization.policies.PolicyBarrier;
 import org.libra.spark.authorization.policies.Restriction;
 import org.libra.spark.authorization.policies.VisibleDetails;
+import org.libra.spark.authorization.privileges.RequestGrants;
 import org.libra.spark.authorization.privileges.RequiredPrivileges;
 import org.libra.spark.authorization.privileges.TableUses;
 import org.libra.spark.cache.tables.RefreshStaleCacheEntries;
@@ -47,7 +48,7 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
     StableSettings.beforePlan(plan, session);
-    Grants grants = Grants.current();
+    Grants grants = RequestGrants.lastChecked();
     Caller caller = Caller.current();
     boolean hasUser = !caller.name().isEmpty();
     if (!grants.hasPolicies() || (caller.isAdmin() && hasUser) || Plans.definesView(plan)) {
@@ -117,7 +118,7 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
   }
 
   private TableUses usesOf(LogicalPlan plan) {
-    RequiredPrivileges needs = new RequiredPrivileges(session, Grants.current());
+    RequiredPrivileges needs = new RequiredPrivileges(session, RequestGrants.lastChecked());
     needs.add(plan, Caller.current());
     return needs.uses();
   }

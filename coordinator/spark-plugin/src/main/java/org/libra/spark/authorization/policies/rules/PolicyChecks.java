@@ -19,9 +19,12 @@ import org.libra.spark.authorization.policies.NullOnError;
 import org.libra.spark.authorization.policies.Policy;
 import org.libra.spark.authorization.policies.Restriction;
 import org.libra.spark.cache.tables.InlineCurrentUser;
+import org.libra.spark.catalog.CatalogAdapter;
+import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.Plans;
+import org.libra.spark.protocol.GrantMessages;
 
 /**
  * Tries policies on their tables. Owners are exempt, so their own queries would show no problem.
@@ -43,6 +46,63 @@ public final class PolicyChecks {
           "42000",
           "The policy " + policy.name() + " is not valid: " + Errors.firstLine(error));
     }
+  }
+
+  /**
+   * Tries a policy of {@code libra admin apply}, whose tables may be missing. The same file may
+   * give the author privileges, so these are checked only when the policy is used.
+   */
+  public static GrantMessages.PolicyBinding bindFromFile(GrantMessages.Policy message) {
+    SparkSession session = PolicyExpressions.cleanSession();
+    try {
+      return new GrantMessages.PolicyBinding(
+          PolicyExpressions.inCleanSession(
+              PolicyExpressions.ADMINISTRATOR, () -> bindingsOf(Policy.of(message), session)),
+          "");
+    } catch (Exception error) {
+      boolean isMissing =
+          error instanceof SparkThrowable it && "TABLE_OR_VIEW_NOT_FOUND".equals(it.getCondition());
+      return new GrantMessages.PolicyBinding("", isMissing ? "" : Errors.firstLine(error));
+    }
+  }
+
+  private static String bindingsOf(Policy policy, SparkSession session) throws Exception {
+    if (!policy.expression().isEmpty()) {
+      session.sessionState().sqlParser().parseExpression(policy.expression());
+    }
+    if (Catalogs.names(session).stream()
+        .noneMatch(policy.table().name().get(0)::equalsIgnoreCase)) {
+      return "";
+    }
+    for (Securable table : new ObjectNames(session).spellings(policy.table())) {
+      Optional<String> refusal = whyUnfit(table, CatalogAdapter.of(table.name().get(0), session));
+      if (refusal.isPresent()) {
+        throw new IllegalArgumentException(refusal.get());
+      }
+      if (CatalogLookupResult.lookUp(table, session).exists()) {
+        boolean isStored = Bindings.areUnresolved(policy);
+        PolicyNames names =
+            tryOut((isStored ? policy : policy.withoutAuthor()).on(table), planOf(table));
+        if (isStored) {
+          names.requireResolvable();
+        }
+        return policy.withBindings(names.bindings()).bindings();
+      }
+    }
+    return "";
+  }
+
+  /** Says why a table of this name cannot have a policy. */
+  public static Optional<String> whyUnfit(Securable table, CatalogAdapter adapter) {
+    if (adapter == CatalogAdapter.NONE) {
+      return Optional.of(
+          "Libra has no adapter for the catalog %s, so it cannot enforce a policy there."
+              .formatted(table.name().get(0)));
+    }
+    if (!table.policyKey().equals(table.lowerCaseName())) {
+      return Optional.of("The table of a policy must be named without '@' or '#'.");
+    }
+    return adapter.names.ambiguity(table.name(), true);
   }
 
   /**

@@ -208,7 +208,26 @@ final class PolicyNames {
 
   /** Throws an IllegalArgumentException that says why the policy may have changed its meaning. */
   void requireSameMeaning() {
+    if (Bindings.areUnresolved(policy)) {
+      requireResolvable();
+      throw new IllegalArgumentException("Libra has not resolved it yet, which takes a moment");
+    }
     Bindings.of(policy).ifPresentOrElse(this::compare, this::refuseAmbiguousNames);
+  }
+
+  /**
+   * Nobody reviews a policy that preceded its tables, so their creators must not decide its
+   * meaning.
+   */
+  void requireResolvable() {
+    refuseAmbiguousNames();
+    for (Bindings.Table table : tables) {
+      if (isRestricted(table.owner())) {
+        throw new Changed(
+            "a table that it reads was created after it",
+            table.name() + " belongs to " + table.owner() + ", to whom the policy applies");
+      }
+    }
   }
 
   private void compare(Bindings stored) {

@@ -37,6 +37,7 @@ import org.apache.spark.sql.types.VariantType;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CaseClass;
+import org.libra.spark.session.settings.PoolSettings;
 import org.libra.spark.session.settings.SessionSettings;
 import org.libra.spark.session.settings.SettingRules;
 import scala.jdk.javaapi.CollectionConverters;
@@ -48,7 +49,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * reader's. The resource {@code harmless-settings.txt} lists those that cannot matter then.
  */
 final class ReaderSettings {
-  private static final String TIME_ZONE = "spark.sql.session.timeZone";
+  static final String TIME_ZONE = "spark.sql.session.timeZone";
 
   /** The sections of the resource: when a setting is harmless. */
   private enum Harmless {
@@ -87,6 +88,12 @@ final class ReaderSettings {
     // A client can also unset a key of the server, and so get Spark's default.
     keys.addAll(CollectionConverters.asJava(ofServer().getAllConfs()).keySet());
     keys.removeIf(key -> !matters.test(key) || isValueOfOperator(key, ofReader.get(key)));
+    Map<String, String> ofPool = PoolSettings.of(session).config();
+    keys.removeIf(
+        key ->
+            !key.equals(TIME_ZONE)
+                && ofPool.containsKey(key)
+                && ofPool.get(key).equals(ofReader.get(key)));
     return List.copyOf(keys);
   }
 

@@ -9,11 +9,13 @@ import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connect.service.SessionHolder;
+import org.apache.spark.sql.execution.command.ResetCommand;
 import org.apache.spark.sql.execution.command.SetCommand;
 import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
+import org.libra.spark.session.settings.PoolSettings;
 import org.sparkproject.connect.grpc.ServerCall;
 
 /**
@@ -52,6 +54,13 @@ public final class StableSettings {
   static void beforePlan(LogicalPlan plan, SparkSession session) {
     if (plan instanceof SetCommand set && set.kv().exists(it -> it._2().isDefined())) {
       beforeChange(session, set.kv().get()._1(), set.kv().get()._2().get());
+    } else if (plan instanceof ResetCommand reset
+        && reset.config().forall(ReaderSettings.TIME_ZONE::equals)) {
+      // Of the values to which RESET returns, only a pool's time zone is not safe for a policy.
+      String zone = PoolSettings.of(session).config().get(ReaderSettings.TIME_ZONE);
+      if (zone != null) {
+        beforeChange(session, ReaderSettings.TIME_ZONE, zone);
+      }
     }
   }
 
@@ -69,7 +78,13 @@ public final class StableSettings {
             .getSet()
             .getPairsList()
             .forEach(it -> beforeChange(holder.session(), it.getKey(), it.getValue()));
-        operation.getUnset().getKeysList().forEach(it -> beforeChange(holder.session(), it, null));
+        operation
+            .getUnset()
+            .getKeysList()
+            .forEach(
+                it ->
+                    beforeChange(
+                        holder.session(), it, PoolSettings.of(holder.session()).config().get(it)));
       }
       return false;
     } catch (Exception refused) {

@@ -23,6 +23,7 @@ import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.policies.HiddenColumn;
 import org.libra.spark.authorization.policies.Policy;
 import org.libra.spark.authorization.policies.PolicyBarrier;
+import org.libra.spark.authorization.privileges.RequestGrants;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.SparkClasses;
@@ -107,11 +108,16 @@ public final class VerifyBarriers {
 
     @Override
     public LogicalPlan apply(LogicalPlan plan) {
-      if (Grants.current().hasPolicies()) {
+      if (mayHaveBarriers()) {
         checkLogical(plan);
       }
       return plan;
     }
+  }
+
+  /** A running statement keeps its barriers when the last policy is dropped. */
+  private static boolean mayHaveBarriers() {
+    return Grants.current().hasPolicies() || RequestGrants.lastChecked().hasPolicies();
   }
 
   private static void checkLogical(LogicalPlan node) {
@@ -151,7 +157,7 @@ public final class VerifyBarriers {
   }
 
   public static void checkExecuted(SparkPlan plan) {
-    if (!Grants.current().hasPolicies()) {
+    if (!mayHaveBarriers()) {
       return;
     }
     for (SparkPlan leaf : CollectionConverters.asJava(plan.collectLeaves())) {

@@ -173,6 +173,7 @@ final class VisibleRows {
             .filter(i -> clear.apply(i).name().toLowerCase(Locale.ROOT).equals(name))
             .toArray();
     if (positions.length == 0) {
+      // By these words, `libra admin apply` finds the line of the mistake.
       throw new IllegalArgumentException("the table has no column " + name);
     }
     for (int i : positions) {

@@ -1,0 +1,90 @@
+//! Gives the policies that precede their tables their bindings, while this node is the leader.
+
+use std::time::Duration;
+
+use libra_actors::LeaderRounds;
+use libra_actors::ports::RegistryPort as _;
+use libra_actors::spark::{Client, ClientOptions, PolicyBinding};
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::{ChangeSetup, Policy, PolicyAction};
+
+use super::policies::command;
+use crate::{BackgroundService, RaftRegistry};
+
+const INTERVAL: Duration = Duration::from_secs(3);
+/// Each try asks the catalog, and a table can be missing for months.
+const POLICIES_PER_ROUND: usize = 50;
+
+/// Tries the unresolved policies on each Spark server in turn. Never returns.
+pub async fn run(registry: RaftRegistry, service: BackgroundService, options: ClientOptions) {
+    let mut rounds = LeaderRounds::new(registry.leadership(), INTERVAL);
+    let (mut waiting, mut pass) = (Vec::new(), 0);
+    loop {
+        rounds.next_with(&mut waiting).await;
+        if waiting.is_empty() {
+            waiting = registry.view(|it| {
+                it.policies()
+                    .filter(|it| it.is_unresolved())
+                    .cloned()
+                    .collect()
+            });
+            pass += 1;
+        }
+        let part = waiting.split_off(waiting.len().saturating_sub(POLICIES_PER_ROUND));
+        if !part.is_empty()
+            && let Some(server) = server_of_pass(&service, pass, options)
+        {
+            resolve(&registry, &server, part).await;
+        }
+    }
+}
+
+fn server_of_pass(
+    service: &BackgroundService,
+    pass: usize,
+    options: ClientOptions,
+) -> Option<Client> {
+    let servers = &service.options().servers;
+    let mut names = servers.with_exclusive();
+    names.retain(|it| servers.is_up(it) != Some(false));
+    let name = &names[pass.checked_rem(names.len())?];
+    Client::new(&*servers.of_session(name).ok()??, options).ok()
+}
+
+/// After a failure, a later round tries again.
+async fn resolve(registry: &RaftRegistry, server: &Client, policies: Vec<Policy>) -> Option<()> {
+    let mut ready = Vec::new();
+    for policy in policies {
+        if answer_of(server, &policy).await? != PolicyBinding::default() {
+            ready.push(policy);
+        }
+    }
+    ready.first()?;
+    let expected_hash = registry.view(|registry| {
+        ready.retain(|policy| registry.policies().any(|it| it == policy));
+        registry.setup_hash()
+    });
+    // The answer depends on grants and groups, and an idle server can have an old state.
+    server.push(&*server.state()?).await.ok()?;
+    let mut steps = Vec::new();
+    for mut policy in ready {
+        policy.bindings = answer_of(server, &policy).await?.bindings;
+        if !policy.bindings.is_empty() {
+            steps.push(registry.command(command(PolicyAction::Replace, policy)));
+        }
+    }
+    steps.first()?;
+    let proposed = registry
+        .propose(Kind::ChangeSetup(ChangeSetup {
+            steps,
+            expected_hash,
+        }))
+        .await;
+    tracing::debug!(?proposed, "policies were resolved");
+    Some(())
+}
+
+/// `None` if the server does not answer.
+async fn answer_of(server: &Client, policy: &Policy) -> Option<PolicyBinding> {
+    server.bind_policy(&policy.clone().into()).await.ok()?
+}

@@ -1,0 +1,200 @@
+//! What `libra admin apply` guarantees about privileges. `admin_cli/setup.rs` tests the file and the output.
+
+use anyhow::Result;
+use libra_tests::harness::{ADMIN_TOKEN, Libra, create_token};
+use libra_tests::scene::{stub, three_nodes};
+use libra_tests::setups::{admin, apply, kill_during_applies, opposite_setups};
+use libra_tests::stub::faults::{Fault, Lose, Method};
+use serde_json::json;
+
+use super::policies::{ask, filter, privileges_of_next_statement, stub_with_authorization, submit};
+use super::until_audited;
+use crate::support::{Admin, Client, assert_contains};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_apply_leaves_the_old_or_the_new_setup() -> Result<()> {
+    let stub = stub().await?;
+    let cluster = three_nodes(&stub)
+        .with_logins()
+        .set("libra.authorization", "on");
+    kill_during_applies(&mut cluster.start().await?, &opposite_setups(600), 1).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_policy_keeps_its_author_and_keeps_its_bindings_until_its_rule_changes() -> Result<()> {
+    let stub = stub_with_authorization().await?;
+    let node = Libra::on(stub.connection_string()).with_logins();
+    let node = node.set("libra.authorization", "on").start().await?;
+    let root = Client::with_token(&node.api, ADMIN_TOKEN);
+    submit(&root, "hang").await?;
+    ask(&stub, "1", "CREATE", filter()).await?;
+    for (region, bindings) in [("eu", "opaque"), ("us", "unresolved")] {
+        let file = format!(
+            "groups: {{hr: [bob]}}\n\
+             policies: [{{table: spark_catalog.HR.pay, name: EU, kind: ROW_FILTER, expression: region = '{region}', to: ['group:hr']}}]"
+        );
+        let warnings = apply(node.grpc(), &file).await?.err;
+        assert_eq!(warnings.contains("resolved"), region == "us", "{warnings}");
+        let pushed = privileges_of_next_statement(&stub, &root).await?;
+        assert_eq!(pushed["ownGroups"], json!({"bob": ["hr"]}));
+        let policy = &pushed["policies"][0];
+        assert_eq!(
+            json!([policy["author"], policy["to"]]),
+            json!(["alice", ["group hr"]])
+        );
+        assert_contains(&policy["bindings"].to_string(), &[bindings]);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn each_change_is_audited_and_pruning_lifts_no_protection_by_omission() -> Result<()> {
+    let stub = stub().await?;
+    let node = Libra::on(stub.connection_string())
+        .with_logins()
+        .set("libra.audit.file", "audit.log")
+        .set("libra.security.admins.groups", "ops")
+        .set("libra.security.pools.etl.users", "etl")
+        .start()
+        .await?;
+    let masks = |a: &str, b: &str| {
+        let mask = |name, column| {
+            format!(
+                "- {{table: c.s.t, name: {name}, kind: COLUMN_MASK, columns: [{column}], expression: '1'}}\n"
+            )
+        };
+        format!("policies:\n{}{}", mask("a", a), mask("b", b))
+    };
+    let file = "settings: {authorization: 'on'}\npools: {etl: {weight: 7}}\ngroups: {ops: [olga]}\n\
+                grants: [{object: TABLE c.t, privileges: [SELECT], to: [everyone]}]\n";
+    apply(node.grpc(), &(file.to_owned() + &masks("x", "y"))).await?;
+    let first = until_audited(&node, &[("/change/values/authorization", "on")]).await?;
+    for field in [
+        ("/change/name", "etl"),
+        ("/change/users/0", "olga"),
+        ("/change/grants/0", "SELECT ON c.t TO everyone"),
+        ("/what", "policy-changed"),
+    ] {
+        let line = until_audited(
+            &node,
+            &[field, ("/user", first["user"].as_str().unwrap_or("?"))],
+        )
+        .await?;
+        assert_eq!(line["logIndex"], first["logIndex"]);
+    }
+    let exported = admin(node.grpc(), "export", "").await?.out;
+    assert_contains(&exported, &["TABLE c.t", "users:\n      - etl\n"]);
+
+    apply(node.grpc(), &masks("y", "x")).await?;
+    for (file, part) in [
+        (masks("x", "x").as_str(), "already has a mask"),
+        (
+            "settings: {authorization: 'off'}",
+            "while there are policies",
+        ),
+        ("settings: {}\npolicies: []", "pruning would change it"),
+    ] {
+        let refused = admin(node.grpc(), "apply --prune -f FILE", file)
+            .await?
+            .expect(2)?;
+        assert_contains(
+            &Vec::from_iter(refused.err.split_whitespace()).join(" "),
+            &[part],
+        );
+    }
+    apply(
+        node.grpc(),
+        "settings: {authorization: 'off'}\npolicies: []",
+    )
+    .await?;
+
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, "groups: {}")?;
+    let script = format!(
+        "$ apply --prune -f {}\nexit 2\nkeep the administrator role",
+        file.path().display()
+    );
+    Admin::with_token(
+        &node,
+        &create_token(&node, ADMIN_TOKEN, "olga", None).await?,
+    )
+    .script(&script)
+    .await
+}
+
+#[tokio::test]
+async fn access_changes_only_if_each_server_shows_that_its_plugin_is_new() -> Result<()> {
+    const FILE: &str = "groups: {hr: [bob]}";
+    let stub = stub_with_authorization().await?;
+    let node = Libra::on(stub.connection_string())
+        .with_logins()
+        .start()
+        .await?;
+    let refusal = async || {
+        let error = admin(node.grpc(), "apply -f FILE", FILE).await?.err;
+        admin(node.grpc(), "apply --dry-run -f FILE", FILE)
+            .await?
+            .expect(5)?;
+        anyhow::Ok(Vec::from_iter(error.split_whitespace()).join(" "))
+    };
+    stub.configure(|it| it.has_previous_plugin = true);
+    assert_contains(&refusal().await?, &["previous Libra release"]);
+    let denied = Lose::Refused(tonic::Code::PermissionDenied.into());
+    stub.faults()
+        .add(Fault::losing(Method::Config, denied, u32::MAX));
+    assert_contains(&refusal().await?, &["does not tell"]);
+    stub.faults().clear();
+    stub.configure(|it| it.has_previous_plugin = false);
+    apply(node.grpc(), FILE).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn credentials_in_a_granted_path_are_hidden_and_their_mask_keeps_the_grant() -> Result<()> {
+    let stub = stub().await?;
+    let node = Libra::on(stub.connection_string())
+        .with_logins()
+        .start()
+        .await?;
+    let file =
+        "grants: [{object: 's3a://key:hunter2@lake/raw', privileges: [PATH], to: [everyone]}]";
+    let added = apply(node.grpc(), file).await?;
+    let exported = admin(node.grpc(), "export", "").await?;
+    assert_contains(
+        &apply(node.grpc(), &exported.out).await?.out,
+        &["nothing to change"],
+    );
+    let removed = apply(node.grpc(), "grants: []").await?;
+    let refused = admin(node.grpc(), "apply -f FILE", &exported.out)
+        .await?
+        .expect(2)?;
+    for it in [added, exported, removed, refused] {
+        let text = it.out + &it.err;
+        assert!(
+            text.contains("lake/raw") && !text.contains("hunter2"),
+            "{text}"
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_config_that_no_server_has_checked_comes_with_a_warning() -> Result<()> {
+    let stub = stub().await?;
+    let node = Libra::on(stub.connection_string())
+        .with_logins()
+        .start()
+        .await?;
+    for has_plugin in [false, true] {
+        stub.configure(|it| it.plug_in = has_plugin);
+        let file = format!("pools: {{a: {{config: {{team.day: '{has_plugin}'}}}}}}");
+        let set = format!("pools set b --config team.day={has_plugin}");
+        for line in ["apply -f FILE", &set] {
+            let output = admin(node.grpc(), line, &file).await?.expect(0)?;
+            let text = output.out + &output.err;
+            assert_eq!(text.contains("could check"), !has_plugin, "{text}");
+        }
+    }
+    Ok(())
+}
