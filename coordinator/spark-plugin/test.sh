@@ -33,16 +33,17 @@ case "${1:-}" in
   *) build_home="${SPARK_HOME:?set SPARK_HOME to the Spark that the plug-in is tested with, or name a version}" ;;
 esac
 # An embedded metastore keeps its database in thread-local variables. So each class with one needs its own JVM.
-with_metastore="$(cd "$here/src/test/java/org/libra/spark" && grep -l 'new RemoteWarehouse(' -- *Test.java |
+# So does a class that counts compilations, because Spark's thread pools keep the class loaders of earlier tests.
+with_own_jvm="$(cd "$here/src/test/java/org/libra/spark" && grep -l -e 'new RemoteWarehouse(' -e CodegenMetrics -- *Test.java |
   xargs grep -L @NeedsLake | sed 's/[.]java$//')"
 selected='' alone=''
 if [ $# -eq 0 ]; then
   selected="--select-package org.libra.spark"
-  for name in $with_metastore; do selected="$selected --exclude-classname org.libra.spark.$name"; done
-  [ -n "$lake" ] || alone="$with_metastore"
+  for name in $with_own_jvm; do selected="$selected --exclude-classname org.libra.spark.$name"; done
+  [ -n "$lake" ] || alone="$with_own_jvm"
 fi
 for name in "$@"; do
-  if echo "$with_metastore" | grep -qxF "$name"; then
+  if echo "$with_own_jvm" | grep -qxF "$name"; then
     alone="$alone $name"
     continue
   fi

@@ -30,7 +30,13 @@ import org.libra.spark.session.SessionStates;
 import org.sparkproject.connect.protobuf.ByteString;
 import scala.Option;
 
-/** Sessions of Spark Connect share generated code, and nothing that one of them has added. */
+/**
+ * Sessions of Spark Connect share generated code, and nothing that one of them has added.
+ *
+ * <p>This class needs its own JVM. Spark compiles the code of a broadcast in a static thread pool,
+ * whose threads keep the class loader of their creator. Once other tests have filled that pool, a
+ * join can get one of their loaders, and miss the cache.
+ */
 class SharedCodeTest {
   /** The settings of a real server, which other tests switch off. */
   static final Map<String, String> SETTINGS =
