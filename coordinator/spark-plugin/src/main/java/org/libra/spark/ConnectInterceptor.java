@@ -15,6 +15,7 @@ import org.apache.spark.connect.proto.InterruptRequest;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.ConnectToken;
+import org.libra.spark.authorization.OperationOwners;
 import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.authorization.early.RequestCheck;
 import org.libra.spark.authorization.grants.Grants;
@@ -157,7 +158,8 @@ final class ConnectInterceptor implements ServerInterceptor {
       @Override
       @SuppressWarnings("unchecked")
       public void onMessage(Q message) {
-        if (isRefused) {
+        if (isRefused || OperationOwners.failCallIfTaken(call, message, user)) {
+          isRefused = true;
           return;
         }
         message = (Q) ClearOwnCache.asSql(message);

@@ -10,7 +10,7 @@ import org.libra.spark.cache.listings.ListingHook;
 import org.libra.spark.cache.tables.ReadsInAnalysis;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkThreads;
-import org.libra.spark.scheduling.diagnostics.LogHook;
+import org.libra.spark.scheduling.diagnostics.Diagnostics;
 import org.libra.spark.scheduling.usage.OperationTracker;
 import org.libra.spark.scheduling.usage.ProfileCollector;
 import org.libra.spark.session.SharedCode;
@@ -19,7 +19,6 @@ import org.libra.spark.session.settings.RenamedSettings;
 import org.libra.spark.session.settings.SessionSettings;
 import org.libra.spark.write.files.TableSettings;
 import org.libra.spark.write.formats.DeltaCommits;
-import org.slf4j.LoggerFactory;
 import scala.Option;
 
 /** Installs the plug-in's analyzer rules, listeners and static settings in Spark. */
@@ -64,19 +63,10 @@ final class LibraExtensions {
     HideCatalogSettings.redactUrls(context.conf());
     OperationTracker.startListening(context);
     ProfileCollector.startListening(context);
-    installLogHook(context);
+    Diagnostics.collectLogs(context);
     SparkThreads.startNewThreadForEachFlow();
     IsMember.install();
     HookOrder.ofServer().forEach(hook -> hook.installer().accept(extensions));
-  }
-
-  private static void installLogHook(SparkContext context) {
-    try {
-      LogHook.install(context);
-    } catch (NoClassDefFoundError error) {
-      LoggerFactory.getLogger(LibraExtensions.class)
-          .warn("the logs of statements stay empty, because Spark does not use Log4j 2", error);
-    }
   }
 
   static synchronized void installForBatch(

@@ -52,9 +52,17 @@ final class ConnectServer implements AutoCloseable {
 
     /** Runs a plan in Protobuf's text format. */
     String execute(String plan) {
+      return execute("", plan);
+    }
+
+    /** Runs a plan. {@code fields} are other fields of the request. */
+    String execute(String fields, String plan) {
       var request =
           parse(
-              "request_options { reattach_options { reattachable: true } } plan {" + plan + "}",
+              fields
+                  + " request_options { reattach_options { reattachable: true } } plan {"
+                  + plan
+                  + "}",
               ExecutePlanRequest.class);
       return answer(
           () -> {
@@ -166,11 +174,25 @@ final class ConnectServer implements AutoCloseable {
             .build();
   }
 
+  /** Makes a coordinator's call that has no argument. */
+  String call(String name) {
+    Metadata headers = new Metadata();
+    headers.put(Protocol.PLUGIN_CALL_HEADER, String.valueOf(Protocol.VERSION));
+    return client(headers)
+        .config(
+            "get_with_default { pairs { key: '%s' value: '%s' } }"
+                .formatted(Protocol.CALL_KEY, Json.write(Map.of("call", name))));
+  }
+
   Client client(String user) {
     Metadata headers = new Metadata();
     headers.put(Protocol.USER_HEADER, user);
     CallerInfo info = new CallerInfo(List.of(), true, user.equals("admin"), false, false);
     headers.put(Protocol.CALLER_HEADER, Json.write(info).getBytes(StandardCharsets.UTF_8));
+    return client(headers);
+  }
+
+  private Client client(Metadata headers) {
     return new Client(
         ClientInterceptors.intercept(channel, MetadataUtils.newAttachHeadersInterceptor(headers)),
         UUID.randomUUID().toString());

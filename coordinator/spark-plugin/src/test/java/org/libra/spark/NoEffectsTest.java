@@ -2,6 +2,7 @@ package org.libra.spark;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
@@ -12,6 +13,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.ServiceLoader;
 import java.util.UUID;
+import java.util.concurrent.TimeoutException;
 import org.apache.commons.lang3.reflect.FieldUtils;
 import org.apache.spark.connect.proto.AnalyzePlanRequest;
 import org.apache.spark.connect.proto.Catalog;
@@ -28,7 +30,9 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.protocol.ProfileReport;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
+import org.libra.spark.scheduling.usage.ProfileCollector;
 import org.sparkproject.connect.protobuf.Descriptors.Descriptor;
 import scala.Function1;
 import scala.Option;
@@ -82,23 +86,70 @@ class NoEffectsTest {
         "CREATE VIEW hr.facade AS SELECT * FROM hr.damaged");
     Files.writeString(directory.resolve("a.parquet"), "a text of some length");
     test.server.spark.grant("SELECT", "hr.facade", "eve");
-    // Eve also uses the id of Ann's operation.
-    String operation = UUID.randomUUID().toString();
     String cause = "is not a Parquet file";
     for (String user : List.of("ann", "eve")) {
+      String operation = UUID.randomUUID().toString();
       ConnectServer.Client client = test.server.client(user);
       client.sql("SET spark.sql.pyspark.jvmStacktrace.enabled = true");
       String details = client.detailsOfFailure(operation, "SELECT * FROM hr.facade");
       assertTrue(details.contains("FAILED_READ_FILE"), details);
       assertEquals(user.equals("ann"), details.contains(cause), details);
       assertEquals(user.equals("ann"), details.contains("stackTrace"), details);
-    }
-    for (String user : List.of("ann", "eve")) {
+      assertNull(Diagnostics.logOf(new Diagnostics.Key("bob", operation)));
       Diagnostics.Key key = new Diagnostics.Key(user, operation);
       String shown = Diagnostics.causesOf(key) + " " + Diagnostics.logOf(key);
       assertTrue(shown.contains("RuntimeException") && shown.contains("TaskSetManager"), shown);
       assertEquals(user.equals("ann"), shown.contains(cause), shown);
       assertEquals(user.equals("ann"), shown.contains("aborting job"), shown);
+    }
+  }
+
+  private static String runWithId(String user, String operation, String sql) {
+    return test.server
+        .client(user)
+        .execute("operation_id: '" + operation + "'", "root { sql { query: '" + sql + "' } }");
+  }
+
+  private static ProfileReport profileOf(String operation) throws TimeoutException {
+    var context = SparkSession.getDefaultSession().get().sparkContext();
+    context.listenerBus().waitUntilEmpty(120_000);
+    return ProfileCollector.reportFor(operation, context);
+  }
+
+  @Test
+  void anOperationIdOfAnotherUserIsRefused() throws TimeoutException {
+    String operation = UUID.randomUUID().toString();
+    assertFalse(runWithId("ann", operation, "SELECT 1").startsWith("ERROR"));
+    String answer = runWithId("eve", operation, "SELECT 2");
+    assertTrue(answer.contains("belongs to another user"), answer);
+    // After a move, a statement runs again in another session.
+    assertFalse(runWithId("ann", operation, "SELECT 1").startsWith("ERROR"));
+    assertEquals("ann", profileOf(operation).user());
+    assertEquals(2, profileOf(operation).plans().size());
+  }
+
+  @Test
+  void theReaderOfAnothersViewGetsNoCountsOfFilesInTheProfile() throws TimeoutException {
+    test.run("ann", "CREATE VIEW hr.paid AS SELECT id FROM hr.pay");
+    test.server.spark.grant("SELECT", "hr.paid", "eve");
+    for (String user : List.of("ann", "eve")) {
+      String operation = UUID.randomUUID().toString();
+      assertFalse(runWithId(user, operation, "SELECT * FROM hr.paid").startsWith("ERROR"));
+      var operators = profileOf(operation).plans().get(0);
+      assertEquals(user.equals("ann"), operators.stream().anyMatch(it -> it.scan() != null));
+    }
+  }
+
+  @Test
+  void aServerThatCollectsNoLogsSaysSoInEachLogAndInItsGuarantees() throws IllegalAccessException {
+    assertNull(Diagnostics.logProblem());
+    FieldUtils.writeStaticField(Diagnostics.class, "logProblem", "it is mute", true);
+    try {
+      assertEquals("it is mute", Diagnostics.logOf(new Diagnostics.Key("ann", "any")).problem());
+      String guarantees = test.server.call("guarantees");
+      assertTrue(guarantees.contains("because it is mute"), guarantees);
+    } finally {
+      FieldUtils.writeStaticField(Diagnostics.class, "logProblem", null, true);
     }
   }
 

@@ -12,6 +12,7 @@ import java.util.List;
  * @param planningMs the time before the first stage of a plan, without the waits for locks; null if
  *     there is no such stage
  * @param hasPolicies whether a policy applies. Then there are only waits and names of operators
+ * @param user who has run the plans; null if that is not known
  */
 public record ProfileReport(
     List<List<Operator>> plans,
@@ -19,7 +20,8 @@ public record ProfileReport(
     long coreWaitMs,
     long lockWaitMs,
     @MayBeAbsent Long planningMs,
-    boolean hasPolicies) {
+    boolean hasPolicies,
+    @MayBeAbsent String user) {
   /**
    * A node of a physical plan.
    *

@@ -90,6 +90,7 @@ import org.libra.spark.compat.Reflection;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.SqlSearchPath;
 import org.libra.spark.compat.TableFormats;
+import org.libra.spark.scheduling.usage.OperationTracker;
 import org.libra.spark.session.settings.SessionSettings;
 import org.libra.spark.session.settings.SettingRules;
 import org.libra.spark.write.streams.StreamedFiles;
@@ -505,6 +506,9 @@ public final class RequiredPrivileges {
   private void noteView(View view, boolean isOfOtherUser) {
     if (grants.hidesDataFrom(Caller.current())) {
       RequestContext.disclosureOfThread().checkView(view.desc().qualifiedName(), isOfOtherUser);
+      if (isOfOtherUser) {
+        OperationTracker.recordViewOfOthers();
+      }
     }
   }
 

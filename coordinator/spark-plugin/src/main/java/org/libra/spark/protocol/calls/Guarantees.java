@@ -18,6 +18,7 @@ import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.protocol.GuaranteeReport;
 import org.libra.spark.scheduling.CoreScheduler;
 import org.libra.spark.scheduling.FindPreemptibleStages;
+import org.libra.spark.scheduling.diagnostics.Diagnostics;
 import org.libra.spark.session.settings.HideCatalogSettings;
 import org.libra.spark.session.settings.OperatorSession;
 import org.libra.spark.write.files.Committers;
@@ -106,6 +107,15 @@ final class Guarantees {
                   + String.join(" and ", extensions),
               "if the extension does not check or filter queries, add it to "
                   + UnknownExtensions.ALLOWED_KEY));
+    }
+    if (Diagnostics.logProblem() != null) {
+      all.add(
+          new GuaranteeReport(
+              "A statement has a log",
+              "limited",
+              "warnings are only in the driver's own log, because " + Diagnostics.logProblem(),
+              "use Log4j 2 with synchronous loggers, as Spark does by default"
+                  + " (deploy/docs/failures.md)"));
     }
     if (FindPreemptibleStages.reaperEndsExecutors(context)) {
       all.addAll(checkKillTimeout(context.conf()));

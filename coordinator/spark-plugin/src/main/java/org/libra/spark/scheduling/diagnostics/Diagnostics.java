@@ -4,6 +4,7 @@ import java.lang.ref.WeakReference;
 import java.util.List;
 import java.util.Map;
 import java.util.function.UnaryOperator;
+import org.apache.spark.SparkContext;
 import org.apache.spark.sql.connect.service.ExecuteKey;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
 import org.libra.spark.authorization.Caller;
@@ -15,6 +16,8 @@ import org.libra.spark.common.DriverContext;
 
 /** The causes and the log of one operation. They are redacted when a coordinator asks for them. */
 public final class Diagnostics {
+  static final String NO_LOG4J = "Spark does not use Log4j 2";
+
   private static final int MAX_OPERATIONS = 10_000;
 
   /** The number of logs, and of errors, that stay after their operations have ended. */
@@ -27,6 +30,8 @@ public final class Diagnostics {
   private static final Map<Diagnostics, List<Cause>> CAUSES = BoundedMaps.withMaxSize(MAX_TEXTS);
   private static final Map<Diagnostics, KeptLog> LOGS =
       BoundedMaps.withMaxSize(MAX_TEXTS, it -> it.owner().isRunning());
+
+  private static volatile String logProblem;
 
   /** How coordinators name an operation. Clients choose its id, but not their user. */
   public record Key(String user, String operation) {}
@@ -63,6 +68,20 @@ public final class Diagnostics {
   private Diagnostics(RequestContext context) {
     caller = context.caller();
     id = context.property(DriverContext.STATEMENT_PROPERTY);
+  }
+
+  /** Starts to collect logs, if that is possible. Call this once for each SparkContext. */
+  public static void collectLogs(SparkContext context) {
+    try {
+      logProblem = LogHook.install(context);
+    } catch (NoClassDefFoundError missing) {
+      logProblem = NO_LOG4J;
+    }
+  }
+
+  /** Returns why this server collects no logs; null if it does. */
+  public static String logProblem() {
+    return logProblem;
   }
 
   /** Starts to collect for a request. A repeated request continues what the first has begun. */
@@ -106,6 +125,9 @@ public final class Diagnostics {
 
   /** Returns the log of an operation; null if it is not known. */
   public static StatementLog logOf(Key key) {
+    if (logProblem != null) {
+      return new StatementLog(List.of(), 0, logProblem);
+    }
     Diagnostics found = BY_KEY.get(key);
     if (found == null) {
       return null;

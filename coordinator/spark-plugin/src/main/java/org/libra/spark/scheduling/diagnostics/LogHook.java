@@ -7,19 +7,23 @@ import org.apache.logging.log4j.LogManager;
 import org.apache.logging.log4j.Marker;
 import org.apache.logging.log4j.core.LogEvent;
 import org.apache.logging.log4j.core.LoggerContext;
+import org.apache.logging.log4j.core.async.AsyncLoggerContext;
 import org.apache.logging.log4j.core.config.LoggerConfig;
 import org.apache.logging.log4j.core.config.Property;
 import org.apache.logging.log4j.core.impl.LogEventFactory;
 import org.apache.logging.log4j.message.Message;
 import org.apache.logging.log4j.message.SimpleMessage;
+import org.apache.logging.slf4j.Log4jLoggerFactory;
 import org.apache.spark.SparkContext;
+import org.slf4j.ILoggerFactory;
+import org.slf4j.LoggerFactory;
 
 /**
  * Puts a statement's id before its messages in the driver's log, and collects its warnings and
  * errors. Unlike an appender, a factory of events always runs on the thread that logs, and works
  * with each layout that the operator may have.
  */
-public final class LogHook implements LogEventFactory {
+final class LogHook implements LogEventFactory {
   private static final PropertyChangeListener ON_NEW_CONFIGURATION =
       event -> wrapLoggers((LoggerContext) event.getSource());
 
@@ -31,15 +35,25 @@ public final class LogHook implements LogEventFactory {
     this.original = original;
   }
 
-  /** Call this once for each SparkContext. */
-  public static void install(SparkContext spark) {
+  /** Call this once for each SparkContext. Returns why no event will come, or null. */
+  static String install(SparkContext spark) {
     attribution = new LogAttribution(spark);
-    if (LogManager.getContext(SparkContext.class.getClassLoader(), false)
-        instanceof LoggerContext it) {
+    Object context = LogManager.getContext(SparkContext.class.getClassLoader(), false);
+    String problem = problemWith(LoggerFactory.getILoggerFactory(), context);
+    if (problem == null && context instanceof LoggerContext it) {
       it.removePropertyChangeListener(ON_NEW_CONFIGURATION);
       it.addPropertyChangeListener(ON_NEW_CONFIGURATION);
       wrapLoggers(it);
     }
+    return problem;
+  }
+
+  /** Spark logs through SLF4J, which may use another library even if Log4j 2 is there. */
+  static String problemWith(ILoggerFactory binding, Object context) {
+    if (!(binding instanceof Log4jLoggerFactory && context instanceof LoggerContext)) {
+      return Diagnostics.NO_LOG4J;
+    }
+    return context instanceof AsyncLoggerContext ? "all of Spark's loggers are asynchronous" : null;
   }
 
   private static void wrapLoggers(LoggerContext context) {

@@ -2,14 +2,16 @@ package org.libra.spark.scheduling.diagnostics;
 
 import java.util.ArrayList;
 import java.util.List;
+import org.libra.spark.protocol.MayBeAbsent;
 
 /**
  * The last warnings and errors of a statement. It never changes.
  *
  * @param droppedLines the number of earlier lines
+ * @param problem why this server collects no logs; null if it does
  */
-public record StatementLog(List<Line> lines, long droppedLines) {
-  static final StatementLog EMPTY = new StatementLog(List.of(), 0);
+public record StatementLog(List<Line> lines, long droppedLines, @MayBeAbsent String problem) {
+  static final StatementLog EMPTY = new StatementLog(List.of(), 0, null);
   static final int MAX_LINES = 100;
   static final int MAX_CHARS = 32_000;
 
@@ -45,7 +47,7 @@ public record StatementLog(List<Line> lines, long droppedLines) {
     while (kept.size() > MAX_LINES || chars > MAX_CHARS) {
       chars -= kept.remove(0).chars();
     }
-    return new StatementLog(kept, droppedLines + lines.size() + 1 - kept.size());
+    return new StatementLog(kept, droppedLines + lines.size() + 1 - kept.size(), problem);
   }
 
   /** Keeps each kind of line once. The number of lines would tell the number of tasks or files. */

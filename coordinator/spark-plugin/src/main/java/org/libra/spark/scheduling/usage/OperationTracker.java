@@ -172,6 +172,10 @@ public final class OperationTracker extends SparkListener {
     return ALL.containsKey(id) && !ALL.get(id).policies.isEmpty();
   }
 
+  static synchronized boolean readsViewOfOthers(String id) {
+    return ALL.containsKey(id) && ALL.get(id).readsViewOfOthers;
+  }
+
   static synchronized long lockWaitMs(String id) {
     return ALL.containsKey(id) ? TimeUnit.NANOSECONDS.toMillis(ALL.get(id).lockWaitNanos()) : 0;
   }
@@ -183,6 +187,11 @@ public final class OperationTracker extends SparkListener {
   /** Records the tables that the current thread's operation reads and writes. */
   public static void recordTables(UsedTables tables) {
     change(DriverContext.operationId(), it -> it.tables.addAll(tables, Integer.MAX_VALUE));
+  }
+
+  /** Records that this thread's operation reads another user's view. Call this before its jobs. */
+  public static void recordViewOfOthers() {
+    change(DriverContext.operationId(), it -> it.readsViewOfOthers = true);
   }
 
   /** Records that policies apply to the current thread's operation. Call this before its jobs. */
@@ -297,6 +306,7 @@ public final class OperationTracker extends SparkListener {
     private final Map<Long, Task> running = new HashMap<>();
     private int runningTasks;
     private long coreWaitMs;
+    private boolean readsViewOfOthers;
     private final UsedTables tables = new UsedTables();
     private final Set<String> policies = new TreeSet<>();
     private final Set<RequiredPrivilege> missing = new LinkedHashSet<>();

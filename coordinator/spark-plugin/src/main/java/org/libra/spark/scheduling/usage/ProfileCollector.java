@@ -36,6 +36,7 @@ import org.apache.spark.status.api.v1.StageData;
 import org.apache.spark.status.api.v1.TaskData;
 import org.apache.spark.status.api.v1.TaskMetrics;
 import org.apache.spark.status.api.v1.TaskStatus;
+import org.libra.spark.authorization.OperationOwners;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.protocol.ProfileReport;
@@ -74,14 +75,26 @@ public final class ProfileCollector extends SparkListener {
    *
    * @param ids the ids of Spark's SQL executions
    * @param hasPolicies whether counts and descriptions could tell about hidden rows
+   * @param readsViewOfOthers whether files and partitions may be those of tables that the user
+   *     cannot read
+   * @param user null if it is not known
    */
-  private record Executions(Set<Long> ids, boolean hasPolicies) {
-    static final Executions NONE = new Executions(Set.of(), false);
+  private record Executions(
+      Set<Long> ids, boolean hasPolicies, boolean readsViewOfOthers, String user) {
+    static final Executions NONE = new Executions(Set.of(), false, false, null);
 
     Executions union(Executions others) {
+      // Another user can take an id that OperationOwners has forgotten.
+      if (others.user != null && !others.user.equals(user)) {
+        return others;
+      }
       Set<Long> all = new TreeSet<>(ids);
       all.addAll(others.ids);
-      return new Executions(all, hasPolicies || others.hasPolicies);
+      return new Executions(
+          all,
+          hasPolicies || others.hasPolicies,
+          readsViewOfOthers || others.readsViewOfOthers,
+          user);
     }
   }
 
@@ -117,7 +130,11 @@ public final class ProfileCollector extends SparkListener {
     if (event instanceof SparkListenerSQLExecutionStart start && start.jobGroupId().isDefined()) {
       String operation = start.jobGroupId().get();
       Executions started =
-          new Executions(Set.of(start.executionId()), OperationTracker.hasPolicies(operation));
+          new Executions(
+              Set.of(start.executionId()),
+              OperationTracker.hasPolicies(operation),
+              OperationTracker.readsViewOfOthers(operation),
+              OperationOwners.userOf(operation));
       PLANS.merge(operation, started, Executions::union);
       if (!start.sparkPlanInfo().nodeName().isEmpty()) {
         SCANS.put(start.executionId(), Map.of());
@@ -201,7 +218,10 @@ public final class ProfileCollector extends SparkListener {
             stagesOfMetrics.computeIfAbsent(metric, key -> new TreeSet<>()).add((Integer) stage);
           }
         }
-        Map<Long, Scan> scans = scans(id, SQLExecution.getQueryExecution(id));
+        Map<Long, Scan> scans =
+            executions.readsViewOfOthers()
+                ? Map.of()
+                : scans(id, SQLExecution.getQueryExecution(id));
         plans.add(operators(store.planGraph(id), values(store, id), stagesOfMetrics, scans));
       }
     }
@@ -214,7 +234,8 @@ public final class ProfileCollector extends SparkListener {
         OperationTracker.coreWaitMs(operation),
         OperationTracker.lockWaitMs(operation),
         executions.hasPolicies() ? null : PLANNING.get(operation),
-        executions.hasPolicies());
+        executions.hasPolicies(),
+        executions.user());
   }
 
   /** Returns the values of all metrics of a plan, as Spark shows them. */

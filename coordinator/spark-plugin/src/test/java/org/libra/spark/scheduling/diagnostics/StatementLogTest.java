@@ -2,12 +2,16 @@ package org.libra.spark.scheduling.diagnostics;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
 import java.util.List;
+import org.apache.logging.log4j.LogManager;
 import org.junit.jupiter.api.Test;
 import org.libra.spark.authorization.Disclosure;
+import org.slf4j.LoggerFactory;
+import org.slf4j.helpers.NOPLoggerFactory;
 
 class StatementLogTest {
   private static StatementLog logOf(int lines, String text) {
@@ -32,7 +36,16 @@ class StatementLogTest {
   void aRedactedLogTellsNeitherTextsNorTheNumberOfLines() {
     List<Cause> causes = List.of(new Cause("java.io.IOException", Messages.REDACTED));
     var line = new StatementLog.Line(30, "WARN", "Reader", Messages.REDACTED, causes);
-    assertEquals(new StatementLog(List.of(line), 0), logOf(130, "SECRET").withoutMessages());
+    assertEquals(new StatementLog(List.of(line), 0, null), logOf(130, "SECRET").withoutMessages());
+  }
+
+  @Test
+  void anotherLoggingLibraryIsNoticedEvenIfLog4jIsPresent() {
+    var binding = LoggerFactory.getILoggerFactory();
+    Object context = LogManager.getContext(false);
+    assertNull(LogHook.problemWith(binding, context));
+    assertEquals(Diagnostics.NO_LOG4J, LogHook.problemWith(new NOPLoggerFactory(), context));
+    assertEquals(Diagnostics.NO_LOG4J, LogHook.problemWith(binding, new Object()));
   }
 
   @Test
