@@ -4,7 +4,9 @@ use anyhow::Result;
 use libra_tests::harness::{ADMIN_TOKEN, Libra, create_token};
 use libra_tests::scene::{stub, three_nodes};
 use libra_tests::setups::{admin, apply, kill_during_applies, opposite_setups};
-use libra_tests::stub::faults::{Fault, Lose, Method};
+use libra_tests::stub::engine::Settings;
+use libra_tests::stub::net::Mode;
+use libra_tests::stub::server::StubSpark;
 use serde_json::json;
 
 use super::policies::{ask, filter, privileges_of_next_statement, stub_with_authorization, submit};
@@ -54,7 +56,7 @@ async fn each_change_is_audited_and_pruning_lifts_no_protection_by_omission() ->
     let node = Libra::on(stub.connection_string())
         .with_logins()
         .set("libra.audit.file", "audit.log")
-        .set("libra.security.admins.groups", "ops")
+        .set("libra.security.roles.admin.groups", "ops")
         .set("libra.security.pools.etl.users", "etl")
         .start()
         .await?;
@@ -126,8 +128,8 @@ async fn each_change_is_audited_and_pruning_lifts_no_protection_by_omission() ->
 #[tokio::test]
 async fn access_changes_only_if_each_server_shows_that_its_plugin_is_new() -> Result<()> {
     const FILE: &str = "groups: {hr: [bob]}";
-    let stub = stub_with_authorization().await?;
-    let node = Libra::on(stub.connection_string())
+    let stub = StubSpark::start(Settings::default()).await?;
+    let node = Libra::on(&stub.connection_string())
         .with_logins()
         .start()
         .await?;
@@ -138,15 +140,11 @@ async fn access_changes_only_if_each_server_shows_that_its_plugin_is_new() -> Re
             .expect(5)?;
         anyhow::Ok(Vec::from_iter(error.split_whitespace()).join(" "))
     };
+    apply(node.grpc(), "groups: {hr: [ann]}").await?;
     stub.configure(|it| it.has_previous_plugin = true);
     assert_contains(&refusal().await?, &["previous Libra release"]);
-    let denied = Lose::Refused(tonic::Code::PermissionDenied.into());
-    stub.faults()
-        .add(Fault::losing(Method::Config, denied, u32::MAX));
+    stub.net().set_mode(Mode::BlackHole);
     assert_contains(&refusal().await?, &["does not tell"]);
-    stub.faults().clear();
-    stub.configure(|it| it.has_previous_plugin = false);
-    apply(node.grpc(), FILE).await?;
     Ok(())
 }
 
@@ -181,8 +179,8 @@ async fn credentials_in_a_granted_path_are_hidden_and_their_mask_keeps_the_grant
 
 #[tokio::test]
 async fn a_config_that_no_server_has_checked_comes_with_a_warning() -> Result<()> {
-    let stub = stub().await?;
-    let node = Libra::on(stub.connection_string())
+    let stub = StubSpark::start(Settings::default()).await?;
+    let node = Libra::on(&stub.connection_string())
         .with_logins()
         .start()
         .await?;
