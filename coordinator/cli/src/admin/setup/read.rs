@@ -10,6 +10,8 @@ use serde_json::Value;
 
 /// Enough for the largest request. It stops aliases that multiply.
 const MAX_VALUES: usize = 2_000_000;
+/// The search for the cause of a syntax error parses the file again for each line.
+const MAX_LINES_TO_CAUSE: usize = 10;
 const SECTIONS: &str = "settings, serverGroups, pools, groups, grants, policies";
 const GRANT_KEYS: &str = "object, privileges, to";
 const POLICY_KEYS: &str = "table, name, kind, columns, expression, to, except, author";
@@ -35,7 +37,8 @@ impl SetupFile {
                 "unknown encoding; allowed: UTF-8".to_owned(),
             )
         })?;
-        let root = yaml::tree(text, MAX_VALUES)?
+        let root = yaml::tree(text, MAX_VALUES)
+            .map_err(|it| with_earlier_cause(text, it))?
             .filter(|it| matches!(&it.content, Content::Map(sections) if !sections.is_empty()))
             .ok_or_else(|| at_line(1, format!("the file has no section; allowed: {SECTIONS}")))?;
         let setup = setup(Entry {
@@ -69,6 +72,22 @@ impl SetupFile {
     }
 }
 
+/// The parser notices a missing bracket or colon only in a later line. Adds the line before which the text is valid.
+fn with_earlier_cause(text: &str, mut error: Malformed) -> Malformed {
+    let mut lines = (1..=error.line).rev().take(MAX_LINES_TO_CAUSE);
+    let cause = lines.find(|line| {
+        let before: String = text
+            .split_inclusive('\n')
+            .take(*line as usize - 1)
+            .collect();
+        yaml::tree(&before, MAX_VALUES).is_ok()
+    });
+    if let Some(line) = cause.filter(|it| *it < error.line) {
+        error.problem = format!("{}; the cause may be in line {line}", error.problem);
+    }
+    error
+}
+
 /// Takes the first step of a path. Returns the step as the file has it, its node, and the rest of the path.
 fn descend<'a>(node: &'a Node, path: &'a str) -> Option<(String, &'a Node, &'a str)> {
     let index = |path: &'a str| {
@@ -85,9 +104,7 @@ fn descend<'a>(node: &'a Node, path: &'a str) -> Option<(String, &'a Node, &'a s
             // Keys can contain dots, so the longest key that fits is the right one.
             let by_key = || {
                 let path = path.strip_prefix('.').unwrap_or(path);
-                let rests = entries
-                    .iter()
-                    .map(|(key, _)| path.strip_prefix(key.as_str()));
+                let rests = entries.iter().map(|(key, _)| strip_key(path, key));
                 rests
                     .enumerate()
                     .filter_map(|(index, rest)| Some((index, rest?)))
@@ -100,6 +117,17 @@ fn descend<'a>(node: &'a Node, path: &'a str) -> Option<(String, &'a Node, &'a s
         }
         Content::Nothing | Content::Text(_) => None,
     }
+}
+
+/// The rest of a path that begins with this key. Errors of gRPC spell `minShare` as `min_share`.
+fn strip_key<'a>(path: &'a str, key: &str) -> Option<&'a str> {
+    key.chars()
+        .try_fold(path, |rest, letter| match rest.strip_prefix('_') {
+            Some(rest) if letter.is_ascii_uppercase() => {
+                rest.strip_prefix(letter.to_ascii_lowercase())
+            }
+            _ => rest.strip_prefix(letter),
+        })
 }
 
 fn setup(root: Entry<'_>) -> Result<Setup, Malformed> {

@@ -93,6 +93,7 @@ fn a_wrong_structure_is_refused_with_its_line() {
         ("weight: 2", "weight: 2: 3", 7, "not valid YAML"),
         ("maxRunning", "weight", 8, "duplicate key `weight`"),
         ("spark.a: x", "spark.a:", 12, "an empty value"),
+        ("[CODE]", "[CODE", 21, "may be in line 20"),
         ("object:", "on:", 23, "allowed: object,"),
         ("group:sales", "group: sales", 26, "a map is not allowed"),
         ("author: ann", "exept: []", 32, "unknown key"),
@@ -115,6 +116,8 @@ fn a_path_of_the_request_gets_the_line_of_the_nearest_value() {
     let (file, _) = SetupFile::parse(FILE.as_bytes()).unwrap();
     for (path, line, key) in [
         ("settings.results.cache", 3, "settings.results.cache"),
+        ("server_groups", 4, "serverGroups"),
+        ("pools[0].max_running", 8, "pools.etl.maxRunning"),
         ("pools", 5, "pools"),
         ("pools[0].weights", 6, "pools.etl.weights"),
         ("pools[0].config.spark.a", 12, "pools.etl.config.spark.a"),
