@@ -58,8 +58,8 @@ def each_port_refuses_new_work():
         connected.close()
     assert REFUSAL in tool("alice", "query", sql=sql)
     assert REFUSAL in shell(f"libra sql --url {REST} --pool sales '{sql}' 2>&1 || true")
-    for url in (f"{REST}/api/v1/batches", f"http://{LIVY}/batches"):
-        fails(lambda: fetch_json("POST", url, {"file": "s3a://programs/job.py"}, alice.headers), "429", REFUSAL)
+    for url, field in {f"{REST}/api/v1/batches": "pool", f"http://{LIVY}/batches": "queue"}.items():
+        fails(lambda: fetch_json("POST", url, {"file": "s3a://programs/job.py", field: "sales"}, admin.headers), "429", REFUSAL)
     equal(bob.sql(sql), [[7]])
 
 
@@ -67,7 +67,8 @@ def cache_hits_go_on_until_the_table_changes():
     assert alice.run(QUERY)["cache"]["hit"]
     equal(client(ports.PyHive, THRIFT).run(QUERY), "6")
     admin.sql("INSERT INTO budget_orders VALUES (4)")
-    fails(lambda: alice.sql(QUERY), "LIBRA_LIMIT_EXCEEDED", "daily budget")
+    error = str(alice.run(QUERY)["error"])
+    assert "LIBRA_LIMIT_EXCEEDED" in error and "daily budget" in error, error
 
 
 def only_operators_and_members_see_what_is_used():

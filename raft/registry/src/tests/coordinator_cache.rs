@@ -499,6 +499,7 @@ fn a_cache_hit_gets_its_own_lineage_run() {
 fn hits_go_on_beyond_the_budget() {
     let mut bench = bench();
     bench.done(budgets::set_budget(1));
+    assert!(!bench.hits(), "a change of a pool clears the cache");
     bench.done(budgets::interim(1, 1_000));
     bench.rejects(submit("a", "other"), RejectionCode::BudgetExceeded);
     assert!(bench.hits());
