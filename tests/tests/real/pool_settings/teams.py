@@ -114,6 +114,7 @@ def a_pipeline_cannot_change_a_locked_key():
 
 @long_only
 def a_batch_starts_with_the_settings_and_no_page_shows_their_secrets():
+    shell("libra admin privileges grant CODE --to bob")
     shown = shell("libra admin pools set sales --config fs.s3a.secret.key=hunter2")
     with tempfile.NamedTemporaryFile("w", suffix=".py") as program:
         program.write(
@@ -129,8 +130,9 @@ def a_batch_starts_with_the_settings_and_no_page_shows_their_secrets():
         path = f"batches/{call('bob', 'POST', 'batches', request)['batchId']}"
         wait_until("the batch ends", lambda: call("bob", "GET", path)["state"] in ("succeeded", "failed"))
     batch = call("bob", "GET", path)
+    shell("libra admin privileges revoke CODE --from bob")
     equal(batch["state"], "succeeded", batch)
-    assert "hunter2" not in f"{shown} {batch} {api('bob').sql('SET')} {shell('libra admin pools list --json')}"
+    assert "hunter2" not in f"{shown} {batch} {api('bob').sql('SET')} {shell('libra admin pools list -o json')}"
 
 
 @long_only
