@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use libra_actors::ports::RegistryPort as _;
 use libra_proto::registry::{Command, Rejection, RejectionCode, Unreachable, applied, command};
-use libra_proto::types::{NodeId, SECOND_LEVEL};
+use libra_proto::types::NodeId;
 use libra_raft::registry::Registry;
 use libra_raft::{Outcome, ProposeError};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -170,14 +170,7 @@ impl Core {
         }
     }
 
-    fn command(&self, caller: &Caller, mut kind: command::Kind) -> Command {
-        if let command::Kind::Submit(submit) = &mut kind
-            && let Some(access) = &mut submit.access
-            && self.view(Registry::feature_level) < SECOND_LEVEL
-        {
-            // Nodes of the previous version would not store them.
-            access.own_groups.clear();
-        }
+    fn command(&self, caller: &Caller, kind: command::Kind) -> Command {
         let request_id = match &kind {
             command::Kind::SetOwner(change) => change.request_id.clone(),
             command::Kind::ChangePolicy(change) => change.request_id.clone(),

@@ -9,8 +9,8 @@ use libra_proto::parameters::{InvalidParameter, with_parameters};
 use libra_proto::registry::{Mode, StatementSource, Submit, applied, command};
 use libra_proto::sql::{may_add_to_session, only_reads};
 use libra_proto::trace::{self, TraceContext};
-use libra_proto::types::{JobId, SessionId, cannot_set, forbidden_key_set_by};
-use libra_raft::registry::SHARED_SESSION;
+use libra_proto::types::{JobId, SECOND_LEVEL, SessionId, cannot_set, forbidden_key_set_by};
+use libra_raft::registry::{Registry, SHARED_SESSION};
 use serde_json::Value;
 use tokio::time::Instant;
 use tracing::field::Empty;
@@ -388,6 +388,10 @@ impl StatementService {
         let refused = forbidden_key_set_by(&request.code);
         let mut access = self.privileges.statement_access(caller);
         access.is_reader |= caller.only_reads;
+        if self.core.view(Registry::feature_level) < SECOND_LEVEL {
+            // Nodes of the previous version would not store them.
+            access.own_groups.clear();
+        }
         let mut submit = Submit {
             failed: refused.map(|key| Box::new(cannot_set(key))),
             session_id: session.to_string(),
