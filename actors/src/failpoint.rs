@@ -7,6 +7,7 @@
 //! panics.
 
 /// The fail points, in the order in which a statement passes them. A cache hit in Spark passes `skipped-not-committed` too.
+/// A load of a large file passes `sending-file`.
 pub const NAMES: &[&str] = &[
     "session-actor-panic",
     "pool-actor-panic",

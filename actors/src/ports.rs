@@ -10,8 +10,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use libra_proto::registry::{
-    Applied, NodeRecord, OrphanedOperationRecord, Rejection, ResultManifest, SessionRecord,
-    SessionStateRecord, StatementRecord, command,
+    Applied, ContentRecord, NodeRecord, OrphanedOperationRecord, Rejection, ResultManifest,
+    SessionRecord, SessionStateRecord, StatementRecord, command,
 };
 use libra_proto::trace::TraceContext;
 use libra_proto::types::{
@@ -124,6 +124,11 @@ pub trait RegistryPort: Send + Sync + 'static {
         _statement: &StatementRecord,
         _key: &str,
     ) -> Option<(JobId, ResultManifest)> {
+        None
+    }
+
+    /// The content of a file that this user has uploaded.
+    fn uploaded_file(&self, _user: &str, _name: &str) -> Option<ContentRecord> {
         None
     }
 
@@ -363,6 +368,11 @@ pub trait ResultStorePort: Send + Sync + 'static {
     ) -> Result<Box<dyn ResultWriter>, StoreError> {
         let _ = replication;
         self.writer(job, epoch).await
+    }
+
+    /// Some bytes of an uploaded file, from `offset` on. `None` if no node that has them answers.
+    async fn read_upload(&self, _content: &ContentRecord, _offset: u64) -> Option<Bytes> {
+        None
     }
 
     /// Whether this node can read a complete result now, from its own disk or from another node.

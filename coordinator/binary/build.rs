@@ -28,7 +28,7 @@ fn list(path: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
     }
     // Editors and file managers leave other files there.
     let kind = path.extension().and_then(|kind| kind.to_str());
-    if matches!(kind, Some("java" | "properties" | "sh" | "txt")) {
+    if matches!(kind, Some("java" | "properties" | "py" | "sh" | "txt")) {
         files.push(path.to_owned());
     }
     Ok(())

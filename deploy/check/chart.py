@@ -38,6 +38,7 @@ REFUSED = [
     ('metastore={"enabled": true}', "metastore.warehouse"),
     ('metastore={"enabled": true, "warehouse": {"url": "s3a://a/b", "claim": "c"}}', "either"),
     ('metastore={"warehouse": {"url": "/tables"}}', "url"),
+    ('launch={"pythonSandbox": true}', "launch.enabled"),
     ('launch={"serverGroups": {"bi": {"max": 2}}}', "launch.enabled"),
     ('launch={"enabled": true, "serverGroups": {"default": {"max": 2}}}', "spark.remote"),
     ('launch={"enabled": true, "serverGroups": {"bi": {"idleMinutes": 2}}}', "idleMinutes"),
@@ -126,6 +127,12 @@ def check_server_groups(values, config):
         wanted["default"]["source"] = "launcher"
     found = yaml.safe_load(config["data"]["application.yml"])["spark"].get("server-groups")
     expect(found == wanted, f"the server groups are {found}")
+
+
+def check_python_sandbox(values, config):
+    wanted = yaml.safe_load(values.read_text()).get("launch", {}).get("pythonSandbox", False)
+    found = 'spark.libra.python.sandbox: "true"' in config["data"]["application.yml"]
+    expect(found == wanted, f"launch.pythonSandbox is {wanted}, but the servers get {found}")
 
 
 def check_objects(objects):
@@ -251,6 +258,7 @@ def main():
         pods, config = check_objects(coordinators)
         check_metastore(coordinators, metastore, config)
         check_server_groups(values, config)
+        check_python_sandbox(values, config)
         check_configuration(pods, config, work / values.stem, libra)
     check_refusals(chart)
 

@@ -13,6 +13,8 @@
 # Tables and their catalog are in the volume. For a catalog that several servers share
 # (deploy/docs/catalog.md) add `--conf spark.hadoop.hive.metastore.uris=thrift://host:9083`.
 #
+# `--conf spark.libra.python.sandbox=true` confines Python UDFs (deploy/docs/python-sandbox.md).
+#
 # With a table format and the connector for S3, which reads the AWS_* variables (deploy/docs/lake.md):
 #
 #   --build-arg PYSPARK_VERSION=4.2.1 --build-arg 'LAKE=delta s3a'
@@ -39,7 +41,7 @@ RUN --mount=type=cache,target=/root/.cache/pip \
     python3 -m venv /opt/venv && /opt/venv/bin/pip install "pyspark==${PYSPARK_VERSION}"
 # For functions in Python. Clients need the same minor version of Python.
 RUN --mount=type=cache,target=/root/.cache/pip \
-    python3 -m venv /opt/python && /opt/python/bin/pip install pandas==2.3.3 pyarrow==26.0.1
+    python3 -m venv /opt/python && /opt/python/bin/pip install pandas==2.3.3 pyarrow==26.0.1 landlock==1.0.0.dev5 pyseccomp==0.1.2
 COPY deploy/spark/spark-defaults.conf ${SPARK_HOME}/conf/spark-defaults.conf
 COPY deploy/spark/lake.py /lake.py
 # Arguments of lake.py. `--repository URL` among them names another Maven repository.
@@ -57,7 +59,7 @@ ARG SOURCE_DATE_EPOCH
 # hadolint ignore=DL3008
 RUN mkdir -p /usr/share/man/man1 \
     && apt-get update \
-    && apt-get install -y --no-install-recommends openjdk-17-jre-headless python3 tini \
+    && apt-get install -y --no-install-recommends libseccomp2 openjdk-17-jre-headless python3 tini \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --gid 10002 spark \
     && useradd --uid 10002 --gid 10002 --home-dir /var/lib/spark --no-create-home --shell /usr/sbin/nologin spark \

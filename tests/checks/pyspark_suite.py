@@ -38,7 +38,7 @@ class Report(unittest.TestResult):
         self.file = open(path, "w", buffering=1, encoding="utf-8")
 
     def write(self, test, verdict):
-        print(test.id().replace(TESTS, ""), " ".join(verdict.split())[:200], sep="\t", file=self.file)
+        print(test.id().replace(TESTS, ""), " ".join(verdict.partition("JVM stacktrace")[0].split())[:2000], sep="\t", file=self.file)
 
     def addSuccess(self, test):
         self.write(test, "passed")
@@ -94,21 +94,29 @@ def pretend_local(port):
     connectutils.ReusedMixedTestCase = Mixed
 
 
-def run_here(module, port, results):
-    """Runs one module in this process."""
+def cases_of(suite):
+    for test in suite:
+        yield from cases_of(test) if isinstance(test, unittest.TestSuite) else [test]
+
+
+def run_here(names, port, results, omit):
+    """Runs modules or tests, whose names are separated by commas, in this process."""
     pretend_local(int(port))
     with unittest.mock.patch("pyspark.util.is_remote_only", lambda: False):
-        tests = unittest.defaultTestLoader.loadTestsFromName(TESTS + module)
-    tests.run(Report(results))
+        tests = unittest.defaultTestLoader.loadTestsFromNames([TESTS + name for name in names.split(",")])
+    unittest.TestSuite(it for it in cases_of(tests) if not re.search(omit, it.id())).run(Report(results))
 
 
-def run(module, port, directory, seconds, python=sys.executable):
-    """Runs one module in a process of its own; returns {test: verdict}."""
+def run(module, port, directory, seconds, python=sys.executable, omit="^$"):
+    """Runs one module in a process of its own, without the tests that match `omit`.
+
+    Returns {test: verdict}. A verdict has a line for each failed subtest.
+    """
     results, log = directory / "results", directory / "log"
     results.write_text("")
     settings = {"PYTHONPATH": str(directory), "SPARK_CONNECT_TESTING_REMOTE": "sc://localhost"}
     settings["SPARK_SKIP_CONNECT_COMPAT_TESTS"] = "1"  # there is no JVM in the process
-    command = [python, __file__, "--here", module, str(port), results]
+    command = [python, __file__, "--here", module, str(port), results, omit]
     with log.open("w") as out:
         try:
             subprocess.run(command, cwd=directory, env=os.environ | settings, stdout=out, stderr=out,
@@ -117,7 +125,11 @@ def run(module, port, directory, seconds, python=sys.executable):
         except subprocess.SubprocessError as error:
             last = log.read_text(errors="replace").splitlines()[-1:]
             problem = {module: f"failed {type(error).__name__}, last line: {last}"}
-    return dict(line.split("\t") for line in results.read_text(encoding="utf-8").splitlines()) | problem
+    verdicts = collections.defaultdict(list)
+    for line in results.read_text(encoding="utf-8").splitlines():
+        test, verdict = line.split("\t")
+        verdicts[test].append(verdict)
+    return {test: "\n".join(lines) for test, lines in verdicts.items()} | problem
 
 
 def counts(results):
@@ -150,7 +162,7 @@ def main():
             for test in direct | libra:
                 # The set-up of a class has a result only if it fails.
                 if direct.get(test, "passed") == "passed" != libra.get(test):
-                    print(f"  {test}: {libra.get(test, 'not run')}", flush=True)
+                    print(f"  {test}: {libra.get(test, 'not run')[:200]}", flush=True)
                     worse += 1
     if not passed:
         sys.exit("no test passes directly: is Spark there, and does this Python have what the tests need?")

@@ -40,6 +40,7 @@ TUTORIALS = (POLICIES, TEAMS)
 PAGES.insert(PAGES.index(CLUSTER), EXAMPLES)
 # What the text of a page says about the output of its commands.
 EXPECTED_OUTPUT = {
+    FIRST_STEPS: "1009650",
     "deploy/docs/troubleshooting.md": "pool-paused",
     "deploy/docs/coordinator-cache.md": "succeeded coordinator None",
     HIGH_AVAILABILITY: "127.0.0.1:8083",

@@ -21,6 +21,7 @@ use tonic::body::Body;
 
 use super::client::Client;
 use super::error::{SparkError, SparkErrorKind};
+use super::files::{FileExchange, WantedPart};
 use super::plugin_protocol::{Call, GrantAnswer, OperationKey};
 use super::pushed_state::{
     GrantMessage, OwnershipMessage, PolicyMessage, PoolSettings, PushedState,
@@ -49,6 +50,8 @@ const BIND_LIMIT: Duration = Duration::from_secs(60);
 const CACHE_REPORT_LIMIT: Duration = Duration::from_secs(30);
 /// To find what a user owns, the plug-in reads all tables of all catalogs.
 const OWNED_LIMIT: Duration = Duration::from_secs(25);
+/// A part of a file has more than a megabyte.
+const FILE_PART_LIMIT: Duration = Duration::from_secs(30);
 /// Maximum number of times that a statement is sent, if the plug-in refuses it each time.
 const MAX_ATTEMPTS: usize = 4;
 /// After this time, this module stops resending a refused statement, because the session may have another owner by
@@ -281,6 +284,16 @@ impl Client {
     ) -> Result<Option<LockReport>, SparkError> {
         self.call_plugin(Call::ExchangeLocks(answer), 2 * CALL_LIMIT)
             .await
+    }
+
+    pub(super) async fn exchange_file(
+        &self,
+        exchange: &FileExchange,
+    ) -> Result<Option<WantedPart>, SparkError> {
+        let wanted = self
+            .call_plugin(Call::ExchangeFile(exchange), FILE_PART_LIMIT)
+            .await?;
+        wanted.ok_or_else(|| SparkError::rejected("Spark has no plug-in of Libra"))
     }
 
     /// Whether an earlier process at this address ran on the same machine, and no longer exists there.
@@ -662,6 +675,8 @@ mod tests {
         assert_eq!(names, example("names"));
         check::<OwnedObjects>("owned");
         check::<Cores>("cores");
+        check::<FileExchange>("file-exchange");
+        check::<WantedPart>("wanted-part");
         check::<PoolSettings>("pool-settings");
         check::<super::super::DriverLog>("statement-log");
         check::<LockReport>("lock-report");
@@ -731,6 +746,7 @@ mod tests {
             Call::PushSettings(&read("pool-settings")),
             Call::OpenSession(&read("session-open")),
             Call::SessionChanges(&read("session-changes-request")),
+            Call::ExchangeFile(&read("file-exchange")),
         ]
         .map(|call| json!(call)["call"].take());
         assert_eq!(json!(names), example("calls"));
@@ -760,6 +776,7 @@ mod tests {
             privileges: PushedPrivileges {
                 mode: "ON",
                 grants: from_value(privileges["grants"].clone()).unwrap(),
+                python_grantees: from_value(privileges["pythonGrantees"].clone()).unwrap(),
                 policies: from_value(privileges["policies"].clone()).unwrap(),
                 owners: from_value(privileges["owners"].clone()).unwrap(),
                 ranger: from_value(privileges["ranger"].clone()).unwrap(),

@@ -19,6 +19,7 @@ use tonic::metadata::MetadataValue;
 
 use super::client::{Client, Rpc, user_context};
 use super::error::{SparkError, SparkErrorKind};
+use super::files::FileExchange;
 use super::pushed_state::{GrantMessage, PolicyMessage, PoolSettings, PushedState};
 use super::session_messages::{ChangesRequest, Open};
 
@@ -72,6 +73,8 @@ pub(super) enum Call<'a> {
     PushSettings(&'a PoolSettings),
     OpenSession(&'a Open),
     SessionChanges(&'a ChangesRequest),
+    /// It has no feature: the previous plug-in fails the statement itself, because it lacks `uploaded_file()`.
+    ExchangeFile(&'a FileExchange),
 }
 
 impl Call<'_> {

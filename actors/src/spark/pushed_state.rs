@@ -86,6 +86,10 @@ pub struct PushedPrivileges {
     /// `OFF`, `REPORT` or `ON`.
     pub mode: &'static str,
     pub grants: Vec<GrantMessage>,
+    /// Who was granted `PYTHON`. The previous plug-in would refuse a state with that privilege in `grants`.
+    /// `None` until all nodes know the privilege.
+    #[serde(rename = "pythonGrantees", skip_serializing_if = "Option::is_none")]
+    pub python_grantees: Option<Vec<String>>,
     pub policies: Vec<PolicyMessage>,
     pub owners: Vec<OwnershipMessage>,
     /// `None` if Ranger is off.

@@ -20,6 +20,7 @@ use tonic::{Request, Status};
 use super::client::{Client, Rpc, user_context};
 use super::details;
 use super::error::{SparkError, SparkErrorKind};
+use super::files::{FileExchange, FilePart, WantedPart};
 use super::jobs::{self, Jobs};
 use super::plugin_calls::StoppedWrite;
 use super::ui;
@@ -135,6 +136,20 @@ impl SparkSession {
         self.client
             .stopped_write(&self.session_id(), operation_id)
             .await
+    }
+
+    /// Gives an operation the part of a file that it has wanted, and waits up to 2 s until it wants another one.
+    pub(crate) async fn exchange_file(
+        &self,
+        operation_id: &str,
+        part: Option<FilePart>,
+    ) -> Result<Option<WantedPart>, SparkError> {
+        let exchange = FileExchange {
+            session: self.session_id(),
+            operation: operation_id.to_owned(),
+            part,
+        };
+        self.client.exchange_file(&exchange).await
     }
 
     /// The result key of a query that has sent its last response, or why it has none.

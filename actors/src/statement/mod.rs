@@ -15,6 +15,7 @@
 mod effect;
 mod ending;
 mod failure;
+mod files;
 mod leaving;
 pub mod machine;
 mod orphans;
@@ -25,6 +26,7 @@ mod stop;
 mod watcher;
 
 pub use effect::{end_of_cancelled, end_of_failed};
+pub use files::STAGED_PREFIX;
 pub(crate) use orphans::{Cleaned, clean_up};
 pub(crate) use runner::{Outcome, Ports, Runner};
 pub(crate) use watcher::Watcher;

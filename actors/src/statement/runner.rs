@@ -122,7 +122,12 @@ impl Runner {
             if self.fence.pass().await == Owner::Another {
                 return Outcome::NotOurs;
             }
-            if let Some(outcome) = self.attempt().await {
+            let outcome = tokio::select! {
+                biased;
+                outcome = self.attempt() => outcome,
+                never = self.serve_files() => match never {},
+            };
+            if let Some(outcome) = outcome {
                 return outcome;
             }
             self.fresh = false;

@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct PrivilegeRequest {
-    /// The privilege: `SELECT`, `MODIFY` (or `INSERT`, `UPDATE`, `DELETE`), `CREATE`, `OWN`, `PATH`, `CODE` or `ALL`.
+    /// The privilege: `SELECT`, `MODIFY` (or `INSERT`, `UPDATE`, `DELETE`), `CREATE`, `OWN`, `PATH`, `PYTHON`, `CODE` or `ALL`.
     #[schema(example = "SELECT", required = true)]
     pub privilege: String,
     /// `catalog`, `catalog.schema`, `catalog.schema.table` or a path. Spark's own catalog is `spark_catalog`. Leave it out
-    /// for `CODE`.
+    /// for `PYTHON` and `CODE`.
     #[serde(skip_serializing_if = "String::is_empty")]
     #[schema(example = "spark_catalog.sales.orders")]
     pub object: String,
@@ -22,10 +22,10 @@ pub struct PrivilegeRequest {
 /// A privilege that was granted, as Libra has read it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Granted {
-    /// The privilege: `SELECT`, `MODIFY`, `CREATE`, `OWN`, `PATH`, `CODE` or `ALL`.
+    /// The privilege: `SELECT`, `MODIFY`, `CREATE`, `OWN`, `PATH`, `PYTHON`, `CODE` or `ALL`.
     #[schema(example = "SELECT")]
     pub privilege: String,
-    /// `catalog`, `catalog.schema`, `catalog.schema.table` or a path. Missing for `CODE`.
+    /// `catalog`, `catalog.schema`, `catalog.schema.table` or a path. Missing for `PYTHON` and `CODE`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schema(example = "spark_catalog.sales.orders")]
     pub object: String,
@@ -62,7 +62,7 @@ pub struct Reason {
     /// The privilege, or `ALL`. `OWN` includes the other privileges on its object.
     #[schema(example = "SELECT")]
     pub privilege: String,
-    /// `catalog`, `catalog.schema`, `catalog.schema.table` or a path. Missing for `CODE` and `ALL`.
+    /// `catalog`, `catalog.schema`, `catalog.schema.table` or a path. Missing for `PYTHON`, `CODE` and `ALL`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schema(example = "spark_catalog.sales")]
     pub object: String,

@@ -24,6 +24,9 @@ pub enum ClientCommand {
     /// Runs SQL statements; without -e, --file or piped input it starts an interactive prompt.
     #[command(after_help = SQL_EXIT_CODES)]
     Sql(Box<SqlArguments>),
+    /// Makes a table of a CSV, JSON or Parquet file on this machine.
+    #[command(after_help = LOAD_EXIT_CODES)]
+    Load(Box<LoadArguments>),
     /// Runs a jar or a Python file on Spark, shows its output, and ends with its exit code.
     #[command(after_help = SUBMIT_EXIT_CODES)]
     Submit(Box<SubmitArguments>),
@@ -55,6 +58,14 @@ Exit codes:
 After an error, the remaining statements are not run. The earlier ones keep their effects.
 
 On a terminal, long tables open in $PAGER (or less); PAGER= turns this off.";
+
+const LOAD_EXIT_CODES: &str = "\
+Examples:
+  libra load cities.csv --table cities
+  libra load march.parquet --table shop.orders --mode append
+
+Exit codes:
+  those of libra sql: 1 means that no table has changed, and 4 that the outcome is unknown";
 
 const SUBMIT_EXIT_CODES: &str = "\
 Examples:
@@ -130,6 +141,39 @@ pub struct SqlArguments {
     pub(super) url: RestUrl,
     #[command(flatten)]
     pub(super) token: TokenArguments,
+}
+
+#[derive(Debug, Args)]
+pub struct LoadArguments {
+    /// The file: .csv or .tsv with a header line, .json, .jsonl, .ndjson or .parquet.
+    pub(super) file: PathBuf,
+    /// The table, as in SQL. It is created if it does not exist.
+    #[arg(long, value_name = "NAME")]
+    pub(super) table: String,
+    /// What to do if the table exists.
+    #[arg(long, value_enum, default_value = "error")]
+    pub(super) mode: LoadMode,
+    /// The pool that runs the load [default: default].
+    #[arg(long)]
+    pub(super) pool: Option<String>,
+    /// The user who runs the load.
+    #[arg(long)]
+    pub(super) user: Option<String>,
+    /// The REST address of any coordinator.
+    #[arg(long, env = "LIBRA_URL", default_value = "http://127.0.0.1:8080")]
+    pub(super) url: RestUrl,
+    #[command(flatten)]
+    pub(super) token: TokenArguments,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(crate) enum LoadMode {
+    /// Fail, and leave the table as it is.
+    Error,
+    /// Add the rows.
+    Append,
+    /// Replace the rows. The table keeps its columns, grants and policies.
+    Overwrite,
 }
 
 #[derive(Debug, Args)]

@@ -1,4 +1,4 @@
-//! The commands of `libra` that call a coordinator: `sql`, `submit`, `batches`, `top`, `profile`, `usage` and `health`
+//! The commands of `libra` that call a coordinator: `sql`, `load`, `submit`, `batches`, `top`, `profile`, `usage` and `health`
 //! over REST, `admin` over gRPC.
 //!
 //! **Invariant:** the server uses none of these commands. They are a crate of their own, compiled for a small binary.
@@ -40,6 +40,7 @@ pub const EXIT_USAGE: u8 = 2;
 pub async fn run(command: ClientCommand, back_up: BackUpDirectory) -> Result<(), Failure> {
     match command {
         ClientCommand::Sql(arguments) => Box::pin(sql::sql(*arguments)).await,
+        ClientCommand::Load(arguments) => Box::pin(sql::load(*arguments)).await,
         ClientCommand::Submit(arguments) => Box::pin(batches::submit(*arguments)).await,
         ClientCommand::Batches(arguments) => Box::pin(batches::batches(*arguments)).await,
         ClientCommand::Top(arguments) => Box::pin(top::top(arguments)).await,

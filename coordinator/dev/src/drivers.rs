@@ -11,7 +11,9 @@ use crate::settings::Settings;
 pub(crate) type Variables = Vec<(&'static str, String)>;
 
 /// The variables that each launcher needs. `conf` is an object with Spark settings for all drivers.
-pub(crate) fn variables(pyspark: &Pyspark, settings: &Settings, conf: Value) -> Variables {
+pub(crate) fn variables(pyspark: &Pyspark, settings: &Settings, mut conf: Value) -> Variables {
+    let (key, homes) = settings.home_directory();
+    conf[key] = homes.into();
     let mut variables = vec![
         (
             "LIBRA_SPARK_LAUNCH_SPARK_HOME",

@@ -12,8 +12,13 @@ use crate::programs::Pyspark;
 use crate::watchdog::{self, tail};
 use crate::{Stop, say};
 
-/// Packages that Spark needs for functions in Python.
-const PACKAGES: [&str; 2] = ["pandas==2.3.3", "pyarrow==26.0.1"];
+/// Packages that Spark needs for functions in Python, and for their sandbox.
+const PACKAGES: [&str; 4] = [
+    "pandas==2.3.3",
+    "pyarrow==26.0.1",
+    "landlock==1.0.0.dev5",
+    "pyseccomp==0.1.2",
+];
 /// File that is written last. An installation without it is incomplete and is repeated.
 const MARKER: &str = ".libra-complete";
 /// File that is written after the installation of [`PACKAGES`]. Contains their names and versions.

@@ -97,6 +97,14 @@ impl Settings {
         !self.catalog.is_empty() || conf.any(|(key, _)| KEYS.contains(&key.as_str()))
     }
 
+    /// The Spark setting for the parent of the users' home directories: that of `spark.config`, or else a local one.
+    pub(crate) fn home_directory(&self) -> (&'static str, String) {
+        const KEY: &str = "spark.libra.homeDirectory";
+        let given = self.conf.iter().find(|(key, _)| key == KEY);
+        let local = || format!("file:{}", self.data_dir.join("home").display());
+        (KEY, given.map_or_else(local, |(_, value)| value.clone()))
+    }
+
     /// Lets Spark use a metastore at this address, with its tables in this directory.
     pub(crate) fn use_catalog(&mut self, (metastore, warehouse): (String, String)) {
         self.catalog = crate::programs::catalog_conf(metastore, warehouse).into();

@@ -147,6 +147,7 @@ fn conf(
         ),
         ("spark.executor.heartbeatInterval", "2s".to_owned()),
         ("spark.scheduler.mode", settings.scheduler_mode.to_owned()),
+        settings.home_directory(),
     ];
     let owned = |(key, value): (&str, String)| (key.to_owned(), value);
     let mut conf: Conf = defaults.into_iter().map(owned).collect();
@@ -210,6 +211,14 @@ mod tests {
         let conf = conf(&with(&[]), Path::new("/data/spark"), 1, 2, None);
         let cores: usize = conf["spark.default.parallelism"].parse().unwrap();
         assert_eq!(conf["spark.master"], format!("local[{}]", cores + 1));
+    }
+
+    #[test]
+    fn homes_are_in_the_data_directory_unless_the_user_names_another() {
+        let key = "spark.libra.homeDirectory";
+        let conf = conf(&with(&[]), Path::new("/data/spark"), 1, 2, None);
+        assert_eq!(conf[key], "file:/data/home");
+        assert_eq!(with(&[(key, "/homes")]).home_directory().1, "/homes");
     }
 
     #[test]

@@ -14,6 +14,7 @@ use crate::rest::node::{TestNode, guarded, settings};
 const BATCHES: &str = "/api/v1/batches";
 const PROGRAM: &str = r#"{"file": "/a.py"}"#;
 const UPLOAD: &str = "/api/v1/files/a.py";
+const STAGED: &str = "/api/v1/files/staged~a.csv";
 const SECRET: &str = "s3cret";
 
 async fn submit(node: &TestNode, body: Value) -> String {
@@ -476,8 +477,18 @@ async fn a_batch_requires_the_code_privilege_if_authorization_is_on() {
         ..settings(Mode::Shared)
     };
     node.put_settings(on, 1).await;
+    let python = r#"{"privilege": "PYTHON", "to": "user:bob"}"#;
+    node.client
+        .post("/api/v1/privileges", python)
+        .await
+        .assert_status(201);
     assert_runs_no_programs(&bob, "libra admin privileges grant CODE --to bob").await;
     node.client.post(BATCHES, PROGRAM).await.assert_status(201);
+    bob.put(STAGED, "x").await.assert_status(200);
+    reader
+        .put(STAGED, "x")
+        .await
+        .assert_problem(403, "forbidden");
 
     grant_code_to_bob(&node.client).await;
     bob.post(BATCHES, PROGRAM).await.assert_status(201);
@@ -525,4 +536,36 @@ async fn an_upload_is_refused_as_soon_as_it_exceeds_the_limit() {
         .await
         .assert_problem(429, "too-many-file-bytes");
     assert_eq!(put("a", 90).await.status, 200, "it replaces the first one");
+}
+
+#[tokio::test]
+async fn staged_files_count_against_the_limits_until_they_are_deleted() {
+    let node = TestNode::shared().await;
+    let small = Settings {
+        uploaded_bytes: 100,
+        ..settings(Mode::Shared)
+    };
+    node.put_settings(small, 1).await;
+    let put = async |number: u32, content: &str| {
+        node.client
+            .put(&format!("{STAGED}{number}"), &content.repeat(60))
+            .await
+    };
+    put(0, "a").await.assert_status(200);
+    put(1, "b").await.assert_problem(429, "too-many-file-bytes");
+    for _ in 0..2 {
+        node.client
+            .delete(&format!("{STAGED}0"))
+            .await
+            .assert_status(204);
+    }
+    put(1, "b").await.assert_status(200);
+    for number in 2..=100 {
+        put(number, "").await.assert_status(200);
+    }
+    put(101, "")
+        .await
+        .assert_contains("100 staged files")
+        .assert_status(429);
+    put(100, "").await.assert_status(200);
 }

@@ -39,6 +39,7 @@ async fn the_rest_api_supports_the_lifecycle_of_a_grant() {
         json!({"privilege": "CREATE", "object": "ice.sales", "to": "group:analysts"}),
         json!({"privilege": "PATH", "object": "s3a://data/in", "to": "everyone"}),
         json!({"privilege": "CODE", "to": "user:ann"}),
+        json!({"privilege": "PYTHON", "to": "group:analysts"}),
     ] {
         let granted = node.client.post(PRIVILEGES, &grant.to_string()).await;
         assert_eq!((granted.status.as_u16(), &granted.json), (201, &grant));
@@ -91,6 +92,7 @@ async fn a_user_can_grant_privileges_only_on_owned_objects() {
         (&ann, "SELECT", "ice.sales.orders", "user:bob", 201),
         (&ann, "SELECT", "ice", "user:ann", 403),
         (&ann, "CODE", "", "user:ann", 403),
+        (&ann, "PYTHON", "", "user:ann", 403),
         (&reader, "SELECT", "ice.sales.orders", "everyone", 403),
         (&bob, "SELECT", "ice.sales.orders", "everyone", 403),
     ] {

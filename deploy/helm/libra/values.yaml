@@ -48,6 +48,8 @@ launch:
   # Of drivers and executors: Spark with Libra's plug-in (deploy/spark/Dockerfile).
   # ci/lake-values.yaml has the images and values for Delta tables in an object store.
   image: whereq/libra-spark:4.3.0
+  # Confines the Python UDFs of all launched servers. Nodes need Landlock (deploy/docs/python-sandbox.md).
+  pythonSandbox: false
   # Groups of Spark servers that come and go with the load, by name, with the keys of `spark.server-groups`.
   # The group `default` takes the place of `spark.remote`. Shared servers need a shared catalog,
   # such as `metastore`. They keep the uploads of sessions in its warehouse.

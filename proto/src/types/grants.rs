@@ -4,12 +4,13 @@ use crate::registry::{Grant, ObjectKind, Ownership, Privilege};
 use crate::sql::quoted;
 
 /// The names that clients use for privileges.
-pub const PRIVILEGES: [(&str, Privilege); 6] = [
+pub const PRIVILEGES: [(&str, Privilege); 7] = [
     ("SELECT", Privilege::Select),
     ("MODIFY", Privilege::Modify),
     ("CREATE", Privilege::Create),
     ("OWN", Privilege::Own),
     ("PATH", Privilege::Path),
+    ("PYTHON", Privilege::Python),
     ("CODE", Privilege::Code),
 ];
 /// Other words for `MODIFY`.
@@ -46,6 +47,11 @@ impl Privilege {
         found.map_or("", |(label, _)| label)
     }
 
+    /// Whether this privilege gives `other` on the same object.
+    pub fn includes(self, other: Self) -> bool {
+        self == other || matches!((self, other), (Self::Own, _) | (Self::Code, Self::Python))
+    }
+
     /// Parses the name of a privilege, in any case.
     pub fn parse(text: &str) -> Option<Self> {
         if WRITES.iter().any(|word| word.eq_ignore_ascii_case(text)) {
@@ -59,7 +65,7 @@ impl Privilege {
 }
 
 impl ObjectKind {
-    /// The privileges that `GRANT ALL` gives on such an object. `OWN` and `CODE` must be granted by name.
+    /// The privileges that `GRANT ALL` gives on such an object. `OWN`, `PYTHON` and `CODE` must be granted by name.
     pub fn all_privileges(self) -> &'static [Privilege] {
         match self {
             Self::Table => &[Privilege::Select, Privilege::Modify],
@@ -85,7 +91,7 @@ impl ObjectKind {
 impl Grant {
     /// Parses what a user has written. The name keeps its case, and may [lack its catalog](Self::lacks_catalog).
     ///
-    /// `object` is a path for the privilege `PATH`, empty for `CODE`, and otherwise a name. `CATALOG`, `SCHEMA` or `TABLE`
+    /// `object` is a path for the privilege `PATH`, empty for `PYTHON` and `CODE`, and otherwise a name. `CATALOG`, `SCHEMA` or `TABLE`
     /// can stand before the name. `to` is `bob`, `user:bob`, `group analysts`, `group:analysts` or `everyone`.
     ///
     /// # Errors
@@ -99,13 +105,15 @@ impl Grant {
         let error = |field, allowed| GrantError { field, allowed };
         let privilege = Privilege::parse(privilege).ok_or(error(
             "privilege",
-            "one of SELECT, MODIFY (or INSERT, UPDATE, DELETE), CREATE, OWN, PATH and CODE",
+            "one of SELECT, MODIFY (or INSERT, UPDATE, DELETE), CREATE, OWN, PATH, PYTHON and CODE",
         ))?;
         let (kind, name) = match privilege {
-            Privilege::Code if object.trim().is_empty() => Ok((ObjectKind::Code, Vec::new())),
-            Privilege::Code => Err(error(
+            Privilege::Python | Privilege::Code if object.trim().is_empty() => {
+                Ok((ObjectKind::Code, Vec::new()))
+            }
+            Privilege::Python | Privilege::Code => Err(error(
                 "object",
-                "none; the privilege CODE takes no object, so remove the object",
+                "none; the privileges PYTHON and CODE take no object, so remove the object",
             )),
             Privilege::Path => {
                 parse_path(object).ok_or(error("object", "a path, such as `s3a://data/in`"))
@@ -165,7 +173,7 @@ impl Grant {
         Self::parse(privilege.label(), object, EVERYONE, naming)
     }
 
-    /// The object as [`Naming::Full`] reads it. Empty for `CODE`.
+    /// The object as [`Naming::Full`] reads it. Empty for `PYTHON` and `CODE`.
     pub fn full_name(&self) -> String {
         let object = self.object();
         // Without the keyword `SCHEMA`, the name of a nested schema would be read as a table's name.
@@ -185,7 +193,7 @@ impl Grant {
         }
     }
 
-    /// The object as it is written after `ON` in SQL. Empty for `CODE`.
+    /// The object as it is written after `ON` in SQL. Empty for `PYTHON` and `CODE`.
     pub fn object(&self) -> String {
         let word = match self.kind() {
             ObjectKind::Catalog => "CATALOG ",
@@ -248,7 +256,7 @@ impl Grant {
 
     /// Whether this grant gives the privilege in `needed` to the user in `needed`. `groups` are that user's groups.
     pub fn covers(&self, needed: &Self, groups: &[String]) -> bool {
-        let gives = self.privilege == needed.privilege || self.privilege() == Privilege::Own;
+        let gives = self.privilege().includes(needed.privilege());
         gives && self.applies_to_user(&needed.to, groups) && self.applies_to_object(needed)
     }
 
@@ -471,6 +479,7 @@ mod tests {
             ("SELECT", "", "bob", "object"),
             ("SELECT", "PATH /x", "bob", "object"),
             ("CODE", "a.b", "bob", "object"),
+            ("PYTHON", "a.b", "bob", "object"),
             ("PATH", "a.b", "bob", "object"),
             ("SELECT", "s3a://data", "bob", "object"),
             ("SELECT", "a.b", " ", "to"),
@@ -545,6 +554,16 @@ mod tests {
                 "{granted}, {needed}"
             );
         }
+    }
+
+    #[test]
+    fn code_covers_python_but_python_does_not_cover_code() {
+        let [python, code] =
+            ["python", "CODE"].map(|it| Grant::parse(it, "", "bob", Naming::Sql).unwrap());
+        assert_eq!(python.text(), "PYTHON TO bob");
+        assert!(code.covers(&python, &[]));
+        assert!(!python.covers(&code, &[]));
+        assert!(!grant("OWN ON CATALOG c TO bob").covers(&python, &[]));
     }
 
     #[test]

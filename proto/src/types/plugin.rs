@@ -13,6 +13,7 @@ pub enum PluginFeature {
     CauseMessages,
     PoolSettings,
     ApplySetup,
+    PythonPrivilege,
 }
 
 impl PluginFeature {
@@ -22,6 +23,7 @@ impl PluginFeature {
         Self::CauseMessages,
         Self::PoolSettings,
         Self::ApplySetup,
+        Self::PythonPrivilege,
     ];
 
     /// The name in messages.
@@ -30,6 +32,7 @@ impl PluginFeature {
             Self::StatementLog => "statement logs",
             Self::CauseMessages => "messages in the causes of errors",
             Self::ApplySetup => "groups, grants and policies from `libra admin apply`",
+            Self::PythonPrivilege => "the privilege PYTHON",
             Self::PoolSettings => "the Spark settings and locks of pools",
         }
     }

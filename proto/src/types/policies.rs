@@ -31,7 +31,7 @@ impl PolicyAction {
 impl Privilege {
     /// Whether Ranger, if it is on, decides about this privilege in place of Libra's grants.
     pub fn is_left_to_ranger(self) -> bool {
-        !matches!(self, Self::Code | Self::Path)
+        !matches!(self, Self::Python | Self::Code | Self::Path)
     }
 }
 

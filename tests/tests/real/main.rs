@@ -16,6 +16,7 @@ mod isolated;
 mod kerberos;
 mod lake;
 mod livy;
+mod load;
 mod lost_server;
 mod mcp;
 mod plugin_version;

@@ -57,14 +57,14 @@ Examples:
   libra admin privileges grant SELECT sales.orders --to bob
   libra admin privileges grant SELECT,MODIFY SCHEMA sales --to group:analysts
   libra admin privileges grant PATH s3a://data/in --to everyone
-  libra admin privileges grant CODE --to carol";
+  libra admin privileges grant PYTHON --to carol";
 
 #[derive(Debug, Args)]
 pub(super) struct ObjectArguments {
-    /// SELECT, MODIFY (or INSERT, UPDATE, DELETE), CREATE, OWN, PATH, CODE or ALL; several are separated by commas.
+    /// SELECT, MODIFY (or INSERT, UPDATE, DELETE), CREATE, OWN, PATH, PYTHON, CODE or ALL; several are separated by commas.
     #[arg(value_name = "PRIVILEGE")]
     privileges: String,
-    /// The object: `schema.table`, `SCHEMA name`, `CATALOG name` or a path; nothing for CODE.
+    /// The object: `schema.table`, `SCHEMA name`, `CATALOG name` or a path; nothing for PYTHON and CODE.
     #[arg(value_name = "OBJECT", num_args = 0..=2)]
     on: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! Why `libra sql` ended.
+//! Why `libra sql` or `libra load` ended.
 
 use libra_api::{Cause, Statement, Written};
 use libra_proto::registry;
@@ -47,6 +47,10 @@ pub(super) enum SqlError {
     Unquoted { text: String },
     #[error("{file} is a file: run its statements with libra sql --file {file}")]
     FileAsText { file: String },
+    #[error("{0}")]
+    Argument(String),
+    #[error("interrupted; no table has changed")]
+    UploadInterrupted,
     #[error(transparent)]
     Token(#[from] TokenError),
     #[error("--format arrow writes binary data: redirect standard output to a file or a program")]

@@ -11,6 +11,7 @@ mod download;
 mod error;
 mod expanded;
 mod layout;
+mod load;
 mod output;
 mod prompt;
 mod sink;
@@ -32,6 +33,7 @@ use super::report::{Failure, chain};
 use super::{EXIT_FAILED, EXIT_USAGE, tell};
 use client::{Client, POLL_SECONDS, Session};
 use error::SqlError;
+pub(super) use load::load;
 use output::ResultStream;
 
 /// Exit code: the statement may have written, or its end is not known. `libra admin` uses it in the same sense.
@@ -57,9 +59,10 @@ pub(super) async fn sql(arguments: SqlArguments) -> Result<(), Failure> {
 
 fn exit_code(error: &SqlError) -> u8 {
     match error {
-        SqlError::Abandoned | SqlError::Interrupted { .. } | SqlError::OutputInterrupted { .. } => {
-            EXIT_INTERRUPTED
-        }
+        SqlError::Abandoned
+        | SqlError::UploadInterrupted
+        | SqlError::Interrupted { .. }
+        | SqlError::OutputInterrupted { .. } => EXIT_INTERRUPTED,
         SqlError::Truncated { .. } | SqlError::OutputOfWrite { .. } => EXIT_INCOMPLETE,
         SqlError::EndUnknown { .. } => EXIT_OUTCOME_UNKNOWN,
         SqlError::Failed { statement } => match statement.written {
@@ -69,6 +72,7 @@ fn exit_code(error: &SqlError) -> u8 {
         },
         SqlError::ArrowOnTerminal
         | SqlError::Unquoted { .. }
+        | SqlError::Argument(_)
         | SqlError::FileAsText { .. }
         | SqlError::Input { .. }
         | SqlError::Token(_) => EXIT_USAGE,
@@ -298,7 +302,18 @@ async fn run<T>(
         Format::Csv | Format::Arrow => 0,
         Format::Table | Format::Json => POLL_SECONDS,
     };
-    let mut submitting = std::pin::pin!(client.submit(&body, wait));
+    run_request(client, &body, wait, interrupts, follow).await
+}
+
+/// Like [`run`]. The submission waits up to `wait` seconds for the statement's end.
+async fn run_request<T>(
+    client: &Client,
+    body: &SubmitRequest,
+    wait: u32,
+    interrupts: &mut Interrupts,
+    follow: impl AsyncFnOnce(Statement) -> Result<T, SqlError>,
+) -> Result<T, SqlError> {
+    let mut submitting = std::pin::pin!(client.submit(body, wait));
     let (submitted, interrupted) = tokio::select! {
         submitted = &mut submitting => (submitted?, false),
         // After Ctrl-C, waits for the response to the submission, which contains the id for the cancellation.

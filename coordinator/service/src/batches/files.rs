@@ -1,4 +1,4 @@
-//! Files that users upload for their batches.
+//! Files that users upload for their batches, and staged files, which statements read.
 //!
 //! **Invariant:** when an upload is acknowledged, its content is on as many nodes as results are, or on all that answer. A
 //! file that exceeds the limit is replicated nowhere.
@@ -7,17 +7,22 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
+use libra_actors::statement::STAGED_PREFIX;
 use libra_api::StoredFile;
-use libra_proto::registry::{self, PutFile, command};
-use libra_proto::types::{BatchId, FileName};
+use libra_proto::registry::{self, PutFile, RemoveFiles, command};
+use libra_proto::types::{BatchId, FileName, SECOND_LEVEL};
+use libra_raft::registry::Registry;
 use libra_storage::files::{BatchFileError, BatchFileKey, Upload};
 
 use super::logs::{LogStream, unreadable};
+use crate::caller::forbidden;
 use crate::error::rejection::refused;
 use crate::{BatchService, Caller, ErrorCode, Held, Limit, ServiceError};
 
 /// Number of bytes that arrive between two checks of the limit. Other uploads can use up the free space meanwhile.
 const CHECK_INTERVAL_BYTES: u64 = 16 << 20;
+/// For each user. Empty and equal files take no bytes of the quota, but room in the registry.
+const MAX_STAGED_FILES: usize = 100;
 
 /// The bytes of an uploaded file.
 pub type FileStream = LogStream;
@@ -34,17 +39,17 @@ pub struct NewFile {
 }
 
 impl BatchService {
-    /// Starts to store a file for the caller's batches. `length` is the file's length, if known.
+    /// Starts to store a file of the caller. `length` is the file's length, if known.
     ///
     /// # Errors
-    /// When the caller may not run batches, there is no room for the file, the disk fails, or there is no leader.
+    /// When the caller may not store it, there is no room for the file, the disk fails, or there is no leader.
     pub async fn new_file(
         &self,
         caller: &Caller,
         name: FileName,
         length: Option<u64>,
     ) -> Result<NewFile, ServiceError> {
-        self.privileges.may_run_programs(caller).await?;
+        self.may_change_file(caller, &name).await?;
         let checked_length = length.unwrap_or_default();
         self.check_upload(caller, &name, checked_length, Vec::new())?;
         // A user's share applies only to stored files. An unfinished upload may take all the free space.
@@ -57,6 +62,60 @@ impl BatchService {
             checked_length,
             arrived,
         })
+    }
+
+    /// A staged file is data, so it needs no privilege. The statement that reads it needs those on its table.
+    async fn may_change_file(&self, caller: &Caller, name: &FileName) -> Result<(), ServiceError> {
+        if !name.as_str().starts_with(STAGED_PREFIX) {
+            return self.privileges.may_run_programs(caller).await;
+        }
+        caller.may_run()?;
+        if self.privileges.statement_access(caller).is_reader {
+            let user = caller.user();
+            return Err(forbidden(format!(
+                "this token of `{user}` is read-only, so it cannot load files"
+            )));
+        }
+        self.core.catch_up(caller).await?;
+        if self.core.view(Registry::feature_level) < SECOND_LEVEL {
+            let message = "loading a file needs this version of Libra on all nodes. Complete the upgrade first";
+            return Err(ServiceError::new(ErrorCode::FeatureLevel, message));
+        }
+        Ok(())
+    }
+
+    /// Deletes a file of the caller, if it exists. Batches that were already submitted keep its content.
+    ///
+    /// # Errors
+    /// When the caller may not store such a file, or there is no leader.
+    pub async fn delete_file(&self, caller: &Caller, name: &FileName) -> Result<(), ServiceError> {
+        self.may_change_file(caller, name).await?;
+        let (user, name) = (caller.user().to_string(), name.to_string());
+        let Some(file) = self.core.view(|it| it.file(&user, &name)?.file.clone()) else {
+            return Ok(());
+        };
+        let files = vec![registry::FileName { user, name }];
+        let remove = command::Kind::RemoveFiles(RemoveFiles { files });
+        self.core.propose(caller, remove).await?;
+        self.remove_unneeded(&BatchFileKey::Content(file.sha256))
+            .await;
+        Ok(())
+    }
+
+    fn check_staged_count(&self, user: &str, name: &str) -> Result<(), ServiceError> {
+        let others = |registry: &Registry| {
+            let own = registry.files().filter(|it| it.user == user);
+            own.filter_map(|it| it.file.as_ref())
+                .filter(|it| it.name.starts_with(STAGED_PREFIX) && it.name != name)
+                .count()
+        };
+        if name.starts_with(STAGED_PREFIX) && self.core.view(others) >= MAX_STAGED_FILES {
+            let message = format!(
+                "`{user}` already has {MAX_STAGED_FILES} staged files. Each expires after an hour"
+            );
+            return Err(ServiceError::new(ErrorCode::TooManyFileBytes, message));
+        }
+        Ok(())
     }
 
     /// Adds the next bytes of a file.
@@ -99,6 +158,7 @@ impl BatchService {
             length,
         };
         let (user, may_use_reserve) = (caller.user().as_str(), caller.may_use_reserve());
+        self.check_staged_count(user, &file.name)?;
         let checked = self
             .core
             .view(|registry| registry.check_upload(user, &file, may_use_reserve));
@@ -158,7 +218,7 @@ impl BatchService {
         }
     }
 
-    /// Removes the content of a refused upload from this node, unless the registry needs it for another file.
+    /// Removes the content of a refused or deleted file from this node, unless the registry needs it for another file.
     async fn remove_unneeded(&self, key: &BatchFileKey) {
         let BatchFileKey::Content(sha256) = key else {
             return;
@@ -168,7 +228,7 @@ impl BatchService {
             .view(|registry| registry.content(sha256).is_none())
             && let Err(error) = self.core.results.batch_files().remove(key).await
         {
-            tracing::warn!(%error, file = %key, "cannot delete the file of a rejected upload yet");
+            tracing::warn!(%error, file = %key, "cannot delete an unneeded upload yet");
         }
     }
 

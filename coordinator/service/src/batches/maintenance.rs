@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use libra_actors::LeaderRounds;
 use libra_actors::ports::{Proposed, RegistryPort as _};
+use libra_actors::statement::STAGED_PREFIX;
 use libra_proto::registry::put_file_replicas::Of;
 use libra_proto::registry::{
     EndBatch, FileName, FileRecord, PutFileReplicas, RemoveFiles, Retire, TimeOut, command,
@@ -32,6 +33,8 @@ const MAX_CHANGED: usize = 500;
 const MAX_REPAIRS: usize = 32;
 /// Minimum age at which an unneeded file is deleted. The registry may not know a newer file yet.
 const MIN_AGE: Duration = Duration::from_hours(1);
+/// Clients delete their staged files. After this time, Libra does it for those that have died.
+const STAGED_FILE_MS: u64 = 3_600_000;
 /// If batches wait and no program runs, a driver must find a machine within this time.
 const PLACING_TIMEOUT: Duration = Duration::from_mins(10);
 /// The setting for the memory of a driver, and Spark's default.
@@ -150,14 +153,20 @@ impl Leader<'_> {
         }
     }
 
-    /// Removes uploaded files whose last use is older than the retention time of the history.
     async fn remove_old_files(&self, service: &BackgroundService) {
         let kept = service.config().history.time;
         let kept_ms = u64::try_from(kept.as_millis()).unwrap_or(u64::MAX);
-        let since_ms = self.now_ms.saturating_sub(kept_ms);
         let files = self.registry.view(|registry| {
             let old = registry.files();
-            let old = old.filter(|it| it.stored_at_ms.max(it.used_at_ms) < since_ms);
+            let old = old.filter(|file| {
+                let unfinished = registry.statements_of_user(&file.user);
+                has_expired(
+                    file,
+                    self.now_ms,
+                    kept_ms,
+                    unfinished.map(|it| it.code.as_str()),
+                )
+            });
             let name = |it: &FileRecord| FileName {
                 user: it.user.clone(),
                 name: it
@@ -208,6 +217,22 @@ impl Leader<'_> {
             let put = command::Kind::PutFileReplicas(PutFileReplicas { nodes, attempt, of });
             self.propose(put).await;
         }
+    }
+}
+
+/// A file for batches is kept for `kept_ms` after its last use. `unfinished` has the texts of the user's statements.
+fn has_expired<'a>(
+    record: &FileRecord,
+    now_ms: u64,
+    kept_ms: u64,
+    mut unfinished: impl Iterator<Item = &'a str>,
+) -> bool {
+    let unused_ms = now_ms.saturating_sub(record.stored_at_ms.max(record.used_at_ms));
+    match &record.file {
+        Some(file) if file.name.starts_with(STAGED_PREFIX) => {
+            unused_ms > STAGED_FILE_MS && !unfinished.any(|code| code.contains(&file.name))
+        }
+        _ => unused_ms > kept_ms,
     }
 }
 
@@ -321,6 +346,32 @@ fn to_delete(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_staged_file_expires_after_an_hour_unless_an_unfinished_statement_names_it() {
+        for (name, minutes, code, expected) in [
+            ("staged~1~a.csv", 59, "", false),
+            (
+                "staged~1~a.csv",
+                61,
+                "uploaded_file('staged~2~a.csv')",
+                true,
+            ),
+            (
+                "staged~1~a.csv",
+                999,
+                "uploaded_file('staged~1~a.csv')",
+                false,
+            ),
+            ("a.py", 61, "", false),
+            ("a.py", 121, "a.py", true),
+        ] {
+            let mut record = FileRecord::default();
+            record.file.get_or_insert_default().name = name.to_owned();
+            let found = has_expired(&record, minutes * 60_000, 120 * 60_000, [code].into_iter());
+            assert_eq!(found, expected, "{name} after {minutes} minutes");
+        }
+    }
 
     #[test]
     fn the_oldest_batch_files_are_deleted_when_over_the_size_limit() {

@@ -21,7 +21,7 @@ const NO_OWNERS: &str = "This list omits privileges that come from ownership: no
 #[derive(Debug, Clone, Copy, Default)]
 pub struct PrivilegeQuestion<'a> {
     pub user: &'a str,
-    /// `None` = all privileges. Each privilege but `CODE` needs an object.
+    /// `None` = all privileges. Each privilege but `PYTHON` and `CODE` needs an object.
     pub privilege: Option<&'a str>,
     /// A name that begins with its catalog, or a path. `None` = all objects.
     pub object: Option<&'a str>,

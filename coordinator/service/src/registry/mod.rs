@@ -14,8 +14,8 @@ use async_trait::async_trait;
 use libra_actors::ports::{ChangeFeed, Feed, Proposed, RegistryPort, Retirable, SessionView};
 use libra_config::cluster_settings::{RegistrySettings, SettingsSource};
 use libra_proto::registry::{
-    Applied, Command, NodeRecord, PoolRecord, ResultManifest, Settings, StatementRecord, applied,
-    command,
+    Applied, Command, ContentRecord, NodeRecord, PoolRecord, ResultManifest, Settings,
+    StatementRecord, applied, command,
 };
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::{
@@ -263,6 +263,13 @@ impl RegistryPort for RaftRegistry {
 
     fn cache_request(&self, statement: &StatementRecord) -> Option<CacheRequest> {
         self.view(|registry| registry.cache_request(statement))
+    }
+
+    fn uploaded_file(&self, user: &str, name: &str) -> Option<ContentRecord> {
+        self.view(|registry| {
+            let file = registry.file(user, name)?.file.as_ref()?;
+            registry.content(&file.sha256).cloned()
+        })
     }
 
     fn cached_result(

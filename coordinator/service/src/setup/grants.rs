@@ -241,7 +241,7 @@ impl Planner<'_> {
             self.mistake(format!("{path}.object"), &item.object, allowed);
         }
         if is_left_to_ranger(self.registry, written) {
-            let allowed = format!("CODE and PATH, because {RANGER_DECIDES}");
+            let allowed = format!("PYTHON, CODE and PATH, because {RANGER_DECIDES}");
             self.mistake(
                 format!("{path}.privileges"),
                 written.privilege().label(),

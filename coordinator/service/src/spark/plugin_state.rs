@@ -6,7 +6,7 @@ use libra_actors::spark::{
     GrantMessage, PoolSettings, PushedPool, PushedPrivileges, PushedRanger, PushedState,
     PushedUser, Revision, StateSource,
 };
-use libra_proto::registry::{AuthorizationMode, Grant, Members, PoolRecord};
+use libra_proto::registry::{AuthorizationMode, Grant, Members, PoolRecord, Privilege};
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
 use parking_lot::Mutex;
@@ -102,6 +102,10 @@ fn state_of(registry: &Registry, group: &str, admins: &Members) -> PushedState {
         groups: user.all_groups(),
         is_admin: user.access(admins).is_admin,
     });
+    let (python, others): (Vec<&Grant>, Vec<&Grant>) = grants
+        .iter()
+        .copied()
+        .partition(|it| it.privilege() == Privilege::Python);
     PushedState {
         revision: revision_of(registry),
         registry_id: registry.registry_id().map(str::to_owned),
@@ -118,7 +122,10 @@ fn state_of(registry: &Registry, group: &str, admins: &Members) -> PushedState {
                 AuthorizationMode::On => libra_actors::spark::AUTHORIZATION_ON,
             },
             groups: groups.map(str::to_owned).collect(),
-            grants: grants.into_iter().map(GrantMessage::from).collect(),
+            grants: others.into_iter().map(GrantMessage::from).collect(),
+            python_grantees: registry
+                .knows_privilege(Privilege::Python)
+                .then(|| python.iter().map(|it| it.to.clone()).collect()),
             users: users.collect(),
             own_groups: registry
                 .users()

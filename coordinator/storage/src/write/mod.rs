@@ -21,10 +21,12 @@ mod tests;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use libra_actors::ports::{ReplicationOptions, ResultStorePort, ResultWriter, StoreError};
-use libra_proto::registry::ResultManifest;
+use libra_proto::registry::{ContentRecord, ResultManifest};
 use libra_proto::types::{Epoch, JobId};
 
+use crate::files::BatchFileKey;
 use crate::store::ResultStore;
 use file::Target;
 use writer::Writer;
@@ -51,6 +53,16 @@ impl ResultStorePort for ResultStore {
         let target = target(self, job, epoch, replication);
         let writer = Writer::open(self.clone(), target, replication).await?;
         Ok(Box::new(writer))
+    }
+
+    async fn read_upload(&self, content: &ContentRecord, offset: u64) -> Option<Bytes> {
+        let key = BatchFileKey::Content(content.sha256.clone());
+        let read = self
+            .batch_files()
+            .read(&key, &content.replicas, offset)
+            .await;
+        let read = read.inspect_err(|error| tracing::warn!(%error, "cannot read an uploaded file"));
+        read.ok().filter(|data| !data.is_empty())
     }
 
     async fn can_read(&self, job: JobId, manifest: &ResultManifest) -> bool {

@@ -1,6 +1,7 @@
 # No fixed Spark server: Libra launches shared servers with the load.
 launch:
   enabled: true
+  pythonSandbox: true
   serverGroups:
     default:
       min: 0

@@ -105,6 +105,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- $_ := set $submit (printf "%s.mount.path" $volume) (include "libra.warehouse" $root) -}}
 {{- end -}}
 {{- end -}}
+{{- if .Values.launch.pythonSandbox -}}
+{{- $_ := set $submit "spark.libra.python.sandbox" "true" -}}
+{{- end -}}
 {{- $_ := set $spark "launch" (dict "master" "k8s://https://kubernetes.default.svc" "config" $submit) -}}
 {{- end -}}
 {{- with .Values.launch.serverGroups -}}

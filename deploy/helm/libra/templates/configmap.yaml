@@ -1,6 +1,9 @@
 {{- if and .Values.launch.serverGroups (not .Values.launch.enabled) }}
 {{- fail "launch.serverGroups: needs launch.enabled, because coordinators launch these servers" }}
 {{- end }}
+{{- if and .Values.launch.pythonSandbox (not .Values.launch.enabled) }}
+{{- fail "launch.pythonSandbox: needs launch.enabled; give your own servers spark.libra.python.sandbox=true instead" }}
+{{- end }}
 {{- if and (hasKey (.Values.launch.serverGroups | default dict) "default") (or .Values.spark.remote .Values.spark.remoteSecret.name) }}
 {{- fail "launch.serverGroups.default takes the place of spark.remote: leave out one, or give the server group another name" }}
 {{- end }}

@@ -2,18 +2,31 @@
 
 use libra_proto::events::{GrantsChanged, event};
 use libra_proto::registry::{ChangeGrants, Grant, GrantChange, GrantRecord, Privilege};
-use libra_proto::types::RANGER_DECIDES;
+use libra_proto::types::{RANGER_DECIDES, SECOND_LEVEL};
 
 use super::policies::conflict;
 use super::{Outcome, Step, done, malformed};
+use crate::Registry;
 
 /// Maximum number of missing privileges that are kept.
 const MAX_MISSING: usize = 10_000;
 
+impl Registry {
+    /// Whether all nodes can store a grant of this privilege.
+    pub fn knows_privilege(&self, privilege: Privilege) -> bool {
+        match privilege {
+            Privilege::Unspecified => false,
+            Privilege::Python => self.feature_level() >= SECOND_LEVEL,
+            _ => true,
+        }
+    }
+}
+
 impl Step<'_> {
     pub(super) fn change_grants(&mut self, command: &ChangeGrants) -> Outcome {
-        let is_complete =
-            |grant: &Grant| grant.privilege() != Privilege::Unspecified && !grant.to.is_empty();
+        let is_complete = |grant: &Grant| {
+            self.registry.knows_privilege(grant.privilege()) && !grant.to.is_empty()
+        };
         if !command.grants.iter().all(is_complete) {
             return Err(malformed("grants"));
         }
@@ -24,7 +37,7 @@ impl Step<'_> {
             && command.grants.iter().any(is_of_ranger)
         {
             return Err(conflict(format!(
-                "{RANGER_DECIDES}. Add a policy in Ranger. Libra itself grants only the privileges CODE and PATH"
+                "{RANGER_DECIDES}. Add a policy in Ranger. Libra itself grants only the privileges PYTHON, CODE and PATH"
             )));
         }
         let mut changed: Vec<String> = Vec::new();

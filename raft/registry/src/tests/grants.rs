@@ -2,6 +2,7 @@
 
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
+use libra_proto::types::{FIRST_LEVEL, Naming};
 
 use super::bench::*;
 use super::events::event_texts;
@@ -10,13 +11,7 @@ use crate::Registry;
 fn change(change: GrantChange, to: &str) -> Kind {
     Kind::ChangeGrants(ChangeGrants {
         grants: vec![
-            Grant::parse(
-                "SELECT",
-                "spark_catalog.sales.orders",
-                to,
-                libra_proto::types::Naming::Sql,
-            )
-            .unwrap(),
+            Grant::parse("SELECT", "spark_catalog.sales.orders", to, Naming::Sql).unwrap(),
         ],
         change: change.into(),
     })
@@ -26,6 +21,23 @@ fn grants(registry: &Registry) -> Vec<(String, bool)> {
     let grants = registry.grants();
     let texts = grants.map(|it| (it.grant.as_ref().unwrap().to.clone(), it.is_missing));
     texts.collect()
+}
+
+#[test]
+fn the_first_feature_level_refuses_the_privilege_python() {
+    let python = |change: GrantChange| {
+        Kind::ChangeGrants(ChangeGrants {
+            grants: vec![Grant::parse("PYTHON", "", "bob", Naming::Sql).unwrap()],
+            change: change.into(),
+        })
+    };
+    let mut bench = Bench::with_open_session(1);
+    bench.registry.records.feature_level = FIRST_LEVEL;
+    for change in [GrantChange::Grant, GrantChange::Revoke, GrantChange::Report] {
+        bench.rejects(python(change), RejectionCode::Malformed);
+    }
+    bench.registry.records.feature_level = crate::FEATURE_LEVEL;
+    assert!(bench.changed(python(GrantChange::Grant)));
 }
 
 #[test]

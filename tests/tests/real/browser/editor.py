@@ -76,6 +76,44 @@ def statements(page, node):
     return page.request.get(f"{node}/api/v1/statements").json()["statements"]
 
 
+def choose_file(editor, name, text):
+    with editor.page.expect_file_chooser() as chooser:
+        editor.button("Load a file").click()
+    chooser.value.set_files({"name": name, "mimeType": "text/csv", "buffer": text.encode()})
+    return editor.page.get_by_role("dialog")
+
+
+def a_file_is_previewed_and_loaded(page, given):
+    node = given["nodes"][0]
+    editor = Editor(page, node)
+    expect(editor.text).to_be_enabled()
+
+    def press_and_see_the_file_deleted(name):
+        with page.expect_response(lambda it: it.request.method == "DELETE" and it.status == 204):
+            dialog.get_by_role("button", name=name).click()
+
+    dialog = choose_file(editor, "My towns.csv", "id,name\n1,a\n2\n")
+    expect(dialog.get_by_role("alert")).to_contain_text("line 3 of My_towns.csv")
+    expect(editor.button("Load")).to_be_disabled()
+    press_and_see_the_file_deleted("Cancel")
+
+    choose_file(editor, "My towns.csv", f"id,name\n1,{HOSTILE}\n2,\n")
+    expect(dialog.locator("td")).to_have_text(["id", "bigint", "1, 2", "name", "string", f"{HOSTILE}, NULL"], ignore_case=True)
+    assert all(it["code"].startswith("SELECT") for it in statements(page, node))
+    press_and_see_the_file_deleted("Load")
+
+    choose_file(editor, "more.json", '{"id": 4}')
+    dialog.get_by_role("textbox", name="Table").fill("my_towns")
+    editor.button("Load").click()
+    expect(dialog.get_by_role("alert")).to_contain_text("already exists. No table has changed.")
+    dialog.get_by_label("If it exists").select_option(label="Add the rows")
+    press_and_see_the_file_deleted("Load")
+    editor.run("SELECT sum(id) FROM my_towns")
+    expect(editor.cells).to_have_text(["7"])
+    editor.run("DROP TABLE my_towns")
+    wait_until("the end of DROP", lambda: any("DROP" in it["code"] and it["state"] == "succeeded" for it in statements(page, node)))
+
+
 def sql_runs_and_is_downloaded_without_running_again(page, given):
     node = given["nodes"][0]
     editor = Editor(page, node)
@@ -517,7 +555,14 @@ def keyboard_alone(editor, tour):
     expect(editor.tabs).to_be_focused()
 
 
-FEATURES = [line_chart, bar_chart, layout, tabs_and_links, sort_and_filter, parameters, errors, catalog, keyboard_alone, chart_in_time_zone]
+def upload(editor, tour):
+    expect(editor.text).to_be_enabled()
+    choose_file(editor, "cities.csv", "city,people,counted_on\nOslo,717710,2024-01-01\nBergen,291940,2024-01-01\n")
+    expect(editor.button("Load")).to_be_enabled()
+    tour.check("editor-load")
+
+
+FEATURES = [upload, line_chart, bar_chart, layout, tabs_and_links, sort_and_filter, parameters, errors, catalog, keyboard_alone, chart_in_time_zone]
 
 
 def all_features(page, given):

@@ -2,6 +2,8 @@
 //!
 //! The scripts get the arguments that `libra_kit.users` describes.
 
+mod data_science;
+mod python_workers;
 mod setup;
 
 use anyhow::{Context, Result, ensure};
@@ -135,10 +137,66 @@ async fn long_real_privileges_are_enforced_for_every_kind_of_statement() -> Resu
 }
 
 #[tokio::test]
+async fn long_real_python_functions_get_only_visible_rows_and_survive_a_move() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let shared = directory.path().display().to_string();
+    let start = || {
+        SparkServer::builder()
+            .with_plugin()
+            .runs_python()
+            .conf("spark.libra.python.sandbox", "true")
+            .conf("spark.sql.warehouse.dir", &shared)
+            .start()
+    };
+    let (first, second) = (start().await?, start().await?);
+    let (first_address, second_address) = (first.address(), second.address());
+    run_with_authorization(
+        Libra::on(&first_address).set("libra.session.mode", "ISOLATED"),
+        "real/privileges/python_functions.py",
+        &[&first_address, &second_address],
+    )
+    .await?;
+    Ok(())
+}
+
+#[tokio::test]
 async fn long_real_authorization_denies_nothing_in_the_pyspark_test_suite() -> Result<()> {
     let spark = start_spark().await?;
     let node = Libra::on(&spark.address());
     run_with_authorization(node, "real/privileges/pyspark_suite.py", &[]).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn long_real_a_user_without_code_trains_saves_and_loads_every_kind_of_model() -> Result<()> {
+    let spark = start_spark().await?;
+    let node = Libra::on(&spark.address());
+    run_with_authorization(node, "real/privileges/models.py", &[]).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn long_real_homes_are_private_and_a_managed_checkpoint_outlasts_its_server() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let data = directory.path().display();
+    let catalog = format!("jdbc:derby:{data}/catalog;create=true");
+    for run in ["1", "2"] {
+        let mut spark = SparkServer::builder()
+            .with_plugin()
+            .conf("spark.libra.homeDirectory", &format!("{data}/homes"))
+            .conf("spark.sql.warehouse.dir", &format!("{data}/tables"))
+            .conf("spark.sql.catalogImplementation", "hive")
+            .conf("spark.hadoop.javax.jdo.option.ConnectionURL", &catalog)
+            .conf(
+                "spark.sql.artifact.copyFromLocalToFs.allowDestLocal",
+                "true",
+            )
+            .start()
+            .await?;
+        let node = Libra::on(&spark.address());
+        run_with_authorization(node, "real/privileges/homes.py", &[run]).await?;
+        spark.kill()?;
+    }
     Ok(())
 }
 

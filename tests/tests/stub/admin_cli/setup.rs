@@ -75,6 +75,7 @@ async fn an_export_applied_to_an_empty_cluster_gives_an_equal_export() -> Result
          $ pools set default --server-group etl
          $ groups add null true
          $ privileges grant CODE --to zoe
+         $ privileges grant PYTHON --to everyone
          $ privileges grant PATH s3a://Data/in --to everyone
          $ privileges grant ALL CATALOG lake --to group:null
          $ privileges grant OWN sales.`a.b` --to zoe",
@@ -87,6 +88,7 @@ async fn an_export_applied_to_an_empty_cluster_gives_an_equal_export() -> Result
             "serverGroup: etl",
             "Europe/Berlin",
             "360000",
+            "PYTHON",
             "- ben",
             "s3a://Data/in",
             "author: ada",

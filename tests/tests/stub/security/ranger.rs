@@ -133,6 +133,7 @@ async fn access_is_denied_until_ranger_policies_are_downloaded() -> Result<()> {
             "$ privileges grant SELECT hr.pay --to bob
                exit 1
                Ranger decides
+             $ privileges grant PYTHON --to bob
              $ privileges grant CODE --to bob",
         )
         .await?;

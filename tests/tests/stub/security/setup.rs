@@ -34,12 +34,19 @@ async fn a_policy_keeps_its_author_and_keeps_its_bindings_until_its_rule_changes
     for (region, bindings) in [("eu", "opaque"), ("us", "unresolved")] {
         let file = format!(
             "groups: {{hr: [bob]}}\n\
+             grants: [{{privileges: [PYTHON], to: ['group:hr']}}]\n\
              policies: [{{table: spark_catalog.HR.pay, name: EU, kind: ROW_FILTER, expression: region = '{region}', to: ['group:hr']}}]"
         );
         let warnings = apply(node.grpc(), &file).await?.err;
         assert_eq!(warnings.contains("resolved"), region == "us", "{warnings}");
         let pushed = privileges_of_next_statement(&stub, &root).await?;
         assert_eq!(pushed["ownGroups"], json!({"bob": ["hr"]}));
+        assert_eq!(pushed["pythonGrantees"], json!(["group hr"]));
+        assert_eq!(
+            pushed["grants"],
+            json!([]),
+            "the previous plug-in reads these"
+        );
         let policy = &pushed["policies"][0];
         assert_eq!(
             json!([policy["author"], policy["to"]]),

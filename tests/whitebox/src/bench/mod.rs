@@ -10,6 +10,7 @@ mod dashboard;
 pub mod failover;
 pub mod insights;
 pub mod policies;
+pub mod python;
 pub mod report;
 pub mod reservations;
 pub mod result_cache;

@@ -13,7 +13,7 @@ const CSS: &str = "text/css; charset=utf-8";
 const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// The JavaScript modules of the SQL editor, by name. The first one imports the others.
-const EDITOR_SOURCES: [(&str, &str); 14] = [
+const EDITOR_SOURCES: [(&str, &str); 15] = [
     ("main", include_str!("editor/main.js")),
     ("api", include_str!("editor/api.js")),
     ("candidates", include_str!("editor/candidates.js")),
@@ -21,6 +21,7 @@ const EDITOR_SOURCES: [(&str, &str); 14] = [
     ("chart", include_str!("editor/chart.js")),
     ("completion", include_str!("editor/completion.js")),
     ("dom", include_str!("editor/dom.js")),
+    ("load", include_str!("editor/load.js")),
     ("parameters", include_str!("editor/parameters.js")),
     ("result", include_str!("editor/result.js")),
     ("runs", include_str!("editor/runs.js")),

@@ -85,6 +85,7 @@ fn tab_bar() -> Markup {
             button #new-tab.flat type="button" aria-label="New tab" title="New tab" { "+" }
             button #rename-tab.flat type="button" title="F2 on the tab" { "Rename" }
             button #close-tab.flat type="button" title="Delete on the tab" { "Close" }
+            button #load-file.flat type="button" title="Makes a table of a CSV, JSON or Parquet file" { "Load a file" }
             button #share.flat type="button" { "Share" }
         }
     }

@@ -4,7 +4,9 @@ use axum::extract::Form;
 use axum::response::Response;
 use http::Uri;
 use libra_api::PrivilegesOfUser;
-use libra_proto::registry::{Grant, GrantChange, GrantRecord, ObjectKind, StatementRecord};
+use libra_proto::registry::{
+    Grant, GrantChange, GrantRecord, ObjectKind, Privilege, StatementRecord,
+};
 use libra_proto::types::{JobId, Naming, PRIVILEGES, folded_name};
 use libra_service::{ALL, GrantFilter, ListedGrant, PrivilegeQuestion, ServiceError, parse_grants};
 use maud::{Markup, html};
@@ -144,6 +146,7 @@ fn privilege_and_object(grant: &Grant) -> Markup {
     html! {
         td data-label="Privilege" { (grant.privilege().label()) }
         td data-label="On" { @match grant.kind() {
+            ObjectKind::Code if grant.privilege() == Privilege::Python => "Python functions, on servers with the sandbox",
             ObjectKind::Code => "own programs, which can read all data",
             ObjectKind::Path => code { (grant.full_name()) },
             _ => a href=(table_path(&object)) { code { (object) } },

@@ -236,6 +236,9 @@ pub(crate) async fn cancel(
 ///
 /// The file replaces an earlier one with this name. Batches that were submitted before keep the earlier content. Each
 /// user has names of their own.
+///
+/// A file whose name begins with `staged~` is for statements, which read it with `uploaded_file('{name}')`. It needs no
+/// privilege, and expires after an hour.
 #[utoipa::path(put, path = "/api/v1/files/{name}", operation_id = "putFile", tag = "batches",
     params(
         ("X-Libra-User" = Option<String>, Header, description = "The user as whom the request runs"),
@@ -276,4 +279,23 @@ pub(crate) async fn put_file(
     }
     let stored = api.services().batches.put_file(&caller, file).await?;
     Ok(Json(stored).into_response())
+}
+
+/// Deletes an uploaded file.
+///
+/// Batches that were submitted before keep its content.
+#[utoipa::path(delete, path = "/api/v1/files/{name}", operation_id = "deleteFile", tag = "batches",
+    params(
+        ("X-Libra-User" = Option<String>, Header, description = "The user as whom the request runs"),
+    ),
+    responses((status = 204, description = "The caller has no file with this name any more")))]
+pub(crate) async fn delete_file(
+    State(api): State<Api>,
+    FilePath(name): FilePath,
+    head: Head,
+) -> Result<StatusCode, Problem> {
+    head.query(&[]).finish()?;
+    let caller = head.caller(&api);
+    api.services().batches.delete_file(&caller, &name).await?;
+    Ok(StatusCode::NO_CONTENT)
 }

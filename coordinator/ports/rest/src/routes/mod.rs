@@ -65,7 +65,7 @@ pub(crate) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(batches::get))
         .routes(routes!(batches::log))
         .routes(routes!(batches::cancel))
-        .routes(routes!(batches::put_file))
+        .routes(routes!(batches::put_file, batches::delete_file))
         .routes(routes!(pools::list))
         .routes(routes!(pools::put, pools::patch, pools::delete))
         .routes(routes!(server_groups::list))

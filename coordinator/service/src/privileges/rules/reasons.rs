@@ -20,7 +20,7 @@ pub(crate) struct Sources {
 
 /// Whether a grant gives `privilege` on the object of `object`. `None` matches all.
 pub(crate) fn gives(grant: &Grant, privilege: Option<Privilege>, object: Option<&Grant>) -> bool {
-    privilege.is_none_or(|privilege| [privilege, Privilege::Own].contains(&grant.privilege()))
+    privilege.is_none_or(|privilege| grant.privilege().includes(privilege))
         && object.is_none_or(|object| contains(grant, object))
 }
 
@@ -78,7 +78,7 @@ impl Sources {
 
 fn granted(grant: &Grant, user: &str) -> Reason {
     let what = match grant.privilege() {
-        Privilege::Code => Privilege::Code.label().to_owned(),
+        privilege @ (Privilege::Python | Privilege::Code) => privilege.label().to_owned(),
         privilege => format!("{} ON {}", privilege.label(), grant.object()),
     };
     let (kind, who) = match grant.group() {

@@ -326,7 +326,7 @@ impl Review<'_> {
         let gives = |it: &Grant| {
             self.principals.includes(it, revoked)
                 && contains(it, revoked)
-                && (it.privilege == revoked.privilege || it.privilege() == Privilege::Own)
+                && it.privilege().includes(revoked.privilege())
         };
         let mut sources = name_grants(remaining, gives, "it");
         let owned = self
@@ -490,6 +490,7 @@ mod tests {
                 "PATH /in TO bob gives",
             ),
             ("CODE TO everyone", "CODE TO bob", "CODE TO everyone"),
+            ("CODE TO bob", "PYTHON TO bob", "CODE TO bob gives"),
             ("CODE TO bob", "SELECT ON s.t TO eve", "eve is the owner"),
             ("OWN ON s.t TO eve", "OWN ON s.t TO eve", "eve is the owner"),
             ("CODE TO bob", "SELECT ON s.t TO root", "an administrator"),

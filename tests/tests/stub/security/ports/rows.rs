@@ -152,6 +152,7 @@ fn rest(world: &World) -> Vec<Row> {
         ("GET /api/v1/batches/{batchId}/log", "", READ_RESULT),
         ("POST /api/v1/batches/{batchId}/cancel", "", CANCEL),
         ("PUT /api/v1/files/{name=a.py}", "x", RUN),
+        ("DELETE /api/v1/files/{name=b.py}", "", RUN),
 
         ("GET /api/v1/sessions", "", KNOWN),
         ("POST /api/v1/sessions", r#"{"sessionId": "of-{caller}"}"#, RUN),

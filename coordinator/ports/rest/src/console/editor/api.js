@@ -44,6 +44,28 @@ export function submit({ session, key, code, pool, parameters }) {
 export const statementOf = (job, waitSeconds) => ask(`/api/v1/statements/${job}?wait=${waitSeconds}&rows=0`);
 export const cancel = (job) => ask(`/api/v1/statements/${job}/cancel`, { method: 'POST' });
 
+/** Uploads a file. `progressed` gets the number of bytes that were sent, which `fetch` does not tell. */
+export async function putFile(name, file, progressed, signal) {
+  for (;;) {
+    signal.throwIfAborted();
+    const put = new XMLHttpRequest();
+    put.open('PUT', `/api/v1/files/${name}`);
+    put.setRequestHeader('Content-Type', 'application/octet-stream');
+    if (root.dataset.user) put.setRequestHeader('Libra-Page-User', root.dataset.user);
+    put.responseType = 'json';
+    put.upload.addEventListener('progress', ({ loaded }) => progressed(loaded));
+    signal.addEventListener('abort', () => put.abort());
+    put.send(file);
+    await new Promise((resolve) => { put.addEventListener('loadend', resolve); });
+    if (put.status === 200) return;
+    if (put.status === 401) signedOut();
+    if (![502, 503, 504].includes(put.status)) throw new Error(put.response?.detail ?? 'The upload was interrupted. Choose the file again.');
+    await sleep(RETRY_MS);
+  }
+}
+/** If this fails, the staged file expires by itself. */
+export const deleteFile = (name) => request(`/api/v1/files/${name}`, { method: 'DELETE', keepalive: true }).catch(() => {});
+
 /** Reads rows of a result. Each value is a text, or null. */
 export async function rowsOf(job, offset, limit) {
   const bigint = JSON.rawJSON ? 'number' : 'string';

@@ -5,6 +5,7 @@ import { forgetNames, newId, split } from './api.js';
 import { reloadCatalog, startCatalog } from './catalog.js';
 import { closeCompletion, startCompletion } from './completion.js';
 import { say } from './dom.js';
+import { startLoad } from './load.js';
 import { drawParameters, parametersFromApi, parametersIn, parametersOf } from './parameters.js';
 import { Runner } from './runs.js';
 import * as store from './store.js';
@@ -169,6 +170,7 @@ document.addEventListener('DOMContentLoaded', () => {
   startForm();
   startDivider();
   startCatalog();
+  startLoad();
   select(addShared() ?? store.addMoved() ?? addRequested() ?? last ?? anyTab());
   for (const tab of store.allTabs()) if (tab.runs.length) runnerOf(tab).run();
   editorTabs = () => store.allTabs().map((tab) => ({ ...tab, isSelected: tab === selected }));

@@ -9,7 +9,7 @@ import { resultOf } from './result.js';
 import { isOpen, keepInWindow } from './store.js';
 import { lineAt, reveal } from './text.js';
 
-const ENDED = ['succeeded', 'failed', 'cancelled'];
+export const ENDED = ['succeeded', 'failed', 'cancelled'];
 const POLL_SECONDS = 2;
 /** Excel cannot show more rows below the header. */
 const MAX_SHEET_ROWS = 1_048_575;

@@ -24,6 +24,7 @@ import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.ColumnarRule;
 import org.apache.spark.sql.execution.SparkPlan;
+import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.early.CheckVariables;
 import org.libra.spark.authorization.early.EarlyCheck;
 import org.libra.spark.authorization.owners.IcebergViews;
@@ -34,12 +35,15 @@ import org.libra.spark.authorization.owners.RecordUserInTableFormats;
 import org.libra.spark.authorization.owners.StatementLookups;
 import org.libra.spark.authorization.policies.rules.ApplyPolicies;
 import org.libra.spark.authorization.policies.rules.OptimizeBarriers;
+import org.libra.spark.authorization.policies.rules.ReadUnderPolicies;
 import org.libra.spark.authorization.policies.rules.VerifyBarriers;
 import org.libra.spark.authorization.privileges.CheckProcedurePrivileges;
 import org.libra.spark.authorization.privileges.CheckTableFormatPrivileges;
 import org.libra.spark.authorization.privileges.FilterTableLists;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
 import org.libra.spark.authorization.privileges.RefuseNestedCommands;
+import org.libra.spark.authorization.python.RestrictPython;
+import org.libra.spark.authorization.python.ViewBarrier;
 import org.libra.spark.authorization.statements.GrantStatements;
 import org.libra.spark.authorization.statements.PolicyStatements;
 import org.libra.spark.authorization.views.MetricViews;
@@ -60,11 +64,13 @@ import org.libra.spark.scheduling.FindPreemptibleStages;
 import org.libra.spark.scheduling.ReturnCommandRowsFromDriver;
 import org.libra.spark.scheduling.usage.OperationTracker;
 import org.libra.spark.session.ClearOwnCache;
+import org.libra.spark.session.ListOwnUploads;
 import org.libra.spark.session.NoteCachedPlans;
 import org.libra.spark.session.settings.HideCatalogSettings;
 import org.libra.spark.session.settings.KeepLockedSettings;
 import org.libra.spark.write.files.IgnoreCommitProtocolSetting;
 import org.libra.spark.write.formats.IcebergCommits;
+import org.libra.spark.write.load.UploadedFiles;
 import org.libra.spark.write.locks.AddTableLocks;
 import org.libra.spark.write.rules.GuardWrites;
 import org.libra.spark.write.rules.PassSaveModeToCommit;
@@ -73,6 +79,7 @@ import org.libra.spark.write.rules.RefuseHiddenWrites;
 import org.libra.spark.write.rules.RefuseIncompleteCommits;
 import org.libra.spark.write.rules.RegisterCancellableWrites;
 import org.libra.spark.write.rules.VerifyExecutedWrites;
+import org.libra.spark.write.streams.ManagedCheckpoints;
 import org.libra.spark.write.streams.StreamWatcher;
 
 /** All hooks of the plug-in, in their order. {@code HookOrderTest} gives the reasons for it. */
@@ -96,6 +103,7 @@ final class HookOrder {
     List<Hook> own =
         List.of(
             beforeAnalysis("SetUser", session -> setUser),
+            beforeAnalysis("ManagedCheckpoints", it -> new ManagedCheckpoints(it, () -> user)),
             beforeAnalysis("Lineage", session -> BatchExtensions.lineage(session, false)),
             checkAnalysis(
                 "StreamWatcher",
@@ -118,6 +126,8 @@ final class HookOrder {
         beforeAnalysis("RequireLiveCaller", RequireLiveCaller::new),
         beforeAnalysis("StatementLookups", StatementLookups::beforeAnalysis),
         beforeAnalysis("EarlyCheck", EarlyCheck::new),
+        beforeAnalysis(
+            "ManagedCheckpoints", it -> new ManagedCheckpoints(it, () -> Caller.current().name())),
         beforeAnalysis("CheckProcedurePrivileges", CheckProcedurePrivileges::new),
         beforeAnalysis("CheckTableFormatPrivileges", CheckTableFormatPrivileges::new),
         beforeAnalysis(
@@ -129,6 +139,7 @@ final class HookOrder {
         afterAnalysis("RecordSchemaOwner", session -> new RecordSchemaOwner()),
         afterAnalysis("FilterTableLists", FilterTableLists::new),
         checkAnalysis("PrivilegeCheck", PrivilegeCheck::checkAnalyzedPlan),
+        checkAnalysis("ReadUnderPolicies", ReadUnderPolicies::noteRdd),
         checkAnalysis(
             "StreamWatcher",
             StreamWatcher.observer(
@@ -142,6 +153,7 @@ final class HookOrder {
         beforeExecution("RefuseNestedCommands", session -> new RefuseNestedCommands()),
         beforeExecution("FilterTableLists", FilterTableLists::beforeExecution),
         beforeExecution("ApplyPolicies", ApplyPolicies::new),
+        beforeExecution("RestrictPython", RestrictPython::new),
         beforeExecution("AfterChecks", session -> observer(StatementLookups::afterChecks)),
         beforeExecution(
             "RegisterCancellableWrites",
@@ -151,6 +163,9 @@ final class HookOrder {
         optimizer("WatchOptimizer", VerifyBarriers.WatchOptimizer::new),
         optimizer("OptimizeBarriers", () -> new OptimizeBarriers().forSpark()),
         planner("PlanBarriers", session -> new VerifyBarriers.PlanBarriers()),
+        optimizer("ViewBarrier", () -> new ViewBarrier.PushConditions().forSpark()),
+        planner("ViewBarrier", session -> new ViewBarrier.Strategy()),
+        executedPlan("RestrictPython", RestrictPython::checkExecuted),
         adaptivePlan("VerifyBarriers", (plan, session) -> VerifyBarriers.checkExecuted(plan)),
         columnar("CoreScheduling", HookOrder::rulesForCores),
         executedPlan("VerifyBarriers", (plan, session) -> VerifyBarriers.checkExecuted(plan)));
@@ -187,10 +202,12 @@ final class HookOrder {
     return List.of(
         parser("ResultCache", ResultCache::wrapParser),
         beforeAnalysis("ResultCache", session -> observer(ResultCache::beforeAnalysis)),
+        beforeAnalysis("UploadedFiles", UploadedFiles::new),
         beforeExecution("ResultCache", session -> observer(ResultCache::beforeExecution)),
         beforeExecution("HideCatalogSettings", HideCatalogSettings::new),
         beforeExecution("KeepLockedSettings", KeepLockedSettings::new),
         beforeExecution("ClearOwnCache", ClearOwnCache::new),
+        beforeExecution("ListOwnUploads", ListOwnUploads::new),
         beforeExecution("NoteCachedPlans", NoteCachedPlans::new),
         afterOptimization("ResultCache", ResultCache::afterOptimization));
   }

@@ -4,8 +4,10 @@ import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.authorization.grants.HomeDirectories;
 import org.libra.spark.authorization.owners.RecordUserInTableFormats;
 import org.libra.spark.authorization.policies.IsMember;
+import org.libra.spark.authorization.python.RestrictPython;
 import org.libra.spark.cache.listings.ListingHook;
 import org.libra.spark.cache.tables.ReadsInAnalysis;
 import org.libra.spark.compat.DeltaLogStore;
@@ -14,6 +16,7 @@ import org.libra.spark.scheduling.diagnostics.Diagnostics;
 import org.libra.spark.scheduling.usage.OperationTracker;
 import org.libra.spark.scheduling.usage.ProfileCollector;
 import org.libra.spark.session.SharedCode;
+import org.libra.spark.session.python.PythonSandbox;
 import org.libra.spark.session.settings.HideCatalogSettings;
 import org.libra.spark.session.settings.RenamedSettings;
 import org.libra.spark.session.settings.SessionSettings;
@@ -58,7 +61,9 @@ final class LibraExtensions {
   private static void installForServer(SparkSessionExtensions extensions, SparkContext context) {
     configure(context);
     keepSentResponses(context.conf());
+    PythonSandbox.install(context);
     SharedCode.enlargeCache(context);
+    RestrictPython.useArrowByDefault(context.conf());
     SessionSettings.findExtensions(context);
     HideCatalogSettings.redactUrls(context.conf());
     OperationTracker.startListening(context);
@@ -66,6 +71,7 @@ final class LibraExtensions {
     Diagnostics.collectLogs(context);
     SparkThreads.startNewThreadForEachFlow();
     IsMember.install();
+    HomeDirectories.installFunction();
     HookOrder.ofServer().forEach(hook -> hook.installer().accept(extensions));
   }
 
@@ -92,6 +98,7 @@ final class LibraExtensions {
 
   private static void configure(SparkContext context) {
     TableSettings.configure(context, JobDirectoryCommitProtocol.class, StreamCommitProtocol.class);
+    HomeDirectories.configure(context);
     ListingHook.install(context.conf(), ReadsInAnalysis::list);
     DeltaLogStore.install(context.conf(), DeltaCommits::beginLogFileWrite);
     context.hadoopConfiguration().setIfUnset(VECTORED_READS, "false");

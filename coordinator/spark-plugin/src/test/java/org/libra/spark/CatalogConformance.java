@@ -185,6 +185,25 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
+  void aFileIsLoadedWithThePrivilegesOnItsTable(Subject catalog) {
+    var owner = server.session(use(catalog) ? "alice" : "admin");
+    String table = sql("$c.hr.loaded");
+    String rows = " SELECT * FROM $file";
+    String append = "INSERT INTO " + table + " BY NAME" + rows;
+    var file = new StagedFile("f.csv", "id\n1");
+    assertTrue(file.attempt(owner, append).contains("TABLE_OR_VIEW_NOT_FOUND"));
+    assertEquals(
+        "", file.attempt(owner, "CREATE TABLE " + table + " " + catalog.using() + " AS" + rows));
+    assertEquals("", file.attempt(owner, append));
+    assertTrue(new StagedFile("f.csv", "id\n2\nx").attempt(owner, append).contains("line 3"));
+    assertTrue(
+        file.attempt(server.session("bob"), append).contains(ServerWithAuthorization.DENIED));
+    assertEquals("[1][1]", owner.run("TABLE " + table));
+    owner.run("DROP TABLE " + table);
+  }
+
+  @ParameterizedTest
+  @MethodSource("all")
   void aNewSchemaBelongsToItsCreator(Subject catalog) {
     boolean hasAdapter = use(catalog);
     run("alice", "CREATE SCHEMA $c.Fin", "CREATE SCHEMA IF NOT EXISTS $c.hr");

@@ -40,7 +40,9 @@ class HookOrderTest {
           # Later rules evaluate current_user().
           BEFORE_ANALYSIS | SetUser | *
           # No table is looked up without a privilege.
-          BEFORE_ANALYSIS | EarlyCheck | CheckProcedurePrivileges CheckTableFormatPrivileges InvalidateStaleTables RefreshCachedSnapshots
+          BEFORE_ANALYSIS | EarlyCheck | ManagedCheckpoints CheckProcedurePrivileges CheckTableFormatPrivileges InvalidateStaleTables RefreshCachedSnapshots
+          # A file gets the present types of its table, and only for a user who may write it.
+          BEFORE_ANALYSIS | EarlyCheck InvalidateStaleTables | UploadedFiles
           # No check uses the answers of an earlier statement.
           BEFORE_ANALYSIS | StatementLookups | EarlyCheck
           BEFORE_EXECUTION | BeforeChecks | PrivilegeCheck
@@ -64,6 +66,9 @@ class HookOrderTest {
           BEFORE_EXECUTION | SetUser | *
           # The check must not see the policies' own tables.
           BEFORE_EXECUTION | PrivilegeCheck | ApplyPolicies
+          # It uses the grants of the check, and changes the plan that Spark looks up in its cache.
+          BEFORE_EXECUTION | PrivilegeCheck | RestrictPython
+          BEFORE_EXECUTION | RestrictPython | RefreshStaleCacheEntries
           # The check finds user code, which must not be repeated.
           BEFORE_EXECUTION | PrivilegeCheck | GuardWrites
           # File lists and result keys cover the policies' own tables.
@@ -79,7 +84,7 @@ class HookOrderTest {
           # A result key describes the final plan.
           BEFORE_EXECUTION | RefreshStaleCacheEntries | ResultCache
           # These replace commands that the others must see as written.
-          BEFORE_EXECUTION | PrivilegeCheck RecordVisibleChanges ResultCache | HideCatalogSettings KeepLockedSettings ClearOwnCache
+          BEFORE_EXECUTION | PrivilegeCheck RecordVisibleChanges ResultCache | HideCatalogSettings KeepLockedSettings ClearOwnCache ListOwnUploads
           # It records the key of Spark's cache.
           BEFORE_EXECUTION | * | NoteCachedPlans
           # The rules of other extensions are checked before a barrier changes.

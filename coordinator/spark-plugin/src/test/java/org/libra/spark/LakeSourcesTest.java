@@ -34,6 +34,7 @@ class LakeSourcesTest {
       settings.put(catalog + ".type", "hadoop");
       settings.put(catalog + ".warehouse", root + "/open/ice");
     }
+    settings.put("spark.libra.homeDirectory", root + "/homes");
     test = new PrivateDirectory(root, settings);
     test.run("ann", "CREATE TABLE hr.d (id BIGINT) USING delta");
     test.run("eve", "CREATE TABLE delta.`$OPEN/d` (id BIGINT) USING delta");
@@ -48,6 +49,26 @@ class LakeSourcesTest {
   @Test
   void deniedRequestsHaveNoSideEffects() {
     test.assertNoFaults("eve", PrivateDirectory.requests("lake.txt"));
+  }
+
+  @Test
+  void plainFilesInAHomeCannotBecomeATable() {
+    test.assertNoFaults(
+        "eve",
+        List.of(
+            "+ Command write_operation { $ROWS source: 'parquet' path: '$HOMES/eve/p' }",
+            "Command write_operation { $ROWS source: 'delta' path: '$HOMES/eve/d' }",
+            "CONVERT TO DELTA parquet.`$HOMES/eve/p`",
+            "CREATE TABLE own.cloned SHALLOW CLONE parquet.`$HOMES/eve/p`",
+            "SELECT * FROM delta.`$HOMES/eve/p`",
+            "CALL ice.system.register_table('s.r', '$HOMES/eve/a.metadata.json')"));
+  }
+
+  @Test
+  void aManagedCheckpointLastsAsLongAsItsTable() throws IOException {
+    test.assertStreamResumes("delta", "own.streamed");
+    test.run("admin", "CREATE SCHEMA ice.streams", "GRANT OWN ON SCHEMA ice.streams TO eve");
+    test.assertStreamResumes("iceberg", "ice.streams.t");
   }
 
   @Test

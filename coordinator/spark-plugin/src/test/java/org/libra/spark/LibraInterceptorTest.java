@@ -44,7 +44,7 @@ class LibraInterceptorTest {
     assertEquals(List.of("Spark runs it"), execute());
     Grants.update(
         new PoolsAndPrivilegesUpdate.Privileges(
-            "ON", List.of(), List.of(), List.of(), null, List.of(), null));
+            "ON", List.of(), List.of(), List.of(), null, List.of(), null, null));
     assertEquals(List.of("Libra's rules are not in Spark yet"), execute());
   }
 

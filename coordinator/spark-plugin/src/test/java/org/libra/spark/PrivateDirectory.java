@@ -15,6 +15,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
 import org.apache.commons.lang3.StringUtils;
+import org.apache.spark.sql.streaming.Trigger;
+import org.libra.spark.common.Errors;
 
 /**
  * A server with a watched directory. The schema {@code hr} of Ann is in it. Bob has no privileges
@@ -61,6 +63,7 @@ final class PrivateDirectory implements AutoCloseable {
             "input { read { is_streaming: true data_source { format: 'rate' } } } once: true")
         .replace("$DATABASE", "jdbc:derby:$DIR/database;create=true")
         .replace("$DIR", root + "/private")
+        .replace("$HOMES", root + "/homes")
         .replace("$OPEN", root + "/open")
         .replace("$BAIT", effects.address())
         .replaceAll("<([\\w.]+)=([^>]*)>", "options { key: '$1' value: '$2' }");
@@ -129,6 +132,45 @@ final class PrivateDirectory implements AutoCloseable {
                       String answer = send(client, request);
                       assertFalse(answer.startsWith("ERROR"), request + ": " + answer);
                     }));
+  }
+
+  void write(String file, String text) throws IOException {
+    Path path = Path.of(expand(file));
+    Files.createDirectories(path.getParent());
+    Files.writeString(path, text);
+  }
+
+  /** Streams Eve's new files into a table, in a new session. The query's name may be null. */
+  void stream(String format, String table, String name) {
+    var eve = server.spark.session("eve");
+    eve.as(
+        () ->
+            Errors.orThrow(
+                () -> {
+                  var writer =
+                      eve.spark().readStream().text(expand("$HOMES/eve/" + format)).writeStream();
+                  if (name != null) {
+                    writer.queryName(name);
+                  }
+                  writer
+                      .format(format)
+                      .trigger(Trigger.AvailableNow())
+                      .toTable(table)
+                      .awaitTermination();
+                  return null;
+                }));
+  }
+
+  /** Checks that a stream without a checkpointLocation resumes, unless its table is new. */
+  void assertStreamResumes(String format, String table) throws IOException {
+    for (String row : List.of("a", "b")) {
+      write("$HOMES/eve/" + format + "/" + row, row);
+      stream(format, table, null);
+    }
+    assertEquals("[a][b]", run("eve", "SELECT * FROM " + table));
+    run("eve", "DROP TABLE " + table);
+    stream(format, table, null);
+    assertEquals("[a][b]", run("eve", "SELECT * FROM " + table));
   }
 
   @Override

@@ -99,7 +99,7 @@ class RequireLiveCallerTest {
   void aTaskInAnUnknownThreadPoolIsRejectedIfAuthorizationIsOn() {
     Grants.update(
         new PoolsAndPrivilegesUpdate.Privileges(
-            "ON", List.of(), List.of(), List.of(), null, List.of(), null));
+            "ON", List.of(), List.of(), List.of(), null, List.of(), null, null));
     String outcome =
         as(
             "ann",

@@ -130,7 +130,7 @@ final class ServerWithAuthorization implements AutoCloseable {
     String kind = List.of("CATALOG", "SCHEMA", "TABLE").get(Math.min(name.size(), 3) - 1);
     grants.add(
         switch (privilege) {
-          case "CODE" -> new GrantMessages.Grant(privilege, privilege, List.of(), user);
+          case "CODE", "PYTHON" -> new GrantMessages.Grant(privilege, "CODE", List.of(), user);
           case "PATH" -> new GrantMessages.Grant(privilege, privilege, List.of(object), user);
           default -> new GrantMessages.Grant(privilege, kind, name, user);
         });
@@ -195,7 +195,7 @@ final class ServerWithAuthorization implements AutoCloseable {
     var admin = new PoolsAndPrivilegesUpdate.User("admin", List.of(), true, false);
     Grants.update(
         new PoolsAndPrivilegesUpdate.Privileges(
-            mode, grants, List.of(admin), policies, null, owners, Map.copyOf(groups)));
+            mode, grants, List.of(admin), policies, null, owners, Map.copyOf(groups), List.of()));
   }
 
   @Override

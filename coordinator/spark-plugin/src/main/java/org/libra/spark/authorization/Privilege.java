@@ -15,6 +15,8 @@ public enum Privilege {
   OWN,
   /** Read and write the files below a path, or use an external data source such as JDBC. */
   PATH,
-  /** Run user code inside Spark: Python functions, jars, scripts. */
+  /** Run Python functions in the sandbox. */
+  PYTHON,
+  /** Run any user code inside Spark: Python, jars, scripts. It includes {@link #PYTHON}. */
   CODE
 }

@@ -33,7 +33,7 @@ public record Securable(Kind kind, List<String> name, String owner) {
 
   private static final Pattern REFERENCE = Pattern.compile("(?s)(?<=.)[@#].*");
 
-  /** Stands for all user code. {@link Privilege#CODE} is always granted on this one object. */
+  /** Stands for all user code. CODE and PYTHON are always granted on this one object. */
   public static final Securable ALL_CODE = new Securable(Kind.CODE, List.of(), "");
 
   /** Returns the catalog, schema or table with this canonical name. {@code owner} may be null. */

@@ -14,6 +14,7 @@ import org.apache.spark.sql.catalyst.analysis.EvalSubqueriesForTimeTravel;
 import org.apache.spark.sql.classic.Catalog;
 import org.apache.spark.sql.classic.Dataset;
 import org.apache.spark.sql.classic.StreamingQueryManager;
+import org.apache.spark.sql.connect.ml.MLCache;
 import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
 import org.apache.spark.sql.connect.service.SparkConnectAnalyzeHandler;
 import org.apache.spark.sql.execution.CacheManager;
@@ -32,6 +33,7 @@ import org.apache.spark.sql.execution.datasources.ResolveSQLOnFile;
 import org.apache.spark.sql.execution.datasources.v2.V2CommandExec;
 import org.apache.spark.sql.execution.dynamicpruning.PlanDynamicPruningFilters;
 import org.apache.spark.sql.execution.streaming.runtime.FileStreamSource;
+import org.apache.spark.sql.internal.SQLConf;
 
 /**
  * Inspects the current thread's stack to find out which Spark code has called a rule. A rule gets
@@ -64,6 +66,7 @@ public final class CallStack {
   static final Frame STATISTICS = new Frame(QueryExecution.class, "stringWithStats");
   static final Frame ANALYZE_SCHEMA = new Frame(AnalyzeTablesCommand.class, "run");
   static final Frame SUBQUERY_CHECK = new Frame(CheckAnalysis.class, "checkSubqueryExpression");
+  static final Frame ALL_SETTINGS = new Frame(SQLConf.class, "getAllConfs");
   static final Frame RECURSION = new Frame(UnionLoopExec.class, "doExecute");
   static final Frame RECACHE = new Frame(CacheManager.class, "recacheByCondition");
   static final Frame RECACHE_PLAN = new Frame(CacheManager.class, "recacheByPlan");
@@ -314,6 +317,14 @@ public final class CallStack {
   }
 
   /**
+   * Returns whether Spark Connect moves a model between memory and its own temporary directory.
+   * Some models use ordinary DataFrames for that.
+   */
+  public static boolean isInModelCache() {
+    return has(MLCache.class.getName()::equals);
+  }
+
+  /**
    * Returns whether this thread infers the schema of a query such as {@code csv.`path`}. The file
    * format runs its own query for that.
    */
@@ -326,6 +337,11 @@ public final class CallStack {
    */
   public static boolean isInRefreshTable() {
     return REFRESH_TABLE.isOnStack();
+  }
+
+  /** Returns whether JVM code lists the SQL settings. In a task, they are the task's properties. */
+  public static boolean isListingSettings() {
+    return ALL_SETTINGS.isOnStack();
   }
 
   /**

@@ -12,17 +12,15 @@ public final class ConnectMessages {
    */
   public static final Set<String> USER_CODE_MESSAGES =
       Set.of(
+          "spark.connect.ApplyInPandasWithState",
           "spark.connect.ExecuteExternalCommand",
           "spark.connect.JavaUDF",
           "spark.connect.PythonDataSource",
           "spark.connect.PythonUDF",
           "spark.connect.PythonUDTF",
           "spark.connect.ScalarScalaUDF",
-          "spark.connect.StreamingQueryManagerCommand.StreamingQueryListenerCommand");
-
-  /** ML commands that load or save a model in the directory given by their {@code path} field. */
-  public static final Set<String> ML_MODEL_FILE_COMMANDS =
-      Set.of("spark.connect.MlCommand.Read", "spark.connect.MlCommand.Write");
+          "spark.connect.StreamingQueryManagerCommand.StreamingQueryListenerCommand",
+          "spark.connect.TransformWithStateInfo");
 
   /** The protobuf name of Spark's command for declarative pipelines. */
   public static final String PIPELINE_COMMAND = "spark.connect.PipelineCommand";

@@ -3,9 +3,13 @@ package org.libra.spark.compat;
 import java.lang.reflect.Field;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
+import java.lang.reflect.Modifier;
+import java.util.ArrayList;
+import java.util.List;
 import org.apache.commons.lang3.ClassUtils;
 import org.apache.commons.lang3.exception.ExceptionUtils;
 import org.apache.commons.lang3.reflect.ConstructorUtils;
+import org.apache.commons.lang3.reflect.FieldUtils;
 import org.apache.commons.lang3.reflect.MethodUtils;
 import org.apache.spark.util.Utils;
 
@@ -68,12 +72,38 @@ public final class Reflection {
 
   /** Returns the value of a field, which may be private. */
   @SuppressWarnings("unchecked")
-  static <T> T read(Object owner, String name) {
+  public static <T> T read(Object owner, String name) {
     try {
       return (T) field(owner.getClass(), name).get(owner);
     } catch (ReflectiveOperationException error) {
       throw unknownVersion(owner.getClass(), error);
     }
+  }
+
+  /** Sets a field, which may be private and final. */
+  public static void write(Object owner, String name, Object value) {
+    try {
+      field(owner.getClass(), name).set(owner, value);
+    } catch (ReflectiveOperationException error) {
+      throw unknownVersion(owner.getClass(), error);
+    }
+  }
+
+  /** Returns the objects in an object's fields, apart from the JDK's private ones. */
+  public static List<Object> referencesOf(Object owner) {
+    List<Object> values = new ArrayList<>();
+    try {
+      for (Field field : FieldUtils.getAllFields(owner.getClass())) {
+        boolean isReadable = !Modifier.isStatic(field.getModifiers()) && field.trySetAccessible();
+        Object value = isReadable ? field.get(owner) : null;
+        if (value != null) {
+          values.add(value);
+        }
+      }
+    } catch (IllegalAccessException error) {
+      throw unknownVersion(owner.getClass(), error);
+    }
+    return values;
   }
 
   /** Returns an accessible field of the class or of a superclass. */

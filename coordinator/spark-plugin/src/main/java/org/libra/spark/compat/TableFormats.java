@@ -243,17 +243,6 @@ public final class TableFormats {
     }
   }
 
-  /** Returns whether this is Spark's wrapper around a Java function defined by Iceberg. */
-  public static boolean isIcebergFunctionWrapper(Object function) {
-    Field[] captured = function.getClass().getDeclaredFields();
-    if (!function.getClass().getName().startsWith("org.apache.spark.sql.")
-        || captured.length != 1) {
-      return false;
-    }
-    Object wrapped = Reflection.read(function, captured[0].getName());
-    return wrapped != null && isIcebergObject(wrapped);
-  }
-
   /**
    * Adds an entry to the summary of each Iceberg snapshot that this thread will write. Null removes
    * it.
@@ -315,5 +304,15 @@ public final class TableFormats {
             && isDeltaObject(files.fileFormat())
         ? Optional.of(callGetterChain(files.fileFormat(), "metadata"))
         : Optional.empty();
+  }
+
+  /** Returns the id that a table has got at its creation; null if it has none. */
+  public static String uniqueId(Table table) {
+    if (isDeltaObject(table)) {
+      return Reflection.callGetterChain(table, "initialSnapshot", "metadata", "id");
+    }
+    return isIcebergObject(table)
+        ? Reflection.<Object>callGetterChain(table, "table", "uuid").toString()
+        : table.id();
   }
 }

@@ -34,6 +34,7 @@ public record PoolsAndPrivilegesUpdate(String revision, List<Pool> pools, Privil
    * @param ranger null unless Ranger decides on the privileges on tables
    * @param owners the ownership records, in every mode
    * @param ownGroups the groups that Libra keeps, by user; null from the previous release
+   * @param pythonGrantees who was granted PYTHON; null until all coordinators know that privilege
    */
   public record Privileges(
       String mode,
@@ -42,10 +43,11 @@ public record PoolsAndPrivilegesUpdate(String revision, List<Pool> pools, Privil
       List<GrantMessages.Policy> policies,
       @MayBeAbsent RangerCopy ranger,
       List<GrantMessages.Ownership> owners,
-      @MayBeAbsent Map<String, List<String>> ownGroups) {
+      @MayBeAbsent Map<String, List<String>> ownGroups,
+      @MayBeAbsent List<String> pythonGrantees) {
     /** The initial state, until a coordinator pushes grants: privileges are not checked. */
     public static final Privileges OFF =
-        new Privileges("OFF", List.of(), List.of(), List.of(), null, List.of(), null);
+        new Privileges("OFF", List.of(), List.of(), List.of(), null, List.of(), null, null);
   }
 
   /**

@@ -121,6 +121,24 @@ class NamesTest {
   }
 
   @Test
+  void privateMembersForPythonWorkersExistInSpark() throws ReflectiveOperationException {
+    for (String member :
+        List.of(
+            "SparkEnv#pythonWorkers",
+            "SparkEnv$PythonWorkersKey#envVars",
+            "SparkEnv$PythonWorkersKey#workerModule",
+            "JobArtifactSet#jars",
+            "TaskContextImpl#localProperties",
+            "api.python.PythonWorkerFactory#daemon",
+            "api.python.PythonWorkerFactory$MonitorThread#$outer",
+            "scheduler.DAGScheduler#closureSerializer",
+            "sql.connect.service.SparkConnectSessionManager#sessionStore")) {
+      String[] names = member.split("#");
+      Reflection.field(Class.forName("org.apache.spark." + names[0]), names[1]);
+    }
+  }
+
+  @Test
   void sqlPathClassesExistOnlySinceSpark42() {
     boolean hasPath = !SparkVersion.buildVersion().equals("4.1");
     assertEquals(hasPath, exists(SqlSearchPath.ENTRY));

@@ -23,6 +23,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 import org.libra.spark.protocol.calls.CoordinatorCalls;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
 import org.libra.spark.scheduling.diagnostics.StatementLog;
+import org.libra.spark.write.load.Transfers;
 
 /**
  * Compares the messages with the examples in {@code proto/plugin}. The coordinator's tests read the
@@ -66,6 +67,8 @@ class ProtocolTest {
           entry("statement-key", Diagnostics.Key.class),
           entry("statement-log", StatementLog.class),
           entry("pool-settings", SessionMessages.SettingsOfPool.class),
+          entry("file-exchange", Transfers.Exchange.class),
+          entry("wanted-part", Transfers.Wanted.class),
           entry("listing", Listing.class),
           entry("state", PoolsAndPrivilegesUpdate.class));
 

@@ -11,18 +11,17 @@ import java.util.Set;
 import java.util.function.Supplier;
 import org.apache.spark.connect.proto.ClearCache;
 import org.apache.spark.connect.proto.Command;
+import org.apache.spark.connect.proto.CommonInlineUserDefinedFunction;
 import org.apache.spark.connect.proto.DropGlobalTempView;
 import org.apache.spark.connect.proto.ExecutorResourceRequest;
 import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.SQL;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Locations;
-import org.libra.spark.authorization.Privilege;
+import org.libra.spark.authorization.grants.PythonPrivileges;
 import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.views.GlobalTempViews;
 import org.libra.spark.compat.ConnectMessages;
-import org.libra.spark.session.settings.Environment;
 import org.sparkproject.connect.protobuf.ByteString;
 import org.sparkproject.connect.protobuf.CodedInputStream;
 import org.sparkproject.connect.protobuf.Descriptors.FieldDescriptor;
@@ -109,20 +108,19 @@ public final class ConnectPlanInspector {
                               caller,
                               "send a %s of the kind %s, which Libra does not know"
                                   .formatted(message.getDescriptorForType().getName(), kind))));
+      if (message instanceof CommonInlineUserDefinedFunction call && call.hasPythonUdf()) {
+        // In each other place, such as foreachBatch, the same message needs CODE.
+        needs.addAll(PythonPrivileges.toSend(call.getPythonUdf().getEvalType(), caller));
+        addParts(call.getPythonUdf(), open);
+        open.push(call.toBuilder().clearPythonUdf().build());
+        continue;
+      }
       if (ConnectMessages.USER_CODE_MESSAGES.contains(type)
           || (message instanceof ExecutorResourceRequest it
               && !it.getDiscoveryScript().isEmpty())) {
         needs.add(code);
-      } else if (ConnectMessages.ML_MODEL_FILE_COMMANDS.contains(type)) {
-        String path = (String) message.getField(field(message, "path"));
-        if (Environment.hasReference(path)) {
-          needs.addAll(Environment.missingToRead("the path '" + path + "'", caller));
-        }
-
-        Locations.ofServer()
-            .resolve(path)
-            .forEach(
-                directory -> needs.add(new RequiredPrivilege(caller, Privilege.PATH, directory)));
+      } else if (message instanceof Command it && it.hasRegisterFunction()) {
+        needs.addAll(PythonPrivileges.toName(it.getRegisterFunction().getFunctionName(), caller));
       } else if (message instanceof ClearCache) {
         // As a whole request it has become SQL, which leaves the entries of other users.
         needs.add(RequiredPrivilege.ofAdministrator(caller, "use clearCache inside another plan"));

@@ -59,7 +59,9 @@ final class ConnectSources {
     } else if (message instanceof SetCurrentDatabase use) {
       check = it -> it.parse(use.getDbName()).ifPresent(it.names::addSchema);
     } else if (message instanceof RefreshByPath refresh) {
-      check = it -> it.needs.paths().addFile(refresh.getPath(), caller);
+      check = it -> it.needs.paths().addPlainFiles(refresh.getPath(), caller);
+    } else if (MlRequests.isChecked(message)) {
+      check = it -> new MlRequests(it.needs, caller).add(message);
     } else {
       return List.of();
     }
@@ -109,7 +111,9 @@ final class ConnectSources {
       parse(stream.getTableName()).ifPresent(it -> names.addSink(it, options.keySet()));
     } else if (!stream.hasForeachBatch() && !stream.hasForeachWriter()) {
       List<String> paths = stream.hasPath() ? List.of(stream.getPath()) : List.of();
-      addWrite(orDefault(stream.getFormat()), paths, options);
+      String format = orDefault(stream.getFormat());
+      needs.paths().addSink(format, paths, options, caller);
+      names.addTableOfSource(format, paths, options, Privilege.MODIFY);
     }
   }
 

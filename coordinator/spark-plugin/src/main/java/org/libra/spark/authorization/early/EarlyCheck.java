@@ -128,8 +128,13 @@ public record EarlyCheck(SparkSession session) implements PlanRule {
     SparkContext context = session.sparkContext();
     String id = session.sessionUUID();
     if (context.addedFiles().contains(id) || context.addedArchives().contains(id)) {
-      JobArtifactSet.withActiveJobArtifactState(
-          null, () -> session.sessionState().dataSourceManager().dataSourceExists(""));
+      findDataSourcesWithoutUploads(session);
     }
+  }
+
+  /** Runs that search now. Its result counts for all users, so it must precede an upload too. */
+  static void findDataSourcesWithoutUploads(SparkSession session) {
+    JobArtifactSet.withActiveJobArtifactState(
+        null, () -> session.sessionState().dataSourceManager().dataSourceExists(""));
   }
 }

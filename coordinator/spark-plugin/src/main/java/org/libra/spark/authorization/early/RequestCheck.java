@@ -2,7 +2,6 @@ package org.libra.spark.authorization.early;
 
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Objects;
 import java.util.regex.Pattern;
 import org.apache.commons.lang3.StringUtils;
 import org.apache.spark.connect.proto.AddArtifactsRequest;
@@ -18,6 +17,8 @@ import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.Privilege;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.grants.HomeDirectories;
+import org.libra.spark.authorization.grants.PythonPrivileges;
 import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
 import org.libra.spark.common.DriverContext;
@@ -72,11 +73,18 @@ public final class RequestCheck {
   public static List<RequiredPrivilege> needs(Object request, Caller caller) {
     List<RequiredPrivilege> needs = new ArrayList<>(PrivilegeCheck.needs(request, caller));
     if (request instanceof AddArtifactsRequest upload) {
-      upload.getBatch().getArtifactsList().forEach(it -> needs.add(toUpload(it.getName(), caller)));
+      upload
+          .getBatch()
+          .getArtifactsList()
+          .forEach(it -> needs.addAll(toUpload(it.getName(), caller)));
       if (upload.hasBeginChunk()) {
-        needs.add(toUpload(upload.getBeginChunk().getName(), caller));
+        needs.addAll(toUpload(upload.getBeginChunk().getName(), caller));
       }
-      needs.removeIf(Objects::isNull);
+      RequiredPrivilege python = RequiredPrivilege.toRunPython(caller);
+      if (needs.contains(python) && Grants.current().allows(python)) {
+        EarlyCheck.findDataSourcesWithoutUploads(
+            session(upload.getUserContext(), upload.getSessionId()));
+      }
     } else if (request instanceof ExecutePlanRequest it) {
       needs.addAll(
           ConnectPlanInspector.needs(
@@ -98,20 +106,23 @@ public final class RequestCheck {
   }
 
   /**
-   * Returns the privilege for an upload; null if it needs none. Even a plain file needs CODE,
-   * because Spark puts it on the path of the Python processes that it starts.
+   * Returns the privileges for an upload. Even a plain file counts as Python code, because Spark
+   * puts it on the path of the Python processes that it starts.
    */
-  private static RequiredPrivilege toUpload(String name, Caller caller) {
+  private static List<RequiredPrivilege> toUpload(String name, Caller caller) {
     if (ROWS.matcher(name).matches()) {
-      return null;
+      return List.of();
     }
     if (name.startsWith(COPY)
         && !Environment.hasReference(name)
         && !List.of(name.split("[/\\\\]")).contains("..")) {
       String target = "/" + StringUtils.stripStart(name.substring(COPY.length()), "/");
-      return new RequiredPrivilege(caller, Privilege.PATH, Securable.path(target));
+      Securable file = Securable.path(target);
+      return HomeDirectories.current().allowsWriting(caller, file)
+          ? List.of()
+          : List.of(new RequiredPrivilege(caller, Privilege.PATH, file));
     }
-    return RequiredPrivilege.toRunCode(caller);
+    return PythonPrivileges.toUpload(name, caller);
   }
 
   /**

@@ -35,6 +35,7 @@ import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.Privilege;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.grants.HomeDirectories;
 import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.privileges.PathPrivileges;
 import org.libra.spark.authorization.privileges.RequiredPrivileges;
@@ -168,7 +169,12 @@ final class UnresolvedPlan {
       names.addTableOrFiles(
           CollectionConverters.asJava(name), options.asCaseSensitiveMap(), Privilege.MODIFY);
     } else if (node instanceof WriteToStreamStatement stream) {
-      checkpointOf(stream).ifPresent(directory -> paths.addFile(directory, user));
+      // Only Libra can have chosen a managed checkpoint: ConnectSources checks a client's option.
+      if (!stream
+          .userSpecifiedCheckpointLocation()
+          .exists(it -> HomeDirectories.current().isCheckpointOf(user, it))) {
+        checkpointOf(stream).ifPresent(directory -> paths.addFile(directory, user));
+      }
     } else if (node instanceof UnresolvedTableValuedFunction function) {
       addChangeFeed(function);
     } else if (Plans.field(node, "tableSpec") instanceof TableSpecBase table) {

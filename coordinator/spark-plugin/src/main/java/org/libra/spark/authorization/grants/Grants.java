@@ -50,6 +50,9 @@ public final class Grants {
 
   public final List<Policy> allPolicies;
 
+  /** Whether all coordinators know the privilege PYTHON. An older one would ignore its grant. */
+  public final boolean knowsPython;
+
   /**
    * Decides on the privileges on tables and schemas in place of the grants; null without Ranger.
    */
@@ -78,12 +81,13 @@ public final class Grants {
     ranger = state.ranger() == null ? null : Ranger.of(state.ranger());
     for (GrantMessages.Grant message : state.grants()) {
       Privilege privilege = Privilege.valueOf(message.privilege());
-      Grant grant = new Grant(privilege, Securable.of(message), message.grantee());
-      allGrants.add(grant);
-      byObject
-          .computeIfAbsent(grant.object().grantKey(), key -> new HashMap<>())
-          .computeIfAbsent(grant.principal(), principal -> EnumSet.noneOf(Privilege.class))
-          .add(privilege);
+      add(new Grant(privilege, Securable.of(message), message.grantee()));
+    }
+    knowsPython = state.pythonGrantees() != null;
+    if (knowsPython) {
+      state
+          .pythonGrantees()
+          .forEach(it -> add(new Grant(Privilege.PYTHON, Securable.ALL_CODE, it)));
     }
     for (GrantMessages.Ownership record : state.owners()) {
       ownerships.put(
@@ -95,6 +99,18 @@ public final class Grants {
       if (user.isDisabled()) {
         disabledUsers.add(user.name());
       }
+    }
+  }
+
+  private void add(Grant grant) {
+    allGrants.add(grant);
+    Set<Privilege> privileges =
+        byObject
+            .computeIfAbsent(grant.object().grantKey(), key -> new HashMap<>())
+            .computeIfAbsent(grant.principal(), principal -> EnumSet.noneOf(Privilege.class));
+    privileges.add(grant.privilege());
+    if (grant.privilege() == Privilege.CODE) {
+      privileges.add(Privilege.PYTHON);
     }
   }
 

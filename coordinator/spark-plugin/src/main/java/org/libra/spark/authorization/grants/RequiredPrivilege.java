@@ -13,6 +13,11 @@ public record RequiredPrivilege(Caller caller, Privilege privilege, Securable ob
     return new RequiredPrivilege(caller, Privilege.CODE, Securable.ALL_CODE);
   }
 
+  /** Returns the privilege for Python. Only {@link PythonPrivileges} knows where it is enough. */
+  public static RequiredPrivilege toRunPython(Caller caller) {
+    return new RequiredPrivilege(caller, Privilege.PYTHON, Securable.ALL_CODE);
+  }
+
   /**
    * Returns what only administrators have. {@code action} completes the sentence "bob may not …".
    */
@@ -47,9 +52,11 @@ public record RequiredPrivilege(Caller caller, Privilege privilege, Securable ob
     return switch (object.kind()) {
       case ACTION -> name;
       case CODE ->
-          privilege == Privilege.CODE
-              ? "run code of their own in Spark"
-              : "grant or revoke the privilege CODE";
+          switch (privilege) {
+            case CODE -> "run code of their own in Spark";
+            case PYTHON -> "run Python functions";
+            default -> "grant or revoke the privilege CODE or PYTHON";
+          };
       case PATH ->
           privilege != Privilege.PATH
               ? "grant or revoke privileges on " + name

@@ -71,7 +71,7 @@ final class PipelinePrivileges {
     for (Sink sink : CollectionConverters.asJava(graph.sinks())) {
       needs
           .paths()
-          .addWrite(sink.format(), List.of(), CollectionConverters.asJava(sink.options()), caller);
+          .addSink(sink.format(), List.of(), CollectionConverters.asJava(sink.options()), caller);
     }
     for (Flow flow : CollectionConverters.asJava(graph.flows())) {
       add(flow);

@@ -1,18 +1,15 @@
 package org.libra.spark.authorization.policies;
 
 import java.util.List;
-import org.apache.spark.sql.catalyst.FunctionIdentifier;
 import org.apache.spark.sql.catalyst.InternalRow;
-import org.apache.spark.sql.catalyst.analysis.FunctionRegistry;
-import org.apache.spark.sql.catalyst.analysis.FunctionRegistry$;
 import org.apache.spark.sql.catalyst.expressions.Cast;
 import org.apache.spark.sql.catalyst.expressions.Expression;
-import org.apache.spark.sql.catalyst.expressions.ExpressionInfo;
 import org.apache.spark.sql.catalyst.expressions.codegen.CodegenContext;
 import org.apache.spark.sql.catalyst.expressions.codegen.ExprCode;
 import org.apache.spark.sql.catalyst.trees.TreePattern$;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.DataTypes;
+import org.libra.spark.common.BuiltInFunctions;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import scala.Enumeration;
@@ -35,18 +32,9 @@ public final class IsMember extends OwnExpression {
     this.group = group;
   }
 
-  /**
-   * Adds the function to Spark's built-in ones. An injected function would count as a temporary one
-   * of each session, which no view may use.
-   */
+  /** Adds the function to Spark's built-in ones. */
   public static void install() {
-    FunctionRegistry builtIn = FunctionRegistry$.MODULE$.builtin();
-    // Since Spark 4.2, built-in functions have a catalog and a schema.
-    FunctionIdentifier other = builtIn.listFunction().head();
-    builtIn.registerFunction(
-        new FunctionIdentifier(NAME, other.database(), other.catalog()),
-        new ExpressionInfo(IsMember.class.getName(), NAME),
-        IsMember::of);
+    BuiltInFunctions.add(NAME, IsMember.class, IsMember::of);
   }
 
   private static Expression of(Seq<Expression> arguments) {

@@ -1,5 +1,6 @@
 package org.libra.spark.authorization.privileges;
 
+import java.io.FileNotFoundException;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
@@ -24,9 +25,13 @@ import org.apache.spark.sql.execution.command.AlterTableAddPartitionCommand;
 import org.apache.spark.sql.execution.command.AlterTableSerDePropertiesCommand;
 import org.apache.spark.sql.execution.command.AlterTableSetLocationCommand;
 import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
+import org.apache.spark.sql.execution.command.InsertIntoDataSourceDirCommand;
 import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
+import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
+import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.authorization.Caller;
@@ -34,10 +39,12 @@ import org.libra.spark.authorization.Locations;
 import org.libra.spark.authorization.Privilege;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.grants.HomeDirectories;
 import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.commands.CommandEffects.Trait;
 import org.libra.spark.catalog.commands.CommandTable;
+import org.libra.spark.catalog.commands.FileInsert;
 import org.libra.spark.catalog.sources.ColumnDefaults;
 import org.libra.spark.catalog.sources.Globs;
 import org.libra.spark.catalog.sources.Source;
@@ -50,7 +57,6 @@ import scala.Function1;
 import scala.Option;
 import scala.Tuple2;
 import scala.collection.immutable.Map;
-import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
 import scala.jdk.javaapi.OptionConverters;
 
@@ -71,6 +77,21 @@ public final class PathPrivileges {
   private static final Pattern PLACES =
       Pattern.compile("(metadata_)?location|write\\..+\\.path", Pattern.CASE_INSENSITIVE);
 
+  /** What a statement does at a path. A home directory allows only the uses of plain files. */
+  private enum Use {
+    READ_PLAIN,
+    WRITE_PLAIN,
+    OTHER;
+
+    Use in(Source format) {
+      return HomeDirectories.isPlainFormat(format.name()) ? this : OTHER;
+    }
+
+    Use in(Class<?> format) {
+      return HomeDirectories.isPlainFormat(format) ? this : OTHER;
+    }
+  }
+
   private final SparkSession session;
   private final RequiredPrivileges privileges;
 
@@ -79,6 +100,9 @@ public final class PathPrivileges {
 
   /** The directory of the managed table whose partitions the command places; otherwise null. */
   private Securable tableDirectory;
+
+  /** What the command does at the location of its storage. */
+  private Use storageUse = Use.OTHER;
 
   PathPrivileges(SparkSession session, RequiredPrivileges privileges) {
     this.session = session;
@@ -89,6 +113,9 @@ public final class PathPrivileges {
   PathPrivileges forCommand(LogicalPlan command) {
     PathPrivileges paths = new PathPrivileges(session, privileges);
     paths.selectLocations(command);
+    if (command instanceof InsertIntoDataSourceDirCommand insert) {
+      paths.storageUse = Use.WRITE_PLAIN.in(Source.named(insert.provider(), session));
+    }
     return paths;
   }
 
@@ -126,20 +153,26 @@ public final class PathPrivileges {
   /** Adds the privileges for a reader of a source that is in no catalog. Touches no data. */
   public void addRead(
       String format, List<String> paths, java.util.Map<String, String> options, Caller caller) {
-    addSource(format, paths, options, true, caller);
+    addSource(format, paths, options, Use.READ_PLAIN, caller);
   }
 
   /** Like {@link #addRead}, for a writer. Its path is no pattern. */
   public void addWrite(
       String format, List<String> paths, java.util.Map<String, String> options, Caller caller) {
-    addSource(format, paths, options, false, caller);
+    addSource(format, paths, options, Use.WRITE_PLAIN, caller);
+  }
+
+  /** Like {@link #addWrite}, for a stream. It keeps a log beside its files. */
+  public void addSink(
+      String format, List<String> paths, java.util.Map<String, String> options, Caller caller) {
+    addSource(format, paths, options, Use.OTHER, caller);
   }
 
   private void addSource(
       String format,
       List<String> paths,
       java.util.Map<String, String> options,
-      boolean isRead,
+      Use use,
       Caller caller) {
     Source source = Source.named(format, session);
     SourceAdapter adapter = source.adapter();
@@ -167,7 +200,8 @@ public final class PathPrivileges {
       if (adapter == SourceAdapter.JDBC) {
         addPath(location, caller);
       } else {
-        addFile(location, isRead && adapter == SourceAdapter.FILES, caller);
+        boolean isPattern = use == Use.READ_PLAIN && adapter == SourceAdapter.FILES;
+        addFile(location, isPattern, use.in(source), caller);
       }
     }
     addBasePath(options, data, caller);
@@ -209,10 +243,15 @@ public final class PathPrivileges {
 
   /** Requires PATH on a file or directory, which may be relative to Hadoop's working directory. */
   public void addFile(String path, Caller caller) {
-    addFile(path, false, caller);
+    addFile(path, false, Use.OTHER, caller);
   }
 
-  private void addFile(String text, boolean isPattern, Caller caller) {
+  /** Like {@link #addFile}, for a request that only lists files. */
+  public void addPlainFiles(String path, Caller caller) {
+    addFile(path, false, Use.READ_PLAIN, caller);
+  }
+
+  private void addFile(String text, boolean isPattern, Use use, Caller caller) {
     addVariables(text, caller);
     try {
       Path path = new Path(text);
@@ -223,6 +262,7 @@ public final class PathPrivileges {
                 FileSystem.get(session.sparkContext().hadoopConfiguration()).getWorkingDirectory(),
                 path);
       }
+      boolean hasLog = use == Use.READ_PLAIN && hasLogInHome(path, caller);
       for (Path root : isPattern ? Globs.roots(path) : List.of(path)) {
         for (Securable object : sessionLocations().complete(root.toString())) {
           if (isRelative
@@ -236,7 +276,7 @@ public final class PathPrivileges {
                         + " needed."),
                 caller);
           } else {
-            privileges.need(Privilege.PATH, object, caller);
+            need(object, hasLog ? Use.OTHER : use, caller);
           }
         }
       }
@@ -246,6 +286,33 @@ public final class PathPrivileges {
               + text
               + "', because it is not valid or can match files in other directories",
           caller);
+    }
+  }
+
+  /**
+   * Returns whether a directory in the caller's home has the log of a stream, which has got there
+   * past Libra. Already the analysis would open the files that the log names.
+   */
+  private boolean hasLogInHome(Path path, Caller caller) throws IOException {
+    Path log = new Path(path, FileStreamSink.metadataDir());
+    if (!HomeDirectories.current().allowsReading(caller, Securable.path(path.toString()))) {
+      return false;
+    }
+    FileSystem files = log.getFileSystem(session.sparkContext().hadoopConfiguration());
+    try {
+      return files.getFileStatus(path).isDirectory() && files.exists(log);
+    } catch (FileNotFoundException missing) {
+      return false;
+    }
+  }
+
+  private void need(Securable path, Use use, Caller caller) {
+    HomeDirectories homes = HomeDirectories.current();
+    if ((use == Use.READ_PLAIN && homes.allowsReading(caller, path))
+        || (use == Use.WRITE_PLAIN && homes.allowsWriting(caller, path))) {
+      privileges.noteHome();
+    } else {
+      privileges.need(Privilege.PATH, path, caller);
     }
   }
 
@@ -313,7 +380,7 @@ public final class PathPrivileges {
   void addStorage(CatalogStorageFormat storage, CatalogStorageFormat known, Caller caller) {
     if (!storage.locationUri().equals(known.locationUri())) {
       OptionConverters.toJava(storage.locationUri())
-          .ifPresent(it -> addPath(CatalogUtils.URIToString(it), caller));
+          .ifPresent(it -> addPath(CatalogUtils.URIToString(it), storageUse, caller));
     }
     if (!storage.properties().equals(known.properties())) {
       addSourceOptions(
@@ -412,20 +479,31 @@ public final class PathPrivileges {
     }
   }
 
-  void addCompletedPaths(Seq<Path> paths, Caller caller) {
-    // Spark has completed these paths, and expanded their globs.
-    CollectionConverters.asJava(paths)
-        .forEach(path -> privileges.need(Privilege.PATH, Securable.path(path.toString()), caller));
+  /** Adds the files of a resolved reader. Spark has completed its paths, and expanded globs. */
+  void addListedFiles(FileIndex files, Class<?> format, Caller caller) {
+    Use use = files instanceof MetadataLogFileIndex ? Use.OTHER : Use.READ_PLAIN.in(format);
+    CollectionConverters.asJava(files.rootPaths())
+        .forEach(path -> need(Securable.path(path.toString()), use, caller));
+  }
+
+  /** Adds the directory of a write that has no table. */
+  void addOutput(FileInsert write, Caller caller) {
+    Use use = Use.WRITE_PLAIN.in(write.insert().fileFormat().getClass());
+    addPath(write.directory().toString(), use, caller);
   }
 
   /** Requires PATH on a location in DDL or in an option, or on the URL of a database. */
   public void addPath(String url, Caller caller) {
+    addPath(url, Use.OTHER, caller);
+  }
+
+  private void addPath(String url, Use use, Caller caller) {
     addVariables(url, caller);
     for (Securable object : (locations == null ? sessionLocations() : locations).resolve(url)) {
       // The owner of a managed table needs no grant for the table's own directory.
       if (tableDirectory == null
           || !object.grantKeysOfSelfAndParents().contains(tableDirectory.grantKey())) {
-        privileges.need(Privilege.PATH, object, caller);
+        need(object, use, caller);
       }
     }
   }

@@ -18,6 +18,7 @@ import org.apache.spark.sql.execution.command.SetCommand;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.grants.HomeDirectories;
 import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.owners.PresentOwners;
 import org.libra.spark.authorization.owners.RecordSchemaOwner;
@@ -226,14 +227,15 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
   }
 
   /**
-   * Returns whether a command, a table format, a recursive query or the cache has made the current
+   * Returns whether a command, a table format, a recursive query or a cache has made the current
    * plan for itself.
    */
   public static boolean isInternalPlan() {
     return CallStack.isInDeltaOrIceberg()
         || (isPartOfCommand() && !CallStack.isInTimeTravelSubquery())
         || RefreshStaleCacheEntries.isRebuilding()
-        || CallStack.isInRecursion();
+        || CallStack.isInRecursion()
+        || CallStack.isInModelCache();
   }
 
   /**
@@ -330,7 +332,10 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
         byUser.entrySet().stream()
             .map(entry -> subject(entry.getKey(), caller) + " may not " + texts(entry.getValue()))
             .collect(Collectors.joining("; "));
-    return subjects + ". " + helper(missing, caller);
+    return subjects
+        + ". "
+        + HomeDirectories.current().advice(missing, caller)
+        + helper(missing, caller);
   }
 
   private static String subject(String user, Caller caller) {

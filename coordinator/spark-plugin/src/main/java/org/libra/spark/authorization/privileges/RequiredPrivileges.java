@@ -24,12 +24,12 @@ import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.expressions.AttributeReference;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.PlanExpression;
+import org.apache.spark.sql.catalyst.expressions.PythonFuncExpression;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.DropNamespace;
 import org.apache.spark.sql.catalyst.plans.logical.InsertIntoStatement;
 import org.apache.spark.sql.catalyst.plans.logical.LeafNode;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.plans.logical.MapPartitions;
 import org.apache.spark.sql.catalyst.plans.logical.RenameTable;
 import org.apache.spark.sql.catalyst.plans.logical.SetViewProperties;
 import org.apache.spark.sql.catalyst.plans.logical.SubqueryAlias;
@@ -64,6 +64,8 @@ import org.libra.spark.authorization.Privilege;
 import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.grants.HomeDirectories;
+import org.libra.spark.authorization.grants.PythonPrivileges;
 import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.owners.CatalogEntry;
 import org.libra.spark.authorization.owners.ObjectNames;
@@ -151,6 +153,8 @@ public final class RequiredPrivileges {
 
   private boolean hasViewOfOthers;
   private boolean hasMetricView;
+  private boolean usesHome;
+  private boolean hasFunctionOfOperator;
 
   public RequiredPrivileges(SparkSession session, Grants grants) {
     this.session = session;
@@ -184,9 +188,11 @@ public final class RequiredPrivileges {
     return uses;
   }
 
-  /** Returns whether the plan contains user code. */
+  /** Returns whether the plan contains code that can have side effects. */
   public boolean runsCode() {
-    return needs.stream().anyMatch(need -> need.privilege() == Privilege.CODE);
+    return hasFunctionOfOperator
+        || needs.stream()
+            .anyMatch(it -> it.privilege() == Privilege.CODE || it.privilege() == Privilege.PYTHON);
   }
 
   /** Returns the required privileges that the user lacks. */
@@ -258,7 +264,7 @@ public final class RequiredPrivileges {
    * no privilege is exempt, so RESET always works.
    */
   private void addSessionSettings(Caller caller) {
-    if (needs.isEmpty() || caller.isAdmin() || grants.mode == Grants.Mode.OFF) {
+    if ((needs.isEmpty() && !usesHome) || caller.isAdmin() || grants.mode == Grants.Mode.OFF) {
       return;
     }
     for (String key : SessionSettings.lockedKeysOfLaunch(session)) {
@@ -548,7 +554,11 @@ public final class RequiredPrivileges {
         && subquery.plan() instanceof LogicalPlan plan) {
       add(plan, caller);
     }
-    addCode(expression, caller);
+    if (expression instanceof PythonFuncExpression function) {
+      needs.addAll(PythonPrivileges.toRun(function, caller, session.sessionState().conf()));
+    } else {
+      addCode(expression, caller);
+    }
     uses.addExpression(expression);
     addAll(expression.children(), caller);
   }
@@ -560,17 +570,19 @@ public final class RequiredPrivileges {
   }
 
   private void addCode(Object node, Caller caller) {
-    // Iceberg's own functions are not user code. They appear in views created by the
-    // create_changelog_view procedure.
-    boolean isIcebergFunction =
-        node instanceof MapPartitions map && TableFormats.isIcebergFunctionWrapper(map.func());
-    if (!isIcebergFunction && SparkClasses.isUserCode(node)) {
+    if (!SparkClasses.isUserCode(node)) {
+      return;
+    }
+    FunctionOrigin origin = FunctionOrigin.of(node, session);
+    hasFunctionOfOperator |= origin == FunctionOrigin.OPERATOR;
+    if (origin == FunctionOrigin.USER) {
       needCode(caller);
     }
   }
 
   private void addRelation(LogicalPlan plan, Caller caller) {
     addCode(plan, caller);
+    needs.addAll(PythonPrivileges.toRun(plan, caller));
     if (plan instanceof LogicalRelation
         || plan instanceof HiveTableRelation
         || plan instanceof DataSourceV2Relation) {
@@ -677,7 +689,7 @@ public final class RequiredPrivileges {
     if (insert != null) {
       paths.addNewOptions(insert.options(), insert.table(), caller);
       if (insert.table().isEmpty()) {
-        paths.addPath(insert.directory().toString(), caller);
+        paths.addOutput(insert, caller);
       }
     } else if (command instanceof ShowColumnsCommand show && show.databaseName().isDefined()) {
       TableIdentifier table = new TableIdentifier(show.tableName().table(), show.databaseName());
@@ -861,7 +873,8 @@ public final class RequiredPrivileges {
    * table.
    */
   private void addStream(WriteToStream stream, Caller caller) {
-    if (!stream.deleteCheckpointOnStop()) {
+    if (!stream.deleteCheckpointOnStop()
+        && !HomeDirectories.current().isCheckpointOf(caller, stream.resolvedCheckpointLocation())) {
       paths.addPath(stream.resolvedCheckpointLocation(), caller);
     }
     if (stream.catalogTable().isEmpty() && stream.catalogAndIdent().isEmpty()) {
@@ -1207,9 +1220,9 @@ public final class RequiredPrivileges {
     if (delta != null) {
       table(delta, Privilege.SELECT, caller);
     } else if (source instanceof HadoopFsRelation files) {
-      paths.addCompletedPaths(files.location().rootPaths(), caller);
+      paths.addListedFiles(files.location(), files.fileFormat().getClass(), caller);
     } else if (source instanceof FileTable files) {
-      paths.addCompletedPaths(files.fileIndex().rootPaths(), caller);
+      paths.addListedFiles(files.fileIndex(), files.fallbackFileFormat(), caller);
     } else if (source instanceof JDBCRelation database) {
       paths.addPath(database.jdbcOptions().url(), caller);
     } else if (SparkClasses.isUserCode(source)) {
@@ -1254,6 +1267,11 @@ public final class RequiredPrivileges {
     if (object.kind() == Securable.Kind.TABLE) {
       lineage.add(object, privilege);
     }
+  }
+
+  /** Notes files in a home directory. They need no grant, but the rules on settings hold. */
+  void noteHome() {
+    usesHome = true;
   }
 
   private SessionCatalog catalog() {

@@ -40,7 +40,7 @@ record GrantChange(
    */
   record Principal(String name, boolean isUser) {}
 
-  /** Returns what {@code ALL} means. {@code OWN} and {@code CODE} must be granted by name. */
+  /** Returns what {@code ALL} means. OWN, PYTHON and CODE must be granted by name. */
   private List<Privilege> allPrivileges() {
     return switch (object.kind()) {
       case PATH -> List.of(Privilege.PATH);
@@ -62,6 +62,13 @@ record GrantChange(
           "42000",
           "Libra has no adapter for this catalog, so a grant on %s would have no effect. Only grants ON %s count."
               .formatted(object, object.catalog()));
+    }
+    if (privileges.contains(Privilege.PYTHON) && !Grants.current().knowsPython) {
+      throw Errors.raise(
+          "LIBRA_CHANGE_REFUSED",
+          "42000",
+          "The privilege PYTHON needs this version of Libra on all nodes. Complete the upgrade"
+              + " first.");
     }
     CatalogLookupResult found = CatalogLookupResult.lookUp(object, session);
     Securable canonical = new Securable(object.kind(), found.name(), "");

@@ -146,7 +146,7 @@ public final class GrantStatements extends StatementParser {
       return Privilege.MODIFY;
     }
     String allowed =
-        "SELECT, MODIFY (or INSERT, UPDATE, DELETE), CREATE, OWN, PATH, CODE, or ALL alone";
+        "SELECT, MODIFY (or INSERT, UPDATE, DELETE), CREATE, OWN, PATH, PYTHON, CODE, or ALL alone";
     return Arrays.stream(Privilege.values())
         .filter(privilege -> privilege.name().equalsIgnoreCase(word))
         .findFirst()
@@ -157,7 +157,7 @@ public final class GrantStatements extends StatementParser {
     boolean fits =
         switch (privilege) {
           case PATH -> object.kind() == Securable.Kind.PATH;
-          case CODE -> object.kind() == Securable.Kind.CODE;
+          case PYTHON, CODE -> object.kind() == Securable.Kind.CODE;
           default -> object.kind() != Securable.Kind.PATH && object.kind() != Securable.Kind.CODE;
         };
     if (!fits) {

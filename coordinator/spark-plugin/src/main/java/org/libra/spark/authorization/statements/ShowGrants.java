@@ -70,7 +70,7 @@ final class ShowGrants {
     if (grants.ranger != null) {
       String text =
           "Ranger controls access to tables and schemas; SHOW GRANTS lists only the"
-              + " privileges PATH and CODE";
+              + " privileges PATH, PYTHON and CODE";
       return result(List.of(warning(name, text)), COLUMNS.add("Reason", DataTypes.StringType));
     }
     Caller user = isCaller ? caller : grants.lookUpUser(name);
@@ -122,7 +122,7 @@ final class ShowGrants {
     Securable on = grant.object();
     String what =
         switch (on.kind()) {
-          case CODE -> "CODE";
+          case CODE -> grant.privilege().name();
           case PATH -> "PATH ON PATH " + on;
           default -> grant.privilege() + " ON " + on;
         };

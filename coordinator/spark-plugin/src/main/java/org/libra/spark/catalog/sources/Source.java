@@ -29,19 +29,23 @@ import scala.Option;
  *     package of a source that has none
  */
 public record Source(String name, SourceAdapter adapter) {
-  /** The sources with their own adapter. Avro is here because its jar is optional. */
+  /**
+   * The sources with their own adapter. Avro is here because its jar is optional, and ORC because
+   * its class is not registered under a short name.
+   */
   private static final Map<String, SourceAdapter> ADAPTERS =
-      Map.of(
-          "avro", SourceAdapter.FILES,
-          "delta", SourceAdapter.DELTA,
-          "iceberg", SourceAdapter.ICEBERG,
-          "jdbc", SourceAdapter.JDBC,
-          "kafka", SourceAdapter.KAFKA,
-          "console", SourceAdapter.WITHOUT_DATA,
-          "memory", SourceAdapter.WITHOUT_DATA,
-          "noop", SourceAdapter.WITHOUT_DATA,
-          "rate", SourceAdapter.WITHOUT_DATA,
-          "rate-micro-batch", SourceAdapter.WITHOUT_DATA);
+      Map.ofEntries(
+          Map.entry("orc", SourceAdapter.FILES),
+          Map.entry("avro", SourceAdapter.FILES),
+          Map.entry("delta", SourceAdapter.DELTA),
+          Map.entry("iceberg", SourceAdapter.ICEBERG),
+          Map.entry("jdbc", SourceAdapter.JDBC),
+          Map.entry("kafka", SourceAdapter.KAFKA),
+          Map.entry("console", SourceAdapter.WITHOUT_DATA),
+          Map.entry("memory", SourceAdapter.WITHOUT_DATA),
+          Map.entry("noop", SourceAdapter.WITHOUT_DATA),
+          Map.entry("rate", SourceAdapter.WITHOUT_DATA),
+          Map.entry("rate-micro-batch", SourceAdapter.WITHOUT_DATA));
 
   /** The formats without an adapter whose tables keep their data in the table's directory. */
   private static final Set<String> OTHER_TABLE_FORMATS = Set.of("hive", "hudi", "paimon");

@@ -33,6 +33,7 @@ import org.libra.spark.session.SessionStates;
 import org.libra.spark.session.settings.PoolSettings;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.formats.LostCommits;
+import org.libra.spark.write.load.Transfers;
 import org.libra.spark.write.locks.registry.LockRegistries;
 import org.libra.spark.write.locks.registry.ProcessId;
 
@@ -51,6 +52,7 @@ public final class CoordinatorCalls {
               PoolsAndPrivilegesUpdate.class,
               state -> PushedPoolsAndPrivileges.update(state, context())),
           call("exchange-locks", RegistryResponse.class, CoordinatorCalls::exchangeLocks),
+          call("exchange-file", Transfers.Exchange.class, Transfers::exchange),
           call("has-ended", String.class, ProcessId::hasEnded),
           call("find-commit", CommitMessages.Query.class, LostCommits::find),
           call("block-commit", CommitMessages.Query.class, LostCommits::block),

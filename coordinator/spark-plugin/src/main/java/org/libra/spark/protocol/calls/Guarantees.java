@@ -10,6 +10,7 @@ import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.libra.spark.authorization.ConnectToken;
 import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.grants.HomeDirectories;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
 import org.libra.spark.authorization.ranger.Ranger;
 import org.libra.spark.cache.results.UnknownExtensions;
@@ -19,6 +20,7 @@ import org.libra.spark.protocol.GuaranteeReport;
 import org.libra.spark.scheduling.CoreScheduler;
 import org.libra.spark.scheduling.FindPreemptibleStages;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
+import org.libra.spark.session.python.PythonSandbox;
 import org.libra.spark.session.settings.HideCatalogSettings;
 import org.libra.spark.session.settings.OperatorSession;
 import org.libra.spark.write.files.Committers;
@@ -120,6 +122,8 @@ final class Guarantees {
     if (FindPreemptibleStages.reaperEndsExecutors(context)) {
       all.addAll(checkKillTimeout(context.conf()));
     }
+    all.addAll(HomeDirectories.current().guaranteeReports(Grants.current()));
+    all.addAll(PythonSandbox.guaranteeReports());
     all.addAll(CoreScheduler.of(context).guaranteeReports());
     for (GuaranteeReport report : CatalogGuarantees.of(context.conf())) {
       all.remove(new GuaranteeReport(report.guarantee(), "holds", "", ""));

@@ -43,7 +43,8 @@ public final class Environment {
             type instanceof StructType struct
                 && Stream.of(struct.fields())
                     .anyMatch(
-                        it -> hasReference(it.name()) || isReadByMetadata(it.metadata(), session)));
+                        it ->
+                            it.name().contains("${") || isReadByMetadata(it.metadata(), session)));
   }
 
   /**

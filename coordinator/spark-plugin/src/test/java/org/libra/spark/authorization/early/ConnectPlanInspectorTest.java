@@ -52,8 +52,6 @@ class ConnectPlanInspectorTest {
           command { register_table_function { python_udtf {} } }               | CODE
           command { register_data_source { python_data_source {} } }           | CODE
           command { streaming_query_manager_command { add_listener {} } }      | CODE
-          command { ml_command { read { path: '/models/a' } } }                | PATH file:/models/a
-          command { ml_command { write { path: '/models/a' } } }               | PATH file:/models/a
           command { extension { type_url: 'types/delta.connect.DeltaCommand' } } | CODE
           command { pipeline_command { start_run {} } }                        | -
           command { pipeline_command { extension {} } }                        | OWN send a PipelineCommand of the kind extension, which Libra does not know

@@ -21,6 +21,7 @@ import org.libra.spark.authorization.Privilege;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.early.RequestCheck;
 import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.grants.PythonPrivileges;
 import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.Json;
@@ -133,6 +134,31 @@ class GrantsTest {
   }
 
   @Test
+  void pythonDoesNotCountWithoutTheSandboxAndTheRefusalSaysWhy() throws IOException {
+    String code = "{'privilege': 'CODE', 'kind': 'CODE', 'name': [], 'to': 'ann'}";
+    Grants.update(
+        privileges(
+            "{'mode': 'ON', 'users': [], 'pythonGrantees': ['bob'], 'grants': [" + code + "]}"));
+    Caller bob = caller("bob", "{}");
+    assertTrue(allow(caller("ann", "{}"), Privilege.PYTHON, Securable.ALL_CODE));
+    assertFalse(mayUpload("pyfiles/a.py", bob));
+    for (String name : List.of("pyfiles/a.py", "pyfiles/a-1.zip", "files/my model.pkl")) {
+      String refusal = PrivilegeCheck.message(PythonPrivileges.toUpload(name, bob), bob);
+      assertTrue(refusal.contains("does not count here (spark.libra.python.sandbox"), refusal);
+    }
+    for (String name :
+        List.of(
+            "pyfiles/a.jar",
+            "pyfiles/../jars/a.zip",
+            "files/a.TGZ",
+            "files/a#b",
+            "archives/a.zip")) {
+      String refusal = PrivilegeCheck.message(PythonPrivileges.toUpload(name, bob), bob);
+      assertTrue(refusal.contains("PYTHON does not cover that"), refusal);
+    }
+  }
+
+  @Test
   void aUdfInACompressedPlanNeedsTheCodePrivilege() {
     Relation.Builder relation = Relation.newBuilder();
     relation
@@ -191,7 +217,8 @@ class GrantsTest {
         PrivilegeCheck.message(List.of(read), ann));
     RequiredPrivilege grantCode = new RequiredPrivilege(ann, Privilege.OWN, Securable.ALL_CODE);
     assertEquals(
-        "ann.lee may not grant or revoke the privilege CODE. Only an administrator may do that.",
+        "ann.lee may not grant or revoke the privilege CODE or PYTHON. Only an administrator may do"
+            + " that.",
         PrivilegeCheck.message(List.of(grantCode), ann));
     Caller reader = caller("ann", "{'isReader': true}");
     assertEquals(

@@ -121,7 +121,7 @@ class PrivilegeClockTest {
               i < 2 ? "bob" : "user" + i % 10));
     }
     return new PoolsAndPrivilegesUpdate.Privileges(
-        "ON", grants, List.of(), List.of(), null, List.of(), null);
+        "ON", grants, List.of(), List.of(), null, List.of(), null, null);
   }
 
   private SparkSession start(Path directory) {

@@ -93,6 +93,10 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
     if (node instanceof PolicyBarrier) {
       return node;
     }
+    List<ReadUnderPolicies> hidden = ReadUnderPolicies.hiddenIn(node);
+    if (!hidden.isEmpty() && !hasPoliciesOfItsOwnUser()) {
+      hidden.forEach(it -> it.begin(session));
+    }
     // The check of privileges does not look into each part of a plan, such as a command's target.
     boolean isUnknown =
         (node instanceof View || VisibleRows.isRelation(node))
@@ -141,9 +145,6 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
     if (CallStack.isCollectingFilesOrStatistics()) {
       throw TableUses.refuse(policies, "with its files or statistics");
     }
-    if (RedactingServerCall.isLazyCheckpoint()) {
-      throw TableUses.refuse(policies, "in a checkpoint that is not eager");
-    }
     OperationTracker.recordPolicies(policies.stream().map(Policy::label).toList());
     VisibleRows visible = new VisibleRows(relation);
     for (Restriction restriction : restrictions) {
@@ -153,15 +154,10 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
         throw refuseBrokenPolicy(restriction.policy(), error);
       }
     }
-    List<String> keys = ReaderSettings.thatAffect(visible, session);
-    if (!keys.isEmpty()) {
-      throw TableUses.refuse(
-          policies,
-          "while the session overrides " + String.join(", ", keys) + " (RESET removes it)");
-    }
-
     LogicalPlan rows = visible.plan();
-    RedactingServerCall.protect(rows);
+    new ReadUnderPolicies(
+            policies, ReaderSettings.thatAffect(visible), RedactingServerCall.directoriesOf(rows))
+        .begin(session);
     if (CallStack.isPrintingPlan()) {
       rows = rows.transformUpWithSubqueries(new PlanRewrite<LogicalPlan>(this::opaque));
     }

@@ -11,7 +11,6 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
 import org.apache.spark.sql.catalyst.expressions.Alias;
-import org.apache.spark.sql.catalyst.expressions.And;
 import org.apache.spark.sql.catalyst.expressions.AttributeReference;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.GetStructField;
@@ -126,7 +125,7 @@ public final class OptimizeBarriers implements PlanRule {
                 && !usesMask(it, barrier)
                 && (!onlyPartitions || usesOnlyPartitions(it, barrier));
     Map<Boolean, List<Expression>> parts =
-        conjuncts(filter.condition()).collect(Collectors.partitioningBy(mayMove));
+        Plans.conjuncts(filter.condition()).collect(Collectors.partitioningBy(mayMove));
     if (parts.get(true).isEmpty()) {
       return filter;
     }
@@ -134,7 +133,8 @@ public final class OptimizeBarriers implements PlanRule {
     if (hasRowFilter(barrier) && !onlyPartitions) {
       rows = rows.transformAllExpressions(new PlanRewrite<Expression>(OptimizeBarriers::broadcast));
     }
-    return filtered(parts.get(false), barrier.withChild(filtered(parts.get(true), rows)));
+    return Plans.filtered(
+        parts.get(false), barrier.withChild(Plans.filtered(parts.get(true), rows)));
   }
 
   /** Spark would move such a condition into the table of the mask's subquery. */
@@ -177,19 +177,6 @@ public final class OptimizeBarriers implements PlanRule {
     return part instanceof SubqueryExpression subquery && !(part instanceof ScalarSubquery)
         ? subquery.withNewHint(Option.apply(new HintInfo(Option.apply(BROADCAST$.MODULE$))))
         : part;
-  }
-
-  private static Stream<Expression> conjuncts(Expression condition) {
-    return condition instanceof And and
-        ? Stream.concat(conjuncts(and.left()), conjuncts(and.right()))
-        : Stream.of(condition);
-  }
-
-  private static LogicalPlan filtered(List<Expression> conditions, LogicalPlan child) {
-    return conditions.stream()
-        .reduce(And::new)
-        .<LogicalPlan>map(it -> new Filter(it, child))
-        .orElse(child);
   }
 
   /** Extracts the fields of structs below the barrier, so that Spark reads only these. */

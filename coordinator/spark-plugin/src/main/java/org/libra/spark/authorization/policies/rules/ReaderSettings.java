@@ -66,11 +66,8 @@ final class ReaderSettings {
 
   private ReaderSettings() {}
 
-  /**
-   * Returns the keys that the session must reset before it may read these rows. No other request
-   * can then change the answer, until this one ends.
-   */
-  static List<String> thatAffect(VisibleRows rows, SparkSession session) {
+  /** Selects the keys that could change which of these rows are visible, and how. */
+  static Predicate<String> thatAffect(VisibleRows rows) {
     List<Expression> parts = rows.expressionParts();
     List<LogicalPlan> nodes = Plans.allNodes(rows.plan());
     boolean usesZone =
@@ -79,7 +76,14 @@ final class ReaderSettings {
             // Spark writes a timestamp as text into the condition that it sends to a database.
             || (nodes.stream().anyMatch(ReaderSettings::isJdbc)
                 && hasType(parts, TimestampType.class::isInstance));
-    Predicate<String> matters = key -> key.equals(TIME_ZONE) ? usesZone : !isHarmless(key, parts);
+    return key -> key.equals(TIME_ZONE) ? usesZone : !isHarmless(key, parts);
+  }
+
+  /**
+   * Returns the keys that matter and that the session must reset. No other request can then change
+   * the answer, until this one ends.
+   */
+  static List<String> overridden(Predicate<String> matters, SparkSession session) {
     StableSettings.beforeRead(session, matters);
 
     Map<String, String> ofReader =

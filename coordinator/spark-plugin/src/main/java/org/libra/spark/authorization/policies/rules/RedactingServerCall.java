@@ -1,5 +1,6 @@
 package org.libra.spark.authorization.policies.rules;
 
+import java.util.HashSet;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
@@ -48,12 +49,17 @@ public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<
     super(call);
   }
 
-  /** Notes that the current thread's operation reads the tables of this plan under a policy. */
-  static void protect(LogicalPlan plan) {
+  /** Notes that the current thread's operation reads these directories under a policy. */
+  static void protect(Set<String> directories) {
     RequestContext.disclosureOfThread().restrict();
-    Set<String> directories =
-        DIRECTORIES.computeIfAbsent(
-            keyOf(DriverContext.operationId()), id -> ConcurrentHashMap.newKeySet());
+    DIRECTORIES
+        .computeIfAbsent(keyOf(DriverContext.operationId()), id -> ConcurrentHashMap.newKeySet())
+        .addAll(directories);
+  }
+
+  /** Returns the directories of a plan's tables. */
+  static Set<String> directoriesOf(LogicalPlan plan) {
+    Set<String> directories = new HashSet<>();
     for (LogicalPlan node : Plans.allNodes(plan)) {
       if (node instanceof LogicalRelation it && it.relation() instanceof HadoopFsRelation files) {
         files.location().rootPaths().foreach(path -> directories.add(path.toUri().getPath() + "/"));
@@ -64,6 +70,7 @@ public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<
         directories.add(TableFormats.icebergLocation(it.table()).toUri().getPath() + "/");
       }
     }
+    return directories;
   }
 
   /** A call without an operation, such as AnalyzePlan, runs and ends on one thread. */

@@ -1,0 +1,83 @@
+package org.libra.spark.authorization.policies.rules;
+
+import java.util.Collections;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.WeakHashMap;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Predicate;
+import java.util.regex.Pattern;
+import org.apache.spark.rdd.RDD;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.SerializeFromObject;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.ExternalRDD;
+import org.apache.spark.sql.execution.LogicalRDD;
+import org.libra.spark.authorization.RequestContext;
+import org.libra.spark.authorization.policies.Policy;
+import org.libra.spark.authorization.privileges.TableUses;
+import org.libra.spark.compat.CallStack;
+import org.libra.spark.scheduling.usage.OperationTracker;
+
+/**
+ * A scan under policies, with what each operation that runs it must observe.
+ *
+ * <p>Usually that is only the operation that has planned it. But ML returns DataFrames that are
+ * built on RDDs. Their plans name no table, and the scan can run in any later operation.
+ *
+ * @param settings selects the session's settings that could change what the policies mean
+ * @param directories the paths that no error may name
+ */
+public record ReadUnderPolicies(
+    List<Policy> policies, Predicate<String> settings, Set<String> directories) {
+  private static final Pattern ML = Pattern.compile("org\\.apache\\.spark\\.ml\\.");
+
+  /** The scans that ML has planned in each request. */
+  private static final Map<RequestContext, Set<ReadUnderPolicies>> BY_REQUEST =
+      Collections.synchronizedMap(new WeakHashMap<>());
+
+  private static final Map<RDD<?>, List<ReadUnderPolicies>> BY_RDD =
+      Collections.synchronizedMap(new WeakHashMap<>());
+
+  /** Checks the session's settings, and redacts the responses of this thread's operation. */
+  void begin(SparkSession session) {
+    if (RedactingServerCall.isLazyCheckpoint()) {
+      throw TableUses.refuse(policies, "in a checkpoint that is not eager");
+    }
+    OperationTracker.recordPolicies(policies.stream().map(Policy::label).toList());
+    List<String> keys = ReaderSettings.overridden(settings, session);
+    if (!keys.isEmpty()) {
+      throw TableUses.refuse(
+          policies,
+          "while the session overrides " + String.join(", ", keys) + " (RESET removes it)");
+    }
+    RedactingServerCall.protect(directories);
+    RequestContext request = RequestContext.ofThread();
+    if (request != null && CallStack.isInPackages(ML)) {
+      BY_REQUEST.computeIfAbsent(request, it -> ConcurrentHashMap.newKeySet()).add(this);
+    }
+  }
+
+  /** If this is a new DataFrame on an RDD, notes that it may run the request's scans of ML. */
+  public static void noteRdd(LogicalPlan plan, SparkSession session) {
+    RDD<?> rdd = rddOf(plan instanceof SerializeFromObject it ? it.child() : plan);
+    Set<ReadUnderPolicies> reads = rdd == null ? null : BY_REQUEST.get(RequestContext.ofThread());
+    if (reads != null) {
+      BY_RDD.putIfAbsent(rdd, List.copyOf(reads));
+    }
+  }
+
+  /** Returns the scans that a node may run although it names no table. */
+  static List<ReadUnderPolicies> hiddenIn(LogicalPlan node) {
+    RDD<?> rdd = rddOf(node);
+    return rdd == null ? List.of() : BY_RDD.getOrDefault(rdd, List.of());
+  }
+
+  private static RDD<?> rddOf(LogicalPlan node) {
+    if (node instanceof LogicalRDD rows) {
+      return rows.rdd();
+    }
+    return node instanceof ExternalRDD<?> objects ? objects.rdd() : null;
+  }
+}

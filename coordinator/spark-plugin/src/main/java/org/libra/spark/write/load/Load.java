@@ -1,0 +1,181 @@
+package org.libra.spark.write.load;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.Iterator;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicLong;
+import org.apache.spark.rdd.BlockRDD;
+import org.apache.spark.sql.catalyst.InternalRow;
+import org.apache.spark.sql.catalyst.expressions.UnsafeProjection;
+import org.apache.spark.sql.catalyst.expressions.UnsafeRow;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.types.DataType;
+import org.apache.spark.sql.types.StructType;
+import org.apache.spark.storage.BlockId;
+import org.apache.spark.storage.BlockManager;
+import org.apache.spark.storage.StorageLevel;
+import org.apache.spark.storage.TempLocalBlockId;
+import org.libra.spark.authorization.RequestContext;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
+import org.libra.spark.write.locks.registry.LockWaits;
+import scala.jdk.javaapi.CollectionConverters;
+import scala.reflect.ClassTag;
+
+/**
+ * The rows of one request's files, on the driver's disk. They are deleted when the request ends.
+ */
+final class Load {
+  private static final String MAX_BYTES = "spark.libra.load.maxBytes";
+
+  /** One task reads one block. */
+  private static final long BLOCK_BYTES = 32 << 20;
+
+  private static final ClassTag<InternalRow> ROW = ClassTag.apply(InternalRow.class);
+  private static final Map<RequestContext, Load> RUNNING = new ConcurrentHashMap<>();
+  private static final Map<String, AtomicLong> BYTES_BY_USER = new ConcurrentHashMap<>();
+
+  private record Stored(StructType schema, BlockId[] blocks) {}
+
+  private final SparkSession session;
+  private final BlockManager store;
+  private final long maxBytes;
+  private final AtomicLong bytesOfUser;
+  private final List<BlockId> blocks = new ArrayList<>();
+
+  /** By name and types, because Spark can analyze a statement more than once. */
+  private final Map<List<?>, Stored> files = new HashMap<>();
+
+  private long bytes;
+
+  private Load(SparkSession session, String user) {
+    this.session = session;
+    store = session.sparkContext().env().blockManager();
+    maxBytes = session.sparkContext().conf().getSizeAsBytes(MAX_BYTES, "10g");
+    bytesOfUser = BYTES_BY_USER.computeIfAbsent(user, it -> new AtomicLong());
+  }
+
+  static Load ofThread(SparkSession session) {
+    RequestContext request = RequestContext.ownerOfThread();
+    if (request == null || DriverContext.operationId().isEmpty()) {
+      throw Transfers.unavailable("only a running SQL statement can use uploaded_file()");
+    }
+    return RUNNING.computeIfAbsent(
+        request,
+        it -> {
+          deleteAfter(request);
+          return new Load(session, request.caller().name());
+        });
+  }
+
+  private static void deleteAfter(RequestContext request) {
+    CompletableFuture.delayedExecutor(500, TimeUnit.MILLISECONDS)
+        .execute(
+            () -> {
+              if (request.hasLiveThread()) {
+                deleteAfter(request);
+              } else {
+                RUNNING.remove(request).delete();
+              }
+            });
+  }
+
+  private synchronized void delete() {
+    bytesOfUser.addAndGet(-bytes);
+    blocks.forEach(it -> store.removeBlock(it, true));
+  }
+
+  /** Returns the rows of a file. {@code types} replace the inferred types of these columns. */
+  synchronized LogicalPlan relation(String name, Map<String, DataType> types) {
+    List<?> key = List.of(name, types);
+    if (!files.containsKey(key)) {
+      Errors.orThrow(() -> LockWaits.awaitCancellably(() -> files.put(key, read(name, types))));
+    }
+    Stored file = files.get(key);
+    var rows = new BlockRDD<>(session.sparkContext(), file.blocks(), ROW);
+    return session.internalCreateDataFrame(rows, file.schema(), false).logicalPlan();
+  }
+
+  private Stored read(String name, Map<String, DataType> types) throws Exception {
+    Path copy = store.diskBlockManager().createTempLocalBlock()._2().toPath();
+    try {
+      Transfers.download(name, copy, this::reserve);
+      String shown = name.substring(name.lastIndexOf('~') + 1);
+      try (FileRows rows = open(copy, shown, types)) {
+        if (rows.schema().isEmpty()) {
+          throw FileRows.invalid(shown + " has no columns");
+        }
+        return new Stored(rows.schema(), storeAll(rows));
+      }
+    } finally {
+      Files.deleteIfExists(copy);
+    }
+  }
+
+  private FileRows open(Path file, String name, Map<String, DataType> types) throws IOException {
+    return switch (name.substring(name.lastIndexOf('.') + 1).toLowerCase(Locale.ROOT)) {
+      case "csv", "tsv" -> new CsvRows(file, name, types);
+      case "json", "jsonl", "ndjson" -> new JsonRows(file, name, types);
+      case "parquet" -> new ParquetRows(file, name, session);
+      default ->
+          throw FileRows.invalid(
+              name + " must end with .csv, .tsv, .json, .jsonl, .ndjson or .parquet");
+    };
+  }
+
+  private BlockId[] storeAll(FileRows rows) throws IOException {
+    UnsafeProjection compact = UnsafeProjection.create(rows.schema());
+    var block =
+        new Iterator<InternalRow>() {
+          InternalRow next = rows.next();
+          long end;
+
+          @Override
+          public boolean hasNext() {
+            return next != null && bytes < end;
+          }
+
+          @Override
+          public InternalRow next() {
+            FileRows.stopIfCancelled();
+            UnsafeRow row = compact.apply(next).copy();
+            reserve(row.getSizeInBytes());
+            next = Errors.orThrow(rows::next);
+            return row;
+          }
+        };
+    int first = blocks.size();
+    while (block.next != null) {
+      block.end = bytes + BLOCK_BYTES;
+      BlockId id = new TempLocalBlockId(UUID.randomUUID());
+      if (!store.putIterator(
+          id, CollectionConverters.asScala(block), StorageLevel.DISK_ONLY(), true, ROW)) {
+        throw new IOException("the driver cannot store the rows of the file");
+      }
+      blocks.add(id);
+    }
+    return blocks.subList(first, blocks.size()).toArray(BlockId[]::new);
+  }
+
+  private void reserve(long more) {
+    bytes += more;
+    if (bytesOfUser.addAndGet(more) > maxBytes) {
+      throw Errors.raise(
+          "LIBRA_LIMIT_EXCEEDED",
+          "54000",
+          "the files and rows of your running loads take more than %d bytes (%s)"
+              .formatted(maxBytes, MAX_BYTES));
+    }
+  }
+}

@@ -1,0 +1,94 @@
+"""`libra load`. Alice may create tables in one schema, and Bob has no privilege.
+
+The argument after those of `libra_kit.users`: the node's data directory.
+"""
+
+import datetime
+import decimal
+import hashlib
+import os
+import shlex
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import pyarrow
+from libra_kit import DENIED, equal, fails, request, run_cases
+from libra_kit.users import REST, TOKENS, api
+from pyarrow import parquet
+
+DATA, FILES = Path(sys.argv[5]), tempfile.TemporaryDirectory()
+admin, alice, bob = api("admin"), api("alice"), api("bob")
+
+
+def copies_of(content):
+    return list(DATA.rglob(f"*{hashlib.sha256(content).hexdigest()}*"))
+
+
+def load(user, name, content, options, code=0, says=""):
+    """Runs the command on a terminal."""
+    file = Path(FILES.name, name)
+    file.write_bytes(content)
+    command = f"stty cols 200; {shlex.join([os.environ['LIBRA_TEST_BIN'], 'load', str(file)])} --table loads.{options}"
+    environment = os.environ | {"LIBRA_URL": REST, "LIBRA_TOKEN": TOKENS[user], "TERM": "xterm"}
+    ended = subprocess.run(["script", "-qec", command, "/dev/null"], env=environment, input="", capture_output=True, text=True, check=False)
+    assert ended.returncode == code and says in ended.stdout, ended
+    equal(copies_of(content), [], "staged files")
+
+
+def each_mode_does_what_it_says():
+    load("alice", "it's ä.csv", b"id,name\n1,a\n", "t", says="uploading")
+    load("alice", "a.csv", b"id,name\n9,z\n", "t", 1, "--mode append")
+    load("alice", "a.json", b'{"name": "b", "id": 2}', "t --mode append")
+    load("alice", "a.csv", b"id,name\n3,c\nfour,d\n", "t --mode overwrite", 1, "line 3 of a.csv")
+    equal(sorted(alice.sql("TABLE loads.t")), [[1, "a"], [2, "b"]])
+    load("alice", "a.csv", b"name,id\nc,3\n", "t --mode overwrite")
+    equal(alice.sql("TABLE loads.t"), [[3, "c"]])
+
+
+def a_missing_table_is_created_with_the_types_of_a_parquet_file():
+    sink = pyarrow.BufferOutputStream()
+    parquet.write_table(pyarrow.table({"d": [datetime.date(2026, 1, 2)], "n": [decimal.Decimal("1.50")], "a": [[{"x": 1}]]}), sink)
+    load("alice", "a.parquet", sink.getvalue().to_pybytes(), "p --mode append", says="created")
+    equal(alice.sql("SELECT year(d), typeof(n), a[0].x FROM loads.p"), [[2026, "decimal(3,2)", 1]])
+
+
+def a_file_of_several_blocks_arrives_whole():
+    load("alice", "a.csv", b"id,text\n" + b"".join(b"%d,%s\n" % (n, b"x" * 1000) for n in range(35_000)), "large")
+    equal(alice.sql("SELECT count(*), sum(id) FROM loads.large"), [[35_000, sum(range(35_000))]])
+
+
+def the_privileges_on_the_table_decide():
+    for options in ("of_bob", "t --mode append", "t --mode overwrite"):
+        load("bob", "a.csv", b"id\n7\n", options, 1, DENIED)
+    alice.sql("GRANT MODIFY ON loads.t TO bob")
+    load("reader", "a.csv", b"id\n7\n", "t --mode append", 1, "read-only")
+    load("bob", "a.csv", b"id\n7\n", "t --mode overwrite")
+    equal(alice.sql("TABLE loads.t"), [[7, None]])
+
+
+def a_staged_file_is_private_and_its_rows_are_not_cached():
+    query = "SELECT * FROM uploaded_file('staged~own.csv')"
+    for number in (1, 2, 3):
+        content = b"n\n%d" % number
+        request("PUT", f"{REST}/api/v1/files/staged~own.csv", content, alice.headers | {"Content-Type": "application/octet-stream"}).close()
+        bob.call("DELETE", "files/staged~own.csv")
+        assert copies_of(content)
+        equal(alice.sql(query), [[number]])
+    fails(lambda: bob.sql(query), "LIBRA_FILE_UNAVAILABLE")
+
+
+admin.sql("CREATE SCHEMA loads")
+admin.sql("GRANT CREATE ON SCHEMA loads TO alice")
+has_executors = admin.sql("SET spark.master")[0][1].startswith("local-cluster")
+run_cases(
+    [
+        each_mode_does_what_it_says,
+        a_missing_table_is_created_with_the_types_of_a_parquet_file,
+        *([a_file_of_several_blocks_arrives_whole] if has_executors else []),
+        the_privileges_on_the_table_decide,
+        a_staged_file_is_private_and_its_rows_are_not_cached,
+        (admin.sql, "DROP SCHEMA loads CASCADE"),
+    ]
+)
