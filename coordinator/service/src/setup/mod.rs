@@ -227,7 +227,7 @@ impl ClusterService {
     }
 }
 
-/// How long an apply waits after other changes have overtaken it so many times.
+/// Returns the backoff after this number of conflicts, or an error at the limit.
 fn pause_after(conflicts: u32) -> Result<Duration, ServiceError> {
     if conflicts < MAX_CONFLICTS {
         return Ok(CONFLICT_PAUSE * conflicts);

@@ -31,7 +31,7 @@ const MAX_STEPS: usize = 20_000;
 /// The registry compares each changed policy with all others, and does nothing else meanwhile.
 const MAX_POLICY_STEPS: usize = 2_000;
 
-/// What only Spark can tell.
+/// The parts of a setup that a Spark server must check.
 #[derive(Default)]
 pub(super) struct Questions {
     /// Objects whose catalogs may ignore case, by their names as written.

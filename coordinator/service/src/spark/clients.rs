@@ -9,7 +9,7 @@ use tokio::time::Instant;
 /// Servers come and go, so a client that was not used for this long is dropped at the next call.
 const MAX_IDLE: Duration = Duration::from_secs(60);
 
-/// The clients that were used lately.
+/// Caches Spark clients, so that calls to one server share a connection.
 #[derive(Default)]
 pub(crate) struct SharedClients(Mutex<Vec<Entry>>);
 

@@ -39,7 +39,7 @@ public final class PythonReaders extends Stack<Object> {
 
   private final BiFunction<DataInputStream, LongSupplier, InputStream> filter;
 
-  /** The queues without a reader. A window can start its child between its queue and its reader. */
+  /** The queues that wait for their reader. They nest, because a window may start its child. */
   private final Stack<HybridRowQueue> queues = new Stack<>();
 
   private PythonReaders(BiFunction<DataInputStream, LongSupplier, InputStream> filter) {

@@ -60,7 +60,7 @@ final class Daemons implements WorkerInternals.FactorySource {
 
   private final SparkEnv env;
 
-  /** Null without the sandbox. */
+  /** Starts the daemons of confined workers. Null if the sandbox is off. */
   private final Launcher launcher;
 
   private final Map<FactoryKey, Daemon> daemons = new HashMap<>();
