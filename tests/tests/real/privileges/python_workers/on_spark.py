@@ -258,8 +258,8 @@ def the_task_fails_and_doctor_says_why(reason):
 
 def cases():
     if IS_CONFINED and not probes.can_confine():
-        print("skipped all cases that run confined code: this kernel lacks Landlock")
-        yield the_task_fails_and_doctor_says_why, "the kernel lacks Landlock"
+        print("skipped all cases that run confined code: this machine lacks", probes.missing_requirement())
+        yield the_task_fails_and_doctor_says_why, probes.missing_requirement()
         return
     if MODE == "unfit-executors":
         yield the_task_fails_and_doctor_says_why, "Python must read /proc"

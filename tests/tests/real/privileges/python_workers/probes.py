@@ -1,5 +1,6 @@
 """Harmless attempts to reach what the sandbox closes. None of them changes anything."""
 
+import ctypes.util
 import fcntl
 import os
 import resource
@@ -10,11 +11,18 @@ import sys
 from landlock import LandlockError, landlock_abi_version
 
 
-def can_confine():
+def missing_requirement():
+    """Returns the name of what this machine lacks for the sandbox, or None."""
+    if ctypes.util.find_library("seccomp") is None:
+        return "libseccomp"
     try:
-        return landlock_abi_version() >= 3
+        return None if landlock_abi_version() >= 3 else "Landlock"
     except (LandlockError, OSError):
-        return False
+        return "Landlock"
+
+
+def can_confine():
+    return missing_requirement() is None
 
 
 def read_in_child(file):

@@ -86,10 +86,13 @@ def the_filter_has_a_rule_for_each_standard_way_to_open_a_file():
 
 
 def an_old_kernel_or_a_missing_package_is_named():
-    with patch("landlock.landlock_abi_version", return_value=2):
+    with patch("landlock.landlock_abi_version", return_value=2), patch.dict(sys.modules, pyseccomp=Mock()):
         fails(sandbox, "Linux 6.2")
     with patch.dict(sys.modules, pyseccomp=None):
         fails(sandbox, "lacks the package pyseccomp")
+    with patch.dict(sys.modules), patch("ctypes.util.find_library", return_value=None):
+        sys.modules.pop("pyseccomp", None)
+        fails(sandbox, "lacks the library libseccomp")
 
 
 def cases():
@@ -102,7 +105,7 @@ def cases():
             yield a_readable_directory_opens_neither_links_nor_sparks_configuration
             yield memory_and_file_size_are_limited
         else:
-            print("skipped the probes and the limits:", fails(sandbox, "Landlock"))
+            print("skipped the probes and the limits:", fails(sandbox, probes.missing_requirement()))
 
 
 run_cases(cases())

@@ -17,6 +17,7 @@ import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.ConnectToken;
 import org.libra.spark.authorization.OperationOwners;
 import org.libra.spark.authorization.RequestContext;
+import org.libra.spark.authorization.early.ConnectPlanInspector;
 import org.libra.spark.authorization.early.RequestCheck;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.pipelines.PipelineRuns;
@@ -31,6 +32,7 @@ import org.libra.spark.protocol.calls.CoordinatorCallHandler;
 import org.libra.spark.protocol.calls.PushedPoolsAndPrivileges;
 import org.libra.spark.scheduling.diagnostics.CauseRecordingCall;
 import org.libra.spark.session.ClearOwnCache;
+import org.libra.spark.session.ModelCache;
 import org.libra.spark.session.OperationStarts;
 import org.libra.spark.session.SessionStates;
 import org.libra.spark.session.settings.HideCatalogSettings;
@@ -242,6 +244,9 @@ final class ConnectInterceptor implements ServerInterceptor {
         }
         if (execution != null) {
           PipelineRuns.onRequest(execution, context);
+          if (ConnectPlanInspector.isMlCommand(execution.getPlan())) {
+            ModelCache.makePrivate(execution);
+          }
         }
         context.serve(
             () -> {

@@ -199,6 +199,12 @@ abstract class CatalogConformance {
     assertTrue(
         file.attempt(server.session("bob"), append).contains(ServerWithAuthorization.DENIED));
     assertEquals("[1][1]", owner.run("TABLE " + table));
+    if (catalog.adapter() == CatalogAdapter.ICEBERG_HADOOP) {
+      owner.run(
+          "DROP TABLE " + table, "CREATE TABLE " + table + " (id INT NOT NULL) " + catalog.using());
+      String error = new StagedFile("f.csv", "id\n2\n\n3").attempt(owner, append);
+      assertTrue(error.contains("line 3 of f.csv: `id` does not fit"), error);
+    }
     owner.run("DROP TABLE " + table);
   }
 

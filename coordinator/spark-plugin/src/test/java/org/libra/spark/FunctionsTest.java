@@ -11,15 +11,20 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
+import java.util.UUID;
+import org.apache.spark.connect.proto.LocalRelation;
 import org.apache.spark.ml.fpm.FPGrowth;
 import org.apache.spark.sql.Dataset;
 import org.apache.spark.sql.Encoder;
 import org.apache.spark.sql.Encoders;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.api.java.UDF1;
+import org.apache.spark.sql.connect.service.SessionHolder;
+import org.apache.spark.sql.execution.arrow.ArrowConverters$;
 import org.apache.spark.sql.expressions.Aggregator;
 import org.apache.spark.sql.functions;
 import org.apache.spark.sql.types.DataTypes;
+import org.apache.spark.sql.types.StructType;
 import org.apache.spark.util.MutableURLClassLoader;
 import org.codehaus.janino.SimpleCompiler;
 import org.junit.jupiter.api.AfterAll;
@@ -35,6 +40,7 @@ import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.privileges.RequiredPrivileges;
+import org.libra.spark.common.DriverContext;
 import org.sparkproject.connect.protobuf.ByteString;
 
 /** The functions and models of the server need no CODE. What a user has uploaded stays theirs. */
@@ -145,6 +151,58 @@ class FunctionsTest {
   @Test
   void mlRequestsReachOnlyTheFilesAndTablesOfTheirUser() {
     test.assertNoFaults("eve", PrivateDirectory.requests("models.txt"));
+  }
+
+  @Test
+  void sessionsOfTwoUsersWithOneIdShareNoModels() {
+    ConnectServer.Client eve = test.server.client("eve");
+    eve.analyze("spark_version {}");
+    assertEquals("", test.send(eve, "MlCommand get_cache_info {}"));
+    SessionHolder own = DriverContext.connectSession("u", eve.session());
+    SessionHolder other = new SessionHolder("other", eve.session(), own.session());
+    assertFalse(
+        own.mlCache()
+            .getModelOffloadingPath("model")
+            .startsWith(other.mlCache().offloadedModelsDir()));
+  }
+
+  @Test
+  void localDataIsValidatedInThePlanAndInUploads() {
+    ConnectServer.Client eve = test.server.client("eve");
+    ByteString valid =
+        ByteString.copyFrom(
+            ArrowConverters$.MODULE$.createEmptyArrowBatch(
+                StructType.fromDDL("a STRING"), "UTC", true, false));
+    // Spark itself would ignore the additional byte.
+    for (ByteString data : List.of(valid, valid.concat(ByteString.copyFromUtf8("x")))) {
+      LocalRelation inline = LocalRelation.newBuilder().setData(data).build();
+      String hash = "h" + data.size();
+      String chunked =
+          "chunked_cached_local_relation { dataHashes: 'h%d' dataHashes: '%s' }"
+              .formatted(valid.size(), hash);
+      assertTrue(eve.execute("root {" + chunked + "}").contains("lacks its upload"));
+      eve.upload("cache/" + hash, data, false);
+      eve.upload("cache/whole-" + hash, inline.toByteString(), false);
+      for (String relation :
+          List.of(
+              "local_relation {" + inline + "}",
+              "cached_local_relation { hash: 'whole-" + hash + "' }",
+              chunked)) {
+        String answer = eve.analyze("schema { plan { root {" + relation + "} } }");
+        assertTrue(answer.contains(data == valid ? "struct {" : "continues after its end"), answer);
+      }
+    }
+  }
+
+  @Test
+  void aClientOfSparkConnectDoesNotWaitForAStagedFile() {
+    String answer =
+        test.server
+            .client("eve")
+            .execute(
+                "operation_id: '" + UUID.randomUUID() + "'",
+                "root { sql { query: \"SELECT * FROM uploaded_file('staged~f.csv')\" } }");
+    assertTrue(answer.contains("clients of Spark Connect cannot"), answer);
   }
 
   @Test

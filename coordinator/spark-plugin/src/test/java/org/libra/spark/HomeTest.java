@@ -143,6 +143,14 @@ class HomeTest {
     again.run();
     assertEquals("[a][b]", test.run("eve", "SELECT * FROM own.copy"));
 
+    // Spark would skip the query's rows up to this batch of another query.
+    String file =
+        test.run("admin", "SELECT min(_metadata.file_path) FROM own.copy")
+            .replaceAll("^.file:|]$", "");
+    Path foreign = Files.writeString(Path.of(file).resolveSibling("_spark_metadata/5"), "v1");
+    assertHas("takes only one", assertThrows(Exception.class, again::run).getMessage());
+    Files.delete(foreign);
+
     FileUtils.deleteDirectory(checkpoints);
     assertHas("takes only one", assertThrows(Exception.class, again::run).getMessage());
     test.run("eve", "TRUNCATE TABLE own.copy");

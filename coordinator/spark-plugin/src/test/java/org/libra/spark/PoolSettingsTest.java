@@ -154,6 +154,16 @@ class PoolSettingsTest {
   }
 
   @Test
+  void aLockOutlastsManyLaterVersions() {
+    Client withoutHeader = open("eve", List.of());
+    run(in(LOCKED, withoutHeader), "SET other = 1");
+    for (int i = 0; i < 2_000; i++) {
+      PoolSettings.store(pool(Map.of()));
+    }
+    assertTrue(withoutHeader.config(set(ZONE, "UTC")).contains("The pool sales locks"));
+  }
+
+  @Test
   void staticKeysAndInvalidValuesAreNamed() {
     var invalid = pool(Map.of(ZONE, "Mars", "spark.sql.extensions", "a.B", "team.a", "1"));
     assertEquals(Set.of(ZONE, "spark.sql.extensions"), PoolSettings.store(invalid).keySet());

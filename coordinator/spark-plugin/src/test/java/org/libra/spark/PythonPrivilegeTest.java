@@ -2,6 +2,7 @@ package org.libra.spark;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
@@ -9,10 +10,12 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
+import org.apache.spark.SparkEnv;
 import org.apache.spark.api.python.PythonEvalType;
 import org.apache.spark.api.python.SimplePythonFunction;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.ml.linalg.SQLDataTypes;
+import org.apache.spark.sql.catalyst.expressions.PythonUDF;
 import org.apache.spark.sql.catalyst.plans.logical.BaseEvalPython;
 import org.apache.spark.sql.catalyst.plans.logical.Join;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -30,6 +33,7 @@ import org.libra.spark.ServerWithAuthorization.Session;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.early.RequestCheck;
 import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.session.python.PythonSandbox;
 import org.sparkproject.connect.protobuf.TextFormat;
@@ -110,6 +114,19 @@ class PythonPrivilegeTest {
   void aFunctionMovesIntoAViewOnlyWithCode(String query) {
     assertTrue(getsHiddenRows(session("carol"), query));
     assertFalse(getsHiddenRows(session("bob"), query));
+  }
+
+  @Test
+  void aFunctionThatIsPreparedOutsideItsTaskGetsNoWorker() {
+    Session bob = session("bob");
+    LogicalPlan plan = bob.as(() -> bob.spark().sql("SELECT spy(1)").queryExecution().normalized());
+    var call = (PythonUDF) plan.expressions().head().children().head();
+    var variables = Plans.map(call.func().envVars());
+    Exception error =
+        assertThrows(
+            Exception.class,
+            () -> SparkEnv.get().createPythonWorker("", "pyspark.worker", variables, true));
+    assertTrue(error.getMessage().contains("cannot validate"), error.getMessage());
   }
 
   private static boolean getsHiddenRows(Session user, String query) {

@@ -116,6 +116,27 @@ class UploadedFilesTest {
   }
 
   @Test
+  void aValueThatDoesNotFitItsColumnIsNamedWithItsLine(@TempDir Path files) throws IOException {
+    alice.run(
+        "CREATE TABLE narrow (v VARCHAR(2), d DECIMAL(1,1), s ARRAY<STRUCT<t: TINYINT>>) USING"
+            + " parquet");
+    String insert = "INSERT INTO narrow BY NAME SELECT * FROM $file";
+    assertHas(
+        "line 3 of f.csv: `v` does not fit",
+        new StagedFile("f.csv", "V\nab\nabc\na").attempt(alice, insert));
+    assertHas(
+        "line 2 of f.json: `s` does not fit",
+        new StagedFile("f.json", "{'s': [{'t': 1}]}\n{'s': [{'t': 200}]}\n{}")
+            .attempt(alice, insert));
+    assertHas(
+        "line 2 of f.json", new StagedFile("f.json", "{}\n{'d': 7.5}").attempt(alice, insert));
+    assertHas(
+        "row 1 of f.parquet: `d` does not fit",
+        parquet(files.resolve("f"), "d").attempt(alice, insert));
+    assertEquals("", alice.run("TABLE narrow"));
+  }
+
+  @Test
   void anExistingTableDecidesTheTypes() {
     alice.run("CREATE TABLE typed (v VARCHAR(5), d DECIMAL(30,2)) USING parquet");
     String insert = "INSERT INTO typed BY NAME SELECT * FROM $file";
@@ -148,7 +169,7 @@ class UploadedFilesTest {
   void aJsonNumberIsKeptExactlyOrRefused() {
     alice.run("CREATE TABLE exact (s STRING, t TINYINT) USING parquet");
     String insert = "INSERT INTO exact BY NAME SELECT * FROM $file";
-    assertHas("OVERFLOW", new StagedFile("f.json", "{\"t\": 200}").attempt(alice, insert));
+    assertHas("overflow", new StagedFile("f.json", "{\"t\": 200}").attempt(alice, insert));
     var file = new StagedFile("f.json", "{\"s\": 12345678901234567.80, \"t\": 7}");
     assertEquals("", file.attempt(alice, insert));
     assertEquals("[12345678901234567.80,7]", alice.run("TABLE exact"));

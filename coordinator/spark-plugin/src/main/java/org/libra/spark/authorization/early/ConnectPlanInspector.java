@@ -18,6 +18,10 @@ import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.SQL;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.Privilege;
+import org.libra.spark.authorization.Securable;
+import org.libra.spark.authorization.arrow.LocalData;
+import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.grants.PythonPrivileges;
 import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.views.GlobalTempViews;
@@ -50,6 +54,15 @@ public final class ConnectPlanInspector {
     boolean isCompressed =
         field != null && plan.hasField(field) && isCommand((Message) plan.getField(field));
     return (isCompressed ? decompress(plan) : plan).getCommand();
+  }
+
+  /** Returns whether the plan is a command of {@code pyspark.ml} that Spark can read. */
+  public static boolean isMlCommand(Plan plan) {
+    try {
+      return commandOf(plan).hasMlCommand();
+    } catch (IOException unreadable) {
+      return false;
+    }
   }
 
   private static boolean isCommand(Message compressed) {
@@ -121,6 +134,13 @@ public final class ConnectPlanInspector {
         needs.add(code);
       } else if (message instanceof Command it && it.hasRegisterFunction()) {
         needs.addAll(PythonPrivileges.toName(it.getRegisterFunction().getFunctionName(), caller));
+      } else if (LocalData.isIn(message) && !Grants.current().allows(code)) {
+        LocalData.problemOf(message, session)
+            .map(
+                it ->
+                    Securable.forbiddenAction(
+                        "use this local DataFrame", "Libra cannot validate its data: " + it + "."))
+            .ifPresent(it -> needs.add(new RequiredPrivilege(caller, Privilege.OWN, it)));
       } else if (message instanceof ClearCache) {
         // As a whole request it has become SQL, which leaves the entries of other users.
         needs.add(RequiredPrivilege.ofAdministrator(caller, "use clearCache inside another plan"));

@@ -9,6 +9,7 @@ import org.apache.spark.api.python.PythonBroadcast;
 import org.apache.spark.api.python.PythonFunction;
 import org.apache.spark.broadcast.Broadcast;
 import org.apache.spark.util.CollectionAccumulator;
+import org.libra.spark.authorization.arrow.WorkerOutput;
 import org.libra.spark.compat.python.PythonReaders;
 import org.libra.spark.session.python.PythonSandbox;
 import scala.collection.immutable.Seq;
@@ -27,10 +28,12 @@ record SessionFunction(PythonFunction function, String session, String user, boo
   /** A task calls this before it gets a worker, and adds its own variables to the result. */
   @Override
   public Map<String, String> envVars() {
+    Map<String, String> variables = new HashMap<>(function.envVars());
     if (isRestricted && TaskContext.get() != null) {
       PythonReaders.filter(TaskContext.get(), WorkerOutput::new);
+    } else if (isRestricted) {
+      variables.put(PythonSandbox.UNVALIDATED_VARIABLE, "true");
     }
-    Map<String, String> variables = new HashMap<>(function.envVars());
     // Spark starts one daemon for each set of variables.
     variables.put("PYTHON_SANDBOX_USER", user);
     variables.put(PythonSandbox.SESSION_VARIABLE, session);

@@ -19,6 +19,7 @@ import org.libra.spark.compat.Reflection;
  *
  * <p>Spark has no extension point there. But each reader registers a completion listener before it
  * reads. So this class replaces the task's stack of listeners, and finds the readers in them.
+ * {@link ReaderProbe} checks that this works.
  */
 @SuppressWarnings("serial")
 public final class PythonReaders extends Stack<Object> {

@@ -105,6 +105,9 @@ final class Daemons implements WorkerInternals.FactorySource {
     if (!problem.isEmpty()) {
       throw refuse(problem);
     }
+    if (key.variables().containsKey(PythonSandbox.UNVALIDATED_VARIABLE)) {
+      throw refuse("Spark has prepared it outside its task, so Libra cannot validate its results");
+    }
     if (task == null && isForPlanning(key)) {
       return;
     }

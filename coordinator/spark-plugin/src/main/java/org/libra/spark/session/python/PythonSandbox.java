@@ -7,8 +7,10 @@ import java.util.List;
 import java.util.Map;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkEnv;
+import org.apache.spark.TaskContext$;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.JdkInternals;
+import org.libra.spark.compat.python.ReaderProbe;
 import org.libra.spark.compat.python.WorkerInternals;
 import org.libra.spark.protocol.GuaranteeReport;
 import org.libra.spark.protocol.Json;
@@ -28,6 +30,9 @@ public final class PythonSandbox {
    * of whichever thread has planned the function, or none.
    */
   public static final String SESSION_VARIABLE = "PYTHON_SANDBOX_SESSION";
+
+  /** No worker starts with this variable. It marks a function whose task would not validate it. */
+  public static final String UNVALIDATED_VARIABLE = "PYTHON_SANDBOX_UNVALIDATED";
 
   private static final Logger LOG = LoggerFactory.getLogger(PythonSandbox.class);
   private static final String GUARANTEE = "Python code is confined";
@@ -52,7 +57,7 @@ public final class PythonSandbox {
     boolean isOn = SandboxSettings.isOn(context.conf());
     setExecutable(isOn);
     String python = context.conf().get("spark.pyspark.python", operatorsPython);
-    SandboxSettings settings = isOn ? SandboxSettings.of(context.conf(), python) : null;
+    SandboxSettings settings = isOn ? settingsOf(context, python) : null;
     Launcher created = isOn ? new Launcher(env, settings) : null;
     try {
       endpoint = new DriverEndpoint(env.rpcEnv());
@@ -69,6 +74,12 @@ public final class PythonSandbox {
     if (isOn) {
       new Thread(created::problem, "libra-python-probe").start();
     }
+  }
+
+  private static SandboxSettings settingsOf(SparkContext context, String python) {
+    return ReaderProbe.problem(TaskContext$.MODULE$.empty())
+        .map(SandboxSettings::refusing)
+        .orElseGet(() -> SandboxSettings.of(context.conf(), python));
   }
 
   /** Spark Connect reads the executable only from the environment, which outlives a context. */

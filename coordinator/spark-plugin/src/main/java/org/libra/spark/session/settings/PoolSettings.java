@@ -7,6 +7,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.regex.Pattern;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.spark.internal.config.ConfigEntry;
@@ -15,7 +16,6 @@ import org.apache.spark.sql.classic.RuntimeConfig;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.internal.SQLConf$;
-import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.SessionMessages.SettingsOfPool;
 import scala.jdk.javaapi.CollectionConverters;
@@ -34,7 +34,11 @@ public final class PoolSettings {
   static final PoolSettings NONE =
       new PoolSettings(new SettingsOfPool("none", "", Map.of(), List.of()));
 
-  private static final Map<String, PoolSettings> BY_ID = BoundedMaps.withMaxSize(1_000);
+  /**
+   * No version is ever removed: the session of a stream has only its id, and would lose its locks.
+   * Only an administrator's change of a pool adds one.
+   */
+  private static final Map<String, PoolSettings> BY_ID = new ConcurrentHashMap<>();
 
   private final SettingsOfPool pushed;
   private final List<Pattern> locked;
@@ -96,7 +100,8 @@ public final class PoolSettings {
 
   /** Returns those that the session has now. They may be empty. */
   public static PoolSettings of(SparkSession session) {
-    return BY_ID.getOrDefault(session.sessionState().conf().settings().get(ID_KEY), NONE);
+    String id = session.sessionState().conf().settings().get(ID_KEY);
+    return id == null ? NONE : BY_ID.getOrDefault(id, NONE);
   }
 
   String id() {

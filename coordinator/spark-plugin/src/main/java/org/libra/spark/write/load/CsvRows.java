@@ -220,6 +220,11 @@ final class CsvRows implements FileRows {
   }
 
   @Override
+  public RuntimeException invalidRow(String problem) {
+    return text.invalid(problem);
+  }
+
+  @Override
   public void close() throws IOException {
     text.close();
   }

@@ -12,8 +12,6 @@ import java.nio.file.Path;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
-import org.apache.commons.lang3.StringUtils;
-import org.apache.commons.lang3.exception.ExceptionUtils;
 import org.apache.spark.sql.catalyst.InternalRow;
 import org.apache.spark.sql.catalyst.json.JSONOptions;
 import org.apache.spark.sql.catalyst.json.JacksonParser;
@@ -146,10 +144,13 @@ final class JsonRows implements FileRows {
           ? null
           : parser.parse(object, JsonRows::parserOf, UTF8String::fromString).head();
     } catch (Exception error) {
-      String cause = Errors.firstLine(ExceptionUtils.getRootCause(error));
-      throw text.invalid(
-          StringUtils.abbreviate(cause.replaceAll("^\\[.*?] | SQLSTATE.*", ""), 300));
+      throw invalidRow(FileRows.describe(error));
     }
+  }
+
+  @Override
+  public RuntimeException invalidRow(String problem) {
+    return text.invalid(problem);
   }
 
   @Override

@@ -14,6 +14,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Consumer;
 import org.apache.spark.rdd.BlockRDD;
 import org.apache.spark.sql.catalyst.InternalRow;
 import org.apache.spark.sql.catalyst.expressions.UnsafeProjection;
@@ -96,27 +97,27 @@ final class Load {
     blocks.forEach(it -> store.removeBlock(it, true));
   }
 
-  /** Returns the rows of a file. {@code types} replace the inferred types of these columns. */
-  synchronized LogicalPlan relation(String name, Map<String, DataType> types) {
-    List<?> key = List.of(name, types);
+  /** Returns the rows of a file. */
+  synchronized LogicalPlan relation(String name, TargetColumns target) {
+    List<?> key = List.of(name, target.types());
     if (!files.containsKey(key)) {
-      Errors.orThrow(() -> LockWaits.awaitCancellably(() -> files.put(key, read(name, types))));
+      Errors.orThrow(() -> LockWaits.awaitCancellably(() -> files.put(key, read(name, target))));
     }
     Stored file = files.get(key);
     var rows = new BlockRDD<>(session.sparkContext(), file.blocks(), ROW);
     return session.internalCreateDataFrame(rows, file.schema(), false).logicalPlan();
   }
 
-  private Stored read(String name, Map<String, DataType> types) throws Exception {
+  private Stored read(String name, TargetColumns target) throws Exception {
     Path copy = store.diskBlockManager().createTempLocalBlock()._2().toPath();
     try {
       Transfers.download(name, copy, this::reserve);
       String shown = name.substring(name.lastIndexOf('~') + 1);
-      try (FileRows rows = open(copy, shown, types)) {
+      try (FileRows rows = open(copy, shown, target.types())) {
         if (rows.schema().isEmpty()) {
           throw FileRows.invalid(shown + " has no columns");
         }
-        return new Stored(rows.schema(), storeAll(rows));
+        return new Stored(rows.schema(), storeAll(rows, target.checkFor(rows)));
       }
     } finally {
       Files.deleteIfExists(copy);
@@ -134,7 +135,7 @@ final class Load {
     };
   }
 
-  private BlockId[] storeAll(FileRows rows) throws IOException {
+  private BlockId[] storeAll(FileRows rows, Consumer<InternalRow> check) throws IOException {
     UnsafeProjection compact = UnsafeProjection.create(rows.schema());
     var block =
         new Iterator<InternalRow>() {
@@ -149,6 +150,7 @@ final class Load {
           @Override
           public InternalRow next() {
             FileRows.stopIfCancelled();
+            check.accept(next);
             UnsafeRow row = compact.apply(next).copy();
             reserve(row.getSizeInBytes());
             next = Errors.orThrow(rows::next);

@@ -27,6 +27,7 @@ final class ParquetRows implements FileRows {
   private final String name;
   private final StructType schema;
   private final scala.collection.Iterator<InternalRow> rows;
+  private long rowNumber;
 
   ParquetRows(Path file, String name, SparkSession session) {
     this.name = name;
@@ -85,11 +86,17 @@ final class ParquetRows implements FileRows {
 
   @Override
   public InternalRow next() {
+    rowNumber++;
     try {
       return rows.hasNext() ? rows.next() : null;
     } catch (Exception error) {
       throw unreadable(error);
     }
+  }
+
+  @Override
+  public RuntimeException invalidRow(String problem) {
+    return FileRows.invalid("row " + rowNumber + " of " + name + ": " + problem);
   }
 
   @Override

@@ -13,6 +13,9 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.LongConsumer;
+import java.util.regex.Pattern;
+import org.apache.spark.sql.connect.service.ExecuteKey;
+import org.apache.spark.sql.connect.service.SparkConnectService$;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.MayBeAbsent;
@@ -34,6 +37,9 @@ public final class Transfers {
   private static final int SILENCE_SECONDS = 120;
 
   private static final int POLL_SECONDS = 2;
+
+  /** Finds the end of the client type of the statements that a coordinator runs itself. */
+  private static final Pattern COORDINATOR = Pattern.compile(" node/\\d+ epoch/\\d+$");
 
   /** By session and operation. Guarded by itself. */
   private static final Map<List<String>, Request> OPEN = new HashMap<>();
@@ -60,6 +66,11 @@ public final class Transfers {
 
   /** Copies a file of this thread's statement. {@code reserve} first gets its length. */
   static void download(String name, Path target, LongConsumer reserve) throws Exception {
+    if (isOperationOfClient()) {
+      throw unavailable(
+          "clients of Spark Connect cannot use uploaded_file(). Use libra load, or"
+              + " createDataFrame");
+    }
     Part first = fetch(new Wanted(name, 0));
     reserve.accept(first.length());
     MessageDigest digest = MessageDigest.getInstance("SHA-256");
@@ -77,6 +88,19 @@ public final class Transfers {
     if (!Arrays.equals(digest.digest(), first.sha256())) {
       throw unavailable(name + " was replaced or damaged while Spark read it. Upload it again");
     }
+  }
+
+  /** A coordinator only forwards such an operation, and sends no files for it. */
+  private static boolean isOperationOfClient() {
+    ExecuteKey key =
+        new ExecuteKey(
+            DriverContext.localProperty(DriverContext.SESSION_USER_PROPERTY),
+            DriverContext.localProperty(DriverContext.SESSION_ID_PROPERTY),
+            DriverContext.operationId());
+    return SparkConnectService$.MODULE$
+        .executionManager()
+        .getExecuteHolder(key)
+        .exists(it -> !COORDINATOR.matcher(it.request().getClientType()).find());
   }
 
   private static Part fetch(Wanted wanted) throws InterruptedException, ExecutionException {
@@ -97,8 +121,7 @@ public final class Transfers {
       return part;
     } catch (TimeoutException silence) {
       throw unavailable(
-          "no coordinator has sent %s for %d s. Clients of Spark Connect cannot use uploaded_file()"
-              .formatted(wanted.name(), SILENCE_SECONDS));
+          "no coordinator has sent %s for %d s".formatted(wanted.name(), SILENCE_SECONDS));
     } finally {
       synchronized (OPEN) {
         OPEN.remove(key);

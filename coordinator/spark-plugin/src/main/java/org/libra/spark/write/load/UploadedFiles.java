@@ -1,8 +1,6 @@
 package org.libra.spark.write.load;
 
 import java.util.List;
-import java.util.Map;
-import java.util.TreeMap;
 import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedStar;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedTableValuedFunction;
@@ -13,12 +11,9 @@ import org.apache.spark.sql.catalyst.plans.logical.CreateView;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.Project;
 import org.apache.spark.sql.catalyst.trees.TreePattern$;
-import org.apache.spark.sql.catalyst.util.CharVarcharUtils;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogV2Util;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
-import org.apache.spark.sql.types.DataType;
-import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.authorization.owners.ObjectNames;
 import org.libra.spark.catalog.Catalogs;
@@ -43,10 +38,10 @@ public record UploadedFiles(SparkSession session) implements PlanRule {
         || plan instanceof CacheTableAsSelect) {
       throw FileRows.invalid("a view cannot read an uploaded file. Load the file into a table");
     }
-    Map<String, DataType> types = Errors.orThrow(() -> typesOfTarget(plan));
+    TargetColumns target = new TargetColumns(Errors.orThrow(() -> columnsOfTarget(plan)));
     return plan.resolveOperatorsUp(
         new PlanRewrite<>(
-            it -> isCall(it) ? Load.ofThread(session).relation(nameIn(it), types) : it));
+            it -> isCall(it) ? Load.ofThread(session).relation(nameIn(it), target) : it));
   }
 
   private static boolean isCall(LogicalPlan node) {
@@ -64,25 +59,16 @@ public record UploadedFiles(SparkSession session) implements PlanRule {
     throw FileRows.invalid("uploaded_file() takes one string literal that begins with staged~");
   }
 
-  /**
-   * Returns the column types of the table of {@code INSERT … BY NAME SELECT * FROM
-   * uploaded_file()}. With inferred types, one bad value would make its column a string, and no
-   * error could name its line.
-   */
-  private Map<String, DataType> typesOfTarget(LogicalPlan plan) throws NoSuchTableException {
-    Map<String, DataType> types = new TreeMap<>(String.CASE_INSENSITIVE_ORDER);
+  /** Returns the table's columns for {@code INSERT … BY NAME SELECT * FROM uploaded_file()}. */
+  private StructType columnsOfTarget(LogicalPlan plan) throws NoSuchTableException {
     if (Boolean.TRUE.equals(Plans.field(plan, "byName"))
         && Plans.field(plan, "query") instanceof Project query
         && query.projectList().forall(it -> it instanceof UnresolvedStar)
         && isCall(query.child())
         && Plans.field(plan, "table") instanceof LogicalPlan target) {
-      for (StructField column : columnsOf(target).fields()) {
-        types.put(
-            column.name(),
-            CharVarcharUtils.replaceCharVarcharWithString(column.dataType()).asNullable());
-      }
+      return columnsOf(target);
     }
-    return types;
+    return new StructType();
   }
 
   private StructType columnsOf(LogicalPlan target) throws NoSuchTableException {

@@ -12,6 +12,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
 import org.apache.commons.codec.digest.DigestUtils;
+import org.apache.commons.lang3.math.NumberUtils;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
@@ -182,9 +183,10 @@ public record ManagedCheckpoints(SparkSession session, Supplier<String> user) im
       List<String> entries = namesIn(log);
       Optional<String> known = idInLog(entries);
       String id = known.orElseGet(() -> UUID.randomUUID() + "-" + writer);
-      boolean hasBatches = entries.stream().anyMatch(it -> !Directories.isHidden(it));
+      // A query with its own checkpointLocation ignores the claim, and may have added batches.
       if (!id.endsWith(writer)
-          || (hasBatches && namesIn(new Path(root, id + "/" + query + "/offsets")).isEmpty())) {
+          || lastBatch(entries)
+              > lastBatch(namesIn(new Path(root, id + "/" + query + "/offsets")))) {
         throw Errors.raise(
             "UNSUPPORTED_FEATURE",
             "0A000",
@@ -201,6 +203,14 @@ public record ManagedCheckpoints(SparkSession session, Supplier<String> user) im
     } finally {
       lock.release();
     }
+  }
+
+  /** Returns the highest number among the files of a log, or -1. */
+  private static long lastBatch(List<String> entries) {
+    return entries.stream()
+        .mapToLong(it -> NumberUtils.toLong(it.replace(".compact", ""), -1))
+        .max()
+        .orElse(-1);
   }
 
   private static Path logOf(CatalogTable table) {

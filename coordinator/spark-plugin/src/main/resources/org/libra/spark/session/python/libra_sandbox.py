@@ -72,6 +72,9 @@ def load_bindings():
         import pyseccomp
     except ImportError as error:
         raise Unavailable(f"{sys.executable} lacks the package {error.name}") from error
+    except (RuntimeError, OSError, AttributeError) as error:
+        # pyseccomp cannot find the library, cannot load it, or misses one of its functions.
+        raise Unavailable(f"this machine lacks the library libseccomp 2 ({error})") from error
     try:
         found = landlock.landlock_abi_version()
     except (landlock.LandlockError, OSError):

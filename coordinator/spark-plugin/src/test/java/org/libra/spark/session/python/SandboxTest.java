@@ -10,6 +10,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import org.apache.spark.JobArtifactSet;
 import org.apache.spark.JobArtifactState;
 import org.apache.spark.SparkConf;
@@ -26,6 +27,8 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.libra.spark.common.LocalSpark;
+import org.libra.spark.compat.python.PythonReaders;
+import org.libra.spark.compat.python.ReaderProbe;
 import org.libra.spark.compat.python.WorkerInternals;
 import scala.Option;
 import scala.collection.immutable.Map$;
@@ -138,6 +141,18 @@ class SandboxTest {
               () ->
                   env.createPythonWorker("python3", "pyspark.worker", Map$.MODULE$.empty(), true));
       assertTrue(error.getMessage().contains("cannot be confined: true has ended with 0"));
+    }
+  }
+
+  @Test
+  void theProbeNoticesAReaderThatMissesItsFilter(@TempDir Path warehouse) {
+    try (var spark = LocalSpark.start(warehouse).session()) {
+      assertEquals(spark.sparkContext().env(), SparkEnv.get());
+      assertEquals(Optional.empty(), ReaderProbe.problem(TaskContext$.MODULE$.empty()));
+      // A task ignores a second filter.
+      TaskContextImpl task = TaskContext$.MODULE$.empty();
+      PythonReaders.filter(task, (output, maxRows) -> output);
+      assertTrue(ReaderProbe.problem(task).orElseThrow().contains("cannot validate"));
     }
   }
 }

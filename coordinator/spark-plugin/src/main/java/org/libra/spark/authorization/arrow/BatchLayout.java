@@ -1,6 +1,6 @@
-package org.libra.spark.authorization.python;
+package org.libra.spark.authorization.arrow;
 
-import static org.libra.spark.authorization.python.WorkerOutput.require;
+import static org.libra.spark.authorization.arrow.ValidatingStream.require;
 
 import java.util.ArrayDeque;
 import java.util.Deque;

@@ -1,4 +1,4 @@
-package org.libra.spark.authorization.python;
+package org.libra.spark.authorization.arrow;
 
 import static org.junit.jupiter.api.Assertions.assertArrayEquals;
 import static org.junit.jupiter.api.Assertions.assertEquals;
@@ -30,9 +30,11 @@ import org.apache.arrow.vector.types.pojo.Field;
 import org.apache.arrow.vector.types.pojo.FieldType;
 import org.apache.arrow.vector.types.pojo.Schema;
 import org.apache.spark.api.python.SpecialLengths;
+import org.apache.spark.connect.proto.LocalRelation;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
+import org.sparkproject.connect.protobuf.ByteString;
 
 /** Only Libra's filter reads these bytes. Each wrong number is off by one. */
 class WorkerOutputTest {
@@ -64,6 +66,8 @@ class WorkerOutputTest {
   void aBatchPassesOnlyIfAllItsValuesAreInItsBody(
       String type, String lengths, String buffers, String body, String problem) throws IOException {
     byte[] output = output(type, lengths, buffers, body);
+    String ofClient = problemAsLocalData(output, output.length);
+    assertTrue(problem == null ? ofClient.isEmpty() : ofClient.contains(problem), ofClient);
     if (problem == null) {
       assertArrayEquals(output, filtered(output, ROWS));
       assertRefused(output, ROWS - 1, "more rows than its input");
@@ -96,6 +100,18 @@ class WorkerOutputTest {
     byte[] once = output("string", "2", "0 0 0 12 12 4", "0 1 4 7");
     byte[] twice = ByteBuffer.allocate(2 * once.length).put(once).put(once).array();
     assertRefused(twice, ROWS, "repeats a section");
+  }
+
+  @Test
+  void localDataMayLackItsEndMarkerButNoValue() throws IOException {
+    byte[] output = output("string", "2", "0 0 0 12 12 4", "0 1 4 7");
+    assertEquals("", problemAsLocalData(output, output.length - 8));
+    assertEquals("it is incomplete", problemAsLocalData(output, output.length - 9));
+  }
+
+  private static String problemAsLocalData(byte[] output, int end) {
+    ByteString stream = ByteString.copyFrom(output).substring(Integer.BYTES, end);
+    return LocalData.problemOf(LocalRelation.newBuilder().setData(stream).build(), null).orElse("");
   }
 
   private static byte[] section(int marker, int count) {

@@ -1,4 +1,4 @@
-package org.libra.spark.authorization.python;
+package org.libra.spark.authorization.arrow;
 
 import java.io.DataInputStream;
 import java.io.EOFException;
@@ -7,9 +7,7 @@ import java.io.InputStream;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.Deque;
-import java.util.HashSet;
 import java.util.List;
-import java.util.Set;
 import java.util.function.LongSupplier;
 import org.apache.arrow.flatbuf.Message;
 import org.apache.arrow.flatbuf.MessageHeader;
@@ -17,30 +15,29 @@ import org.apache.arrow.flatbuf.RecordBatch;
 import org.apache.arrow.flatbuf.Schema;
 import org.apache.arrow.vector.ipc.message.MessageSerializer;
 import org.apache.arrow.vector.types.pojo.Field;
-import org.apache.spark.api.python.SpecialLengths;
 
-/**
- * Validates the output of a Python worker while Spark reads it. The user controls each byte of it.
- *
- * <p>This stream never reads ahead, because Spark reads timings, error texts and accumulators
- * directly from the worker's stream. The values of a batch pass without a copy.
- */
-final class WorkerOutput extends InputStream {
-  /** The limit for the header of a batch, and for an error text. */
-  private static final int MAX_TEXT_BYTES = 16 << 20;
+/** Validates an Arrow IPC stream while it is read. Never reads ahead, and copies no values. */
+final class ValidatingStream extends InputStream {
+  /** Says what is wrong with the data. */
+  @SuppressWarnings("serial")
+  static final class Invalid extends RuntimeException {
+    private Invalid(String problem) {
+      super(problem);
+    }
+  }
 
+  private static final int MAX_HEADER_BYTES = 16 << 20;
   private static final int MAX_FIELDS = 100_000;
   private static final int MAX_DEPTH = 100;
   private static final int OFFSET_CHUNK_BYTES = 64 << 10;
 
-  private final DataInputStream worker;
+  private final DataInputStream source;
   private final LongSupplier maxRows;
 
   /** The bytes that have passed their check, and that Spark has not read yet. */
   private ByteBuffer checked = ByteBuffer.allocate(0);
 
-  private final Set<Integer> seenMarkers = new HashSet<>();
-  private boolean isInArrowStream;
+  private boolean hasEnded;
 
   /** Null until the schema has arrived. */
   private List<Field> columns;
@@ -53,29 +50,27 @@ final class WorkerOutput extends InputStream {
   private Deque<BatchLayout.Offsets> offsets;
   private long lastOffset;
 
-  /**
-   * Creates the stream.
-   *
-   * @param worker must support {@link InputStream#mark}
-   * @param maxRows returns the most rows that the next batch may have
-   */
-  WorkerOutput(DataInputStream worker, LongSupplier maxRows) {
-    this.worker = worker;
+  /** {@code maxRows} returns the most rows that the next batch may have. */
+  ValidatingStream(DataInputStream source, LongSupplier maxRows) {
+    this.source = source;
     this.maxRows = maxRows;
   }
 
-  /** Spark would report an IOException as a crash of the worker. */
   static void require(boolean condition, String problem) {
     if (!condition) {
-      throw new IllegalStateException("Libra refuses the result of a Python function: " + problem);
+      throw new Invalid(problem);
     }
+  }
+
+  /** Returns whether all of the last message was read. A stream may end there. */
+  boolean isBetweenMessages() {
+    return !checked.hasRemaining() && position == bodyBytes;
   }
 
   @Override
   public int read() throws IOException {
     byte[] one = new byte[1];
-    readNBytes(one, 0, 1);
-    return one[0] & 0xff;
+    return readNBytes(one, 0, 1) == 0 ? -1 : one[0] & 0xff;
   }
 
   @Override
@@ -85,7 +80,10 @@ final class WorkerOutput extends InputStream {
     }
     if (!checked.hasRemaining()) {
       if (position == bodyBytes) {
-        checked = isInArrowStream ? readArrowMessage() : readMarker();
+        if (hasEnded) {
+          return -1;
+        }
+        checked = readMessage();
       } else if (offsets.isEmpty() || position < offsets.peek().start()) {
         return readValues(target, start, length);
       } else {
@@ -97,38 +95,15 @@ final class WorkerOutput extends InputStream {
     return count;
   }
 
-  /** Reads the number by which Spark's protocol announces the next section. */
-  private ByteBuffer readMarker() throws IOException {
-    int marker = worker.readInt();
-    // The protocol has each section once.
-    require(seenMarkers.add(marker), "it repeats a section");
-    if (marker == SpecialLengths.START_ARROW_STREAM()) {
-      isInArrowStream = true;
-    } else if (marker == SpecialLengths.PYTHON_EXCEPTION_THROWN()) {
-      require(peekInt() <= MAX_TEXT_BYTES, "its error text has more than 16 MiB");
-    } else if (marker == SpecialLengths.END_OF_DATA_SECTION()) {
-      // They are pickles, which the driver would keep and the client would load.
-      require(peekInt() == 0, "it updates an accumulator, which needs the privilege CODE");
-    }
-    return ByteBuffer.allocate(Integer.BYTES).putInt(0, marker);
-  }
-
-  private int peekInt() throws IOException {
-    worker.mark(Integer.BYTES);
-    int value = worker.readInt();
-    worker.reset();
-    return value;
-  }
-
-  private ByteBuffer readArrowMessage() throws IOException {
-    int token = worker.readInt();
+  private ByteBuffer readMessage() throws IOException {
+    int token = source.readInt();
     require(token == MessageSerializer.IPC_CONTINUATION_TOKEN, "it is not an Arrow stream");
-    int length = Integer.reverseBytes(worker.readInt());
-    require(length >= 0 && length <= MAX_TEXT_BYTES, "a header has more than 16 MiB");
+    int length = Integer.reverseBytes(source.readInt());
+    require(length >= 0 && length <= MAX_HEADER_BYTES, "a header has more than 16 MiB");
     ByteBuffer framed = ByteBuffer.allocate(8 + length).order(ByteOrder.LITTLE_ENDIAN);
-    worker.readFully(framed.putInt(token).putInt(length).array(), 8, length);
-    isInArrowStream = length > 0;
-    if (isInArrowStream) {
+    source.readFully(framed.putInt(token).putInt(length).array(), 8, length);
+    hasEnded = length == 0;
+    if (!hasEnded) {
       Message message = Message.getRootAsMessage(framed.slice());
       if (columns == null) {
         checkSchema(message);
@@ -173,8 +148,8 @@ final class WorkerOutput extends InputStream {
 
   private int readValues(byte[] target, int start, int length) throws IOException {
     long end = offsets.isEmpty() ? bodyBytes : offsets.peek().start();
-    int count = worker.read(target, start, (int) Math.min(length, end - position));
-    if (count < 0) {
+    int count = source.read(target, start, (int) Math.min(length, end - position));
+    if (count <= 0) {
       throw new EOFException();
     }
     position += count;
@@ -184,7 +159,7 @@ final class WorkerOutput extends InputStream {
   private ByteBuffer readOffsets() throws IOException {
     BatchLayout.Offsets part = offsets.peek();
     byte[] bytes = new byte[(int) Math.min(OFFSET_CHUNK_BYTES, part.end() - position)];
-    worker.readFully(bytes);
+    source.readFully(bytes);
     ByteBuffer chunk = ByteBuffer.wrap(bytes).order(ByteOrder.LITTLE_ENDIAN);
     while (chunk.hasRemaining()) {
       long offset = part.width() == Long.BYTES ? chunk.getLong() : chunk.getInt();
