@@ -68,7 +68,7 @@ class_path="$work/classes:$work/plug-in.jar:$junit:$SPARK_HOME/jars/*"
 find "$here/src/test/java" -name '*.java' -exec "${bin}javac" -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC \
   --release 17 -encoding UTF-8 -proc:none -Xlint:all,-classfile,-path -Werror -cp "$class_path" -d "$work/classes" {} +
 # The plug-in would report this key in each case of GuaranteesTest.
-unset AWS_SECRET_ACCESS_KEY
+unset AWS_SECRET_ACCESS_KEY AZURE_STORAGE_KEY AZURE_STORAGE_SAS_TOKEN AZURE_CLIENT_SECRET
 # Spark reads memory of the JVM that is closed to libraries.
 opened="$(printf -- '--add-opens=java.base/%s=ALL-UNNAMED ' java.lang java.lang.invoke java.net java.nio java.util sun.nio.ch)"
 # Spark outgrows the initial heap, and the small code cache that a JVM has without the optimizing compiler.

@@ -10,6 +10,7 @@ import org.libra.spark.authorization.policies.IsMember;
 import org.libra.spark.authorization.python.RestrictPython;
 import org.libra.spark.cache.listings.ListingHook;
 import org.libra.spark.cache.tables.ReadsInAnalysis;
+import org.libra.spark.common.StoreCredentials;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkThreads;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
@@ -99,6 +100,7 @@ final class LibraExtensions {
   private static void configure(SparkContext context) {
     TableSettings.configure(context, JobDirectoryCommitProtocol.class, StreamCommitProtocol.class);
     HomeDirectories.configure(context);
+    StoreCredentials.redact(context.conf());
     ListingHook.install(context.conf(), ReadsInAnalysis::list);
     DeltaLogStore.install(context.conf(), DeltaCommits::beginLogFileWrite);
     context.hadoopConfiguration().setIfUnset(VECTORED_READS, "false");

@@ -21,6 +21,7 @@ import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.permission.FsPermission;
 import org.apache.spark.SparkEnv;
 import org.apache.spark.sql.connect.service.SessionHolder;
+import org.libra.spark.common.StoreCredentials;
 
 /**
  * Encrypts the secrets in a session's state, such as passwords in settings, before Libra gets them.
@@ -40,12 +41,6 @@ final class SessionSecrets {
   private static final int NONCE_BYTES = 12;
   private static final int TAG_BITS = 128;
 
-  /**
-   * Matches the names of secret settings and options. This is Spark's default for {@code
-   * spark.redaction.regex}.
-   */
-  private static final String SPARKS_PATTERN = "(?i)secret|password|token|access[.]?key";
-
   private static final FsPermission OWNER_ONLY = new FsPermission((short) 0600);
 
   /** The encryption keys that this server has loaded, by the names of their files. */
@@ -56,7 +51,7 @@ final class SessionSecrets {
 
   SessionSecrets(SessionHolder holder) {
     directory = new SharedDirectory(holder);
-    secret = Pattern.compile(SparkEnv.get().conf().get("spark.redaction.regex", SPARKS_PATTERN));
+    secret = Pattern.compile(StoreCredentials.secretNames(SparkEnv.get().conf()));
   }
 
   /** Encrypts the entry's value if it may contain a secret. */

@@ -458,6 +458,7 @@ class SessionStatesTest {
   void secretsAreEncryptedInExportedSessionState() throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     session.sql("SET my.store.password=open-sesame");
+    session.sql("SET fs.azure.account.key.a.dfs.core.windows.net=open-sesame");
     session.sql("SET my.store.name=cave");
     session.sql("CREATE TEMPORARY VIEW v AS SELECT 'token open-sesame' AS t");
     String state = changes(one, 0).toString();

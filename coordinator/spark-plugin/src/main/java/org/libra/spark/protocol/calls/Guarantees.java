@@ -1,7 +1,6 @@
 package org.libra.spark.protocol.calls;
 
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.List;
 import java.util.Set;
 import java.util.TreeSet;
@@ -15,6 +14,7 @@ import org.libra.spark.authorization.privileges.PrivilegeCheck;
 import org.libra.spark.authorization.ranger.Ranger;
 import org.libra.spark.cache.results.UnknownExtensions;
 import org.libra.spark.common.Comet;
+import org.libra.spark.common.StoreCredentials;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.protocol.GuaranteeReport;
 import org.libra.spark.scheduling.CoreScheduler;
@@ -164,17 +164,13 @@ final class Guarantees {
   }
 
   static GuaranteeReport checkKeys(SparkConf conf) {
-    boolean hasKey =
-        System.getenv("AWS_SECRET_ACCESS_KEY") != null
-            || Arrays.stream(conf.getAll())
-                .anyMatch(
-                    it -> it._1().matches(".*(secret[.]key|secret-access-key|account[.]key.*)"));
-    if (hasKey) {
+    if (StoreCredentials.hasKey(conf, System.getenv())) {
       return new GuaranteeReport(
           PRIVILEGES,
           "off",
           "an object store key is in Spark's settings or environment, which all sessions share",
-          "use an IAM role or a credentials file instead (deploy/docs/production.md)");
+          "use an IAM role, a managed identity or a credentials file instead"
+              + " (deploy/docs/production.md)");
     }
     List<String> secrets =
         OperatorSession.catalogSettings(conf).entrySet().stream()

@@ -17,6 +17,7 @@ import org.apache.spark.SparkFiles;
 import org.apache.spark.api.python.PythonWorkerFactory;
 import org.apache.spark.util.Utils;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.StoreCredentials;
 import org.libra.spark.compat.python.WorkerInternals.FactoryKey;
 import org.libra.spark.protocol.Json;
 import scala.jdk.javaapi.CollectionConverters;
@@ -188,7 +189,7 @@ final class Launcher {
     closed.put(System.getProperty("user.home"), "the home directory of Spark's account");
     closed.put(SparkFiles.getRootDirectory(), "the uploads of all sessions");
     closed.put(".", "Spark's working directory");
-    List<String> hidden = new ArrayList<>();
+    List<String> hidden = new ArrayList<>(StoreCredentials.files(env.conf(), System.getenv()));
     System.getenv()
         .forEach(
             (name, path) -> {
