@@ -8,8 +8,23 @@ import java.util.Map;
  *
  * @param revision identifies the last change, as {@code TIME-INDEX}: its time and its Raft log
  *     index
+ * @param catalogIdentity null if no catalog has {@code identity: user}. It comes from the
+ *     coordinator's configuration, so the revision does not cover it
  */
-public record PoolsAndPrivilegesUpdate(String revision, List<Pool> pools, Privileges privileges) {
+public record PoolsAndPrivilegesUpdate(
+    String revision,
+    List<Pool> pools,
+    Privileges privileges,
+    @MayBeAbsent CatalogIdentity catalogIdentity) {
+  /**
+   * The catalogs that Spark calls as the user, and where it gets the tokens.
+   *
+   * @param coordinators their REST URLs
+   * @param certificates their CA certificates as PEM; empty for Java's defaults
+   */
+  public record CatalogIdentity(
+      List<String> catalogs, List<String> coordinators, String certificates) {}
+
   /**
    * A pool of Spark's scheduler.
    *

@@ -83,6 +83,9 @@ public final class Protocol {
    */
   public static final Metadata.Key<String> POOL_SETTINGS_HEADER = textKey("libra-settings");
 
+  /** The gRPC header with the secret that coordinators trade for the user's catalog tokens. */
+  public static final Metadata.Key<String> TICKET_HEADER = textKey("libra-ticket");
+
   /** The gRPC header with the {@link CacheMessages.Request} of a query. */
   public static final Metadata.Key<byte[]> CACHE_HEADER =
       Metadata.Key.of("libra-cache-bin", Metadata.BINARY_BYTE_MARSHALLER);

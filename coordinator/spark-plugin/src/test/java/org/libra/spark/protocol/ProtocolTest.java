@@ -133,7 +133,8 @@ class ProtocolTest {
             Protocol.REGISTRY_ID_HEADER.name(),
             Protocol.CACHE_HEADER.name(),
             Protocol.STATEMENT_HEADER.name(),
-            Protocol.POOL_SETTINGS_HEADER.name());
+            Protocol.POOL_SETTINGS_HEADER.name(),
+            Protocol.TICKET_HEADER.name());
     assertEquals(
         example("names"),
         TREES.valueToTree(Map.of("protocol", Protocol.VERSION, "keys", keys, "headers", headers)));
