@@ -23,6 +23,7 @@ import org.libra.spark.authorization.pipelines.PipelineRuns;
 import org.libra.spark.authorization.policies.rules.RedactingServerCall;
 import org.libra.spark.authorization.policies.rules.StableSettings;
 import org.libra.spark.authorization.privileges.RequestGrants;
+import org.libra.spark.authorization.usercatalogs.RefusalReportingCall;
 import org.libra.spark.cache.results.ResultCache;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
@@ -150,8 +151,9 @@ final class ConnectInterceptor implements ServerInterceptor {
     HideCatalogSettings.InResponses<Q, A> hidingCall = new HideCatalogSettings.InResponses<>(call);
     RedactingServerCall<Q, A> redactingCall = new RedactingServerCall<>(hidingCall);
     CauseRecordingCall<Q, A> recordingCall = new CauseRecordingCall<>(redactingCall);
+    RefusalReportingCall<Q, A> refusalCall = new RefusalReportingCall<>(recordingCall);
     IgnoreCommitProtocolSetting.WarningServerCall<Q, A> notingCall =
-        new IgnoreCommitProtocolSetting.WarningServerCall<>(recordingCall);
+        new IgnoreCommitProtocolSetting.WarningServerCall<>(refusalCall);
     return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
       private Q received;
       private ExecutePlanRequest execution;
@@ -170,6 +172,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         message = (Q) ClearOwnCache.asSql(message);
         WriteAttempts.onRequest(message);
         redactingCall.onRequest(message);
+        refusalCall.onRequest(message);
         RequestContext.clearThread();
         if (user == null && pool == null && caller == Caller.ANONYMOUS) {
           stream = RunningStreams.ofRequest(message).orElse(null);

@@ -46,6 +46,9 @@ import org.libra.spark.authorization.python.RestrictPython;
 import org.libra.spark.authorization.python.ViewBarrier;
 import org.libra.spark.authorization.statements.GrantStatements;
 import org.libra.spark.authorization.statements.PolicyStatements;
+import org.libra.spark.authorization.usercatalogs.CatalogGate;
+import org.libra.spark.authorization.usercatalogs.RefuseSharedPlans;
+import org.libra.spark.authorization.usercatalogs.ReloadKeptTables;
 import org.libra.spark.authorization.views.MetricViews;
 import org.libra.spark.cache.results.ResultCache;
 import org.libra.spark.cache.tables.InlineCurrentUser;
@@ -103,6 +106,7 @@ final class HookOrder {
     List<Hook> own =
         List.of(
             beforeAnalysis("SetUser", session -> setUser),
+            beforeAnalysis("CatalogGate", CatalogGate::new),
             beforeAnalysis("ManagedCheckpoints", it -> new ManagedCheckpoints(it, () -> user)),
             beforeAnalysis("Lineage", session -> BatchExtensions.lineage(session, false)),
             checkAnalysis(
@@ -123,7 +127,9 @@ final class HookOrder {
         parser("JdbcMetadata", JdbcMetadata::wrapParser),
         parser("MetricViews", (parser, session) -> MetricViews.wrapParser(parser)),
         parser("CheckVariables", CheckVariables::wrapParser),
+        parser("CatalogGate", CatalogGate::wrapParser),
         beforeAnalysis("RequireLiveCaller", RequireLiveCaller::new),
+        beforeAnalysis("CatalogGate", CatalogGate::new),
         beforeAnalysis("StatementLookups", StatementLookups::beforeAnalysis),
         beforeAnalysis("EarlyCheck", EarlyCheck::new),
         beforeAnalysis(
@@ -138,6 +144,7 @@ final class HookOrder {
         resolution("EarlyCheck", EarlyCheck::new),
         afterAnalysis("RecordSchemaOwner", session -> new RecordSchemaOwner()),
         afterAnalysis("FilterTableLists", FilterTableLists::new),
+        checkAnalysis("ReloadKeptTables", ReloadKeptTables::noteLoads),
         checkAnalysis("PrivilegeCheck", PrivilegeCheck::checkAnalyzedPlan),
         checkAnalysis("ReadUnderPolicies", ReadUnderPolicies::noteRdd),
         checkAnalysis(
@@ -149,10 +156,13 @@ final class HookOrder {
         beforeExecution("RequireLiveCaller", RequireLiveCaller::new),
         beforeExecution(
             "BeforeChecks", session -> observer(plan -> StatementLookups.beforeChecks())),
+        beforeExecution("CatalogGate", CatalogGate::new),
+        beforeExecution("ReloadKeptTables", ReloadKeptTables::new),
         beforeExecution("PrivilegeCheck", PrivilegeCheck::new),
         beforeExecution("RefuseNestedCommands", session -> new RefuseNestedCommands()),
         beforeExecution("FilterTableLists", FilterTableLists::beforeExecution),
         beforeExecution("ApplyPolicies", ApplyPolicies::new),
+        beforeExecution("RefuseSharedPlans", RefuseSharedPlans::new),
         beforeExecution("RestrictPython", RestrictPython::new),
         beforeExecution("AfterChecks", session -> observer(StatementLookups::afterChecks)),
         beforeExecution(

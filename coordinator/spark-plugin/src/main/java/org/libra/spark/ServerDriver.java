@@ -11,6 +11,7 @@ import org.apache.spark.sql.connect.service.ExecuteStatus;
 import org.apache.spark.sql.connect.service.SparkConnectService;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
 import org.libra.spark.authorization.ConnectToken;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.HadoopLogin;
 import org.libra.spark.compat.JdkInternals;
 import org.libra.spark.compat.SparkVersion;
@@ -137,6 +138,7 @@ public final class ServerDriver {
         System.setProperty("spark.sql.artifact.isolation.alwaysApplyClassloader", "true");
       } else {
         CoreScheduler.disableReservations();
+        DriverContext.setExclusive(true);
       }
       String python = System.getProperty("spark.pyspark.python");
       if (python != null) {

@@ -50,6 +50,13 @@ class HookOrderTest {
           BEFORE_EXECUTION | ApplyPolicies | AfterChecks
           # What a command reads for its changes comes from the catalog.
           BEFORE_EXECUTION | AfterChecks | RecordOwners KeepOwnerOnReplace AddTableLocks
+          # Grants are skipped only in a catalog that gets the user's token.
+          BEFORE_ANALYSIS | CatalogGate | EarlyCheck CheckProcedurePrivileges
+          BEFORE_EXECUTION | CatalogGate | PrivilegeCheck
+          # A kept plan gets no cached rows before the catalog has agreed.
+          BEFORE_EXECUTION | ReloadKeptTables | RefreshStaleCacheEntries ResultCache
+          # The tables of a policy would be cached too.
+          BEFORE_EXECUTION | ApplyPolicies | RefuseSharedPlans
           # A refused CALL has changed nothing.
           BEFORE_ANALYSIS | CheckProcedurePrivileges | RecordVisibleChanges
           # The outer parser checks variables before any other substitutes them.

@@ -11,6 +11,7 @@ import org.apache.spark.sql.connector.catalog.Identifier;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.NameRules;
+import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.protocol.GrantMessages;
 
 /**
@@ -101,6 +102,11 @@ public record Securable(Kind kind, List<String> name, String owner) {
   /** Returns whether this is a catalog, a schema or a table. */
   public boolean isInCatalog() {
     return kind == Kind.CATALOG || kind == Kind.SCHEMA || kind == Kind.TABLE;
+  }
+
+  /** Returns whether this is, or is in, a catalog with the user's identity. */
+  public boolean isInUserCatalog() {
+    return isInCatalog() && UserCatalogs.isUserCatalog(name.get(0));
   }
 
   /** Returns the schema of a table, or the catalog of a schema. */

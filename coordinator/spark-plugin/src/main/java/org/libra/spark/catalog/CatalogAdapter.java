@@ -7,6 +7,7 @@ import java.util.Map;
 import java.util.SortedMap;
 import java.util.TreeMap;
 import java.util.function.Supplier;
+import java.util.stream.Stream;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkEnv;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
@@ -49,6 +50,8 @@ public enum CatalogAdapter {
       Commits.GUARDED,
       "org.apache.iceberg.spark.SparkCatalog",
       "org.apache.iceberg.spark.SparkSessionCatalog"),
+  /** Iceberg's REST catalog with {@code identity: user}. It decides who may do what. */
+  ICEBERG_USER(NameRules.NESTED, Owners.NOBODY, Owners.NOBODY, Commits.GUARDED),
   /** The connector passes no owner on, and Spark then reports each user as the owner. */
   UNITY(
       NameRules.FLAT,
@@ -149,16 +152,21 @@ public enum CatalogAdapter {
 
   private static CatalogAdapter choose(
       String name, String className, Supplier<String> icebergType, SparkConf server) {
+    if (UserCatalogs.isUserCatalog(name)) {
+      return ICEBERG_USER;
+    }
     String declared = server.get(adapterKey(name), "");
     if (!declared.isEmpty()) {
-      return Arrays.stream(values())
-          .filter(it -> it.label().equals(declared))
-          .findFirst()
-          .orElse(NONE);
+      return declarable().filter(it -> it.label().equals(declared)).findFirst().orElse(NONE);
     }
     CatalogAdapter adapter =
         Arrays.stream(values()).filter(it -> it.classes.contains(className)).findAny().orElse(NONE);
     return adapter == ICEBERG ? ofIceberg(icebergType.get()) : adapter;
+  }
+
+  /** Returns the adapters that {@link #adapterKey} can name. */
+  public static Stream<CatalogAdapter> declarable() {
+    return Stream.of(values()).filter(it -> it != ICEBERG_USER);
   }
 
   /** Takes Iceberg's short name of a catalog, or the name of its class. */
@@ -204,6 +212,9 @@ public enum CatalogAdapter {
    * Returns whether tables and views are Iceberg's. Its views appear without a {@code View} node.
    */
   public boolean isIceberg() {
-    return this == ICEBERG || this == ICEBERG_HIVE || this == ICEBERG_HADOOP;
+    return this == ICEBERG
+        || this == ICEBERG_HIVE
+        || this == ICEBERG_HADOOP
+        || this == ICEBERG_USER;
   }
 }

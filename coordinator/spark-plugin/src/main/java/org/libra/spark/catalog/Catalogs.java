@@ -9,9 +9,12 @@ import java.util.TreeSet;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.SubqueryAlias;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.SparkClasses;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
@@ -84,5 +87,20 @@ public final class Catalogs {
    */
   public static boolean mayExist(Exception error) {
     return !SparkClasses.NOT_FOUND_ERRORS.contains(error.getClass().getSimpleName());
+  }
+
+  /** Returns the catalog of the object that a command changes; null if the command has none. */
+  public static CatalogPlugin ofTarget(LogicalPlan command) {
+    for (String field : List.of("table", "name", "namespace", "child")) {
+      if (Plans.field(command, field) instanceof LogicalPlan target) {
+        Object catalog =
+            Plans.field(target instanceof SubqueryAlias alias ? alias.child() : target, "catalog");
+        return (catalog instanceof Option<?> option ? option.getOrElse(() -> null) : catalog)
+                instanceof CatalogPlugin it
+            ? it
+            : null;
+      }
+    }
+    return null;
   }
 }

@@ -72,7 +72,19 @@ public final class DriverContext {
 
   private static volatile SparkContext last;
 
+  private static volatile boolean isExclusive;
+
   private DriverContext() {}
+
+  /** Returns whether Libra has launched this server for one user or session. */
+  public static boolean isExclusive() {
+    return isExclusive;
+  }
+
+  /** Call this before the server takes requests. */
+  public static void setExclusive(boolean value) {
+    isExclusive = value;
+  }
 
   /**
    * Returns whether the SparkContext has stopped. The server can keep accepting calls after that,

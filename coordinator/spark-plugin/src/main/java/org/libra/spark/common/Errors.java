@@ -86,6 +86,11 @@ public final class Errors {
     return throwUnchecked(new WithState(errorClass, sqlState, "[" + errorClass + "] " + message));
   }
 
+  /** Like {@link #raise}, but returns an unchecked error, which a proxy passes on unchanged. */
+  public static RuntimeException unchecked(String errorClass, String sqlState, String message) {
+    return new Unchecked(new WithState(errorClass, sqlState, "[" + errorClass + "] " + message));
+  }
+
   /** Throws the error for a missing privilege, like {@link #raise}. */
   public static RuntimeException permissionDenied(String message) {
     return raise(PERMISSION_DENIED, INSUFFICIENT_PRIVILEGE, message);

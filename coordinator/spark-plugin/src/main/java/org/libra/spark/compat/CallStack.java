@@ -55,6 +55,7 @@ public final class CallStack {
   static final Frame CACHE_QUERY = new Frame(CacheManager.class, "cacheQueryInternal");
   static final Frame CACHE_REQUEST = new Frame(CacheManager.class, "cacheQuery");
   static final Frame REFRESH_TABLE = new Frame(Catalog.class, "refreshTable");
+  static final Frame LIST_TABLES = new Frame(Catalog.class, "listTables");
   static final Frame CLIENTS_REFRESH =
       new Frame(SparkConnectPlanner.class, "transformRefreshTable");
   static final Frame CLIENTS_RELATION = new Frame(SparkConnectPlanner.class, "transformRelation");
@@ -337,6 +338,13 @@ public final class CallStack {
    */
   public static boolean isInRefreshTable() {
     return REFRESH_TABLE.isOnStack();
+  }
+
+  /**
+   * Returns whether this thread is inside {@code catalog.listTables}. It runs a plain SHOW TABLES.
+   */
+  public static boolean isInListTables() {
+    return LIST_TABLES.isOnStack();
   }
 
   /** Returns whether JVM code lists the SQL settings. In a task, they are the task's properties. */

@@ -315,4 +315,15 @@ public final class TableFormats {
         ? Reflection.<Object>callGetterChain(table, "table", "uuid").toString()
         : table.id();
   }
+
+  /** Returns whether the storage keys of an Iceberg table open the list of its present files. */
+  public static boolean canReadIcebergFiles(Table table) {
+    Object snapshot = callGetterChain(table, "table", "currentSnapshot");
+    if (snapshot == null) {
+      return true;
+    }
+    String list = callGetterChain(snapshot, "manifestListLocation");
+    return callGetterChain(
+        Reflection.call(callGetterChain(table, "table", "io"), "newInputFile", list), "exists");
+  }
 }

@@ -127,6 +127,14 @@ public final class WriteAttempt {
   /** Whether the coordinator has heard that nothing was changed. Then that must stay true. */
   private boolean isSealed;
 
+  /** Whether all commands so far change nothing but catalogs with the user's identity. */
+  private boolean changesOnlyUserCatalogs;
+
+  private boolean hasCommand;
+
+  /** The number of changes that were sent to such a catalog, and that it has not rejected. */
+  private int userCatalogChanges;
+
   /** Creates an attempt whose earlier changes are unknown. */
   WriteAttempt() {
     isComplete = false;
@@ -268,9 +276,8 @@ public final class WriteAttempt {
    * @param isInRelation whether the command runs while Spark builds a relation of the request
    */
   public synchronized boolean isRepeatable(BooleanSupplier isInRelation) {
-    boolean hasEffects = isInCommit || mayHaveChanged || isInUnseenCommand || createdTables != null;
     return isComplete
-        && !hasEffects
+        && !hasEffects()
         && !runsUserCode
         && !isScript
         && (isSqlRelation || !isInRelation.getAsBoolean());
@@ -314,6 +321,46 @@ public final class WriteAttempt {
         isInCommit = before;
       }
     };
+  }
+
+  /** Call this for each command that changes something, before its changes are recorded. */
+  public synchronized void noteCommand(boolean changesOnlyUserCatalog) {
+    changesOnlyUserCatalogs =
+        changesOnlyUserCatalog && (hasCommand ? changesOnlyUserCatalogs : !hasEffects());
+    hasCommand = true;
+  }
+
+  /**
+   * Call this before a change is sent to a catalog with the user's identity.
+   *
+   * @return an action to run if the catalog rejects the change
+   */
+  public synchronized Runnable beginChangeOfUserCatalog() {
+    userCatalogChanges++;
+    return () -> {
+      synchronized (this) {
+        userCatalogChanges--;
+      }
+    };
+  }
+
+  /**
+   * Call this when such a catalog's refusal has ended the operation. The refusal can follow a
+   * change, as in a DROP that may not delete the files. It can also follow a commit that was only
+   * staged.
+   */
+  public synchronized void endWithRefusalOfUserCatalog() {
+    if (userCatalogChanges > 0) {
+      mayHaveChanged = true;
+    } else if (changesOnlyUserCatalogs && !isScript) {
+      isInCommit = false;
+      mayHaveChanged = false;
+      isInUnseenCommand = false;
+    }
+  }
+
+  private boolean hasEffects() {
+    return isInCommit || mayHaveChanged || isInUnseenCommand || createdTables != null;
   }
 
   synchronized void beginCatalogCall() {

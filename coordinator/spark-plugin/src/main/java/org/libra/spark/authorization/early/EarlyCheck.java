@@ -20,6 +20,7 @@ import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.owners.CatalogEntry;
+import org.libra.spark.authorization.owners.IcebergViews;
 import org.libra.spark.authorization.owners.ObjectNames;
 import org.libra.spark.authorization.owners.PresentOwners;
 import org.libra.spark.authorization.owners.StatementLookups;
@@ -78,6 +79,9 @@ public record EarlyCheck(SparkSession session) implements PlanRule {
   private Caller userOf(List<ViewScope.Level> views, Grants grants) {
     for (ViewScope.Level view : views) {
       CatalogTable description = view.description();
+      if (description != null && IcebergViews.isInUserCatalog(description)) {
+        break;
+      }
       if (description == null && UnresolvedNames.isFullName(view.name(), session)) {
         Securable name = new ObjectNames(session).table(List.of(view.name().split("\\.")));
         CatalogPlugin catalog = Catalogs.get(name.name().get(0), session);

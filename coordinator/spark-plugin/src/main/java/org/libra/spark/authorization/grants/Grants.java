@@ -15,6 +15,8 @@ import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.policies.Bindings;
 import org.libra.spark.authorization.policies.Policy;
 import org.libra.spark.authorization.ranger.Ranger;
+import org.libra.spark.catalog.UserCatalogs;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
@@ -159,6 +161,10 @@ public final class Grants {
     if (caller.isAdmin() || isOwner) {
       return true;
     }
+    if (need.object().isInUserCatalog()
+        || (need.privilege() == Privilege.CODE && separatesIdentities())) {
+      return false;
+    }
     for (Securable key : need.object().grantKeysOfSelfAndParents()) {
       Map<String, Set<Privilege>> granted = byObject.get(key);
       if (granted != null) {
@@ -173,6 +179,14 @@ public final class Grants {
     return false;
   }
 
+  /**
+   * Returns whether this server has the catalog tokens and storage keys of several users. Code
+   * could take them, so no grant of CODE counts. Administrators can act for each user anyway.
+   */
+  public boolean separatesIdentities() {
+    return mode == Mode.ON && !UserCatalogs.names().isEmpty() && !DriverContext.isExclusive();
+  }
+
   /** Returns Libra's own policies on a table, whomever they bind. */
   public List<Policy> policiesOn(Securable table) {
     if (table.kind() != Securable.Kind.TABLE) {
@@ -185,7 +199,8 @@ public final class Grants {
 
   /** Returns Libra's record of an owner. There is none where the catalog stores the owner. */
   public Optional<GrantMessages.Ownership> ownershipOf(Securable object) {
-    return Optional.ofNullable(ownerships.get(object.grantKey()));
+    return Optional.ofNullable(ownerships.get(object.grantKey()))
+        .filter(it -> !object.isInUserCatalog());
   }
 
   /** Returns the recorded owner; empty if there is none, or if it is that of an earlier object. */

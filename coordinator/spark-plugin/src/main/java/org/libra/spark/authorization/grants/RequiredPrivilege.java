@@ -1,6 +1,7 @@
 package org.libra.spark.authorization.grants;
 
 import java.util.List;
+import java.util.Optional;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.Privilege;
 import org.libra.spark.authorization.Securable;
@@ -35,10 +36,34 @@ public record RequiredPrivilege(Caller caller, Privilege privilege, Securable ob
   public static List<RequiredPrivilege> missingWithoutCode(
       Caller caller, String action, String risk) {
     Securable refusal =
-        Securable.forbiddenAction(action, risk + ", so this needs the privilege CODE.");
+        Securable.forbiddenAction(
+            action,
+            risk
+                + ", so this needs the privilege CODE."
+                + whyCodeIsRefused().map(it -> " " + it).orElse(""));
     return Grants.current().allows(toRunCode(caller))
         ? List.of()
         : List.of(new RequiredPrivilege(caller, Privilege.OWN, refusal));
+  }
+
+  /** Returns why a grant of CODE does not help on this server; empty if it does. */
+  public static Optional<String> whyCodeIsRefused() {
+    return Grants.current().separatesIdentities()
+        ? Optional.of(
+            "A catalog has identity: user, so CODE does not count on a shared server: code could"
+                + " take the tokens of other users. Use a server group with sharing:"
+                + " server-per-user, or Python functions with the privilege PYTHON.")
+        : Optional.empty();
+  }
+
+  /**
+   * Returns whether the catalog decides in place of Libra. OWN on the whole catalog stays with
+   * administrators: it allows the procedures that can give a table a name without its policies.
+   */
+  public boolean isLeftToCatalog() {
+    return object.isInUserCatalog()
+        && (privilege == Privilege.SELECT || !caller.hasReadOnlyToken())
+        && !(privilege == Privilege.OWN && object.kind() == Securable.Kind.CATALOG);
   }
 
   /** Returns the same privilege, as if its object had this owner. */
@@ -92,6 +117,8 @@ public record RequiredPrivilege(Caller caller, Privilege privilege, Securable ob
   public boolean isGrantable() {
     boolean isForAdministrators =
         object.kind() == Securable.Kind.ACTION
+            || object.isInUserCatalog()
+            || (privilege == Privilege.CODE && whyCodeIsRefused().isPresent())
             || (privilege == Privilege.OWN
                 && (object.kind() == Securable.Kind.PATH || object.kind() == Securable.Kind.CODE));
     return !isForAdministrators

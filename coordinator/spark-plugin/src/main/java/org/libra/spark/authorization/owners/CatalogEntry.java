@@ -19,6 +19,7 @@ import org.apache.spark.sql.connector.catalog.ViewCatalog;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.catalog.CatalogAdapter;
+import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.CaseClass;
@@ -84,6 +85,9 @@ public record CatalogEntry(
       return new CatalogEntry(table.withOwner(""), catalog, name, null, table.owner(), false, id);
     } catch (Exception error) {
       Securable object = Securable.table(catalog, name, null);
+      if (CatalogRefusal.in(error).isPresent()) {
+        throw Errors.throwUnchecked(error);
+      }
       if (adapter.isIceberg()) {
         var view =
             TableFormats.icebergView(catalog, name).orElseThrow(() -> Errors.throwUnchecked(error));

@@ -33,6 +33,7 @@ import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
@@ -198,9 +199,14 @@ public record IcebergViews(SparkSession session) implements PlanRule {
   /** Returns who may manage a view; empty if nobody is known. */
   static String ownerOf(Securable object, IcebergView view) {
     String recorded = Grants.current().recordedOwner(object, idOf(view.query(), view.context()));
-    return recorded.isEmpty()
+    return recorded.isEmpty() && !object.isInUserCatalog()
         ? view.properties().getOrDefault(TableCatalog.PROP_OWNER, "")
         : recorded;
+  }
+
+  /** Returns whether a view is in a catalog with the user's identity. */
+  public static boolean isInUserCatalog(CatalogTable view) {
+    return view.identifier().catalog().exists(UserCatalogs::isUserCatalog);
   }
 
   static boolean isDescription(CatalogTable entry) {

@@ -21,6 +21,7 @@ import org.apache.spark.sql.execution.command.SaveAsV1TableCommand;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.cache.tables.InlineCurrentUser;
+import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
@@ -131,7 +132,8 @@ public record KeepOwnerOnReplace(SparkSession session) implements PlanRule {
         plan instanceof ReplaceTable table
             ? table.name()
             : plan instanceof ReplaceTableAsSelect table ? table.name() : null;
-    if (name instanceof ResolvedIdentifier table) {
+    if (name instanceof ResolvedIdentifier table
+        && !UserCatalogs.isUserCatalog(table.catalog().name())) {
       return find(() -> CatalogEntry.load(table.catalog(), table.identifier(), session).owner());
     }
     return null;

@@ -22,6 +22,7 @@ import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.NameRules;
 import org.libra.spark.catalog.TableEntries;
+import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.session.settings.OperatorSession;
@@ -46,6 +47,7 @@ public final class OwnedObjects {
     // Spark's own catalog comes last. It may also list tables that only Iceberg's catalog can
     // alter.
     List<String> catalogs = new ArrayList<>(Catalogs.names(session));
+    catalogs.removeIf(UserCatalogs::isUserCatalog);
     catalogs.remove(Catalogs.SESSION_CATALOG);
     catalogs.add(Catalogs.SESSION_CATALOG);
     for (String name : catalogs) {

@@ -23,6 +23,7 @@ import org.libra.spark.authorization.grants.GrantRequest;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.CatalogAdapter.Owners;
+import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CaseClass;
@@ -92,7 +93,8 @@ public record RecordOwners(SparkSession session) implements PlanRule {
                     : "child"),
             plan);
     if (!(target instanceof ResolvedIdentifier name)
-        || TableObjects.directory(name.catalog(), name.identifier()) != null) {
+        || TableObjects.directory(name.catalog(), name.identifier()) != null
+        || UserCatalogs.isUserCatalog(name.catalog().name())) {
       return null;
     }
     if (plan instanceof DropTable || plan.nodeName().equals("DropIcebergView")) {

@@ -9,6 +9,7 @@ import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.Securable;
+import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.protocol.Json;
 
 /**
@@ -40,7 +41,13 @@ public record Bindings(List<Column> columns, List<Table> tables, Map<String, Str
    *
    * @param id changes when the table is created again; empty if the catalog does not tell
    */
-  public record Table(String name, String owner, String id) {}
+  public record Table(String name, String owner, String id) {
+    /** Returns whether its catalog has the user's identity, and so names no owner. */
+    public boolean isInUserCatalog() {
+      return UserCatalogs.names().stream()
+          .anyMatch(it -> name.startsWith(Securable.quoted(it.toLowerCase(Locale.ROOT)) + "."));
+    }
+  }
 
   /**
    * Returns the stored bindings. Ranger's policies and those of earlier versions have none.

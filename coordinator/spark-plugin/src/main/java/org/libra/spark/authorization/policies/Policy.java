@@ -4,6 +4,7 @@ import java.util.Collections;
 import java.util.List;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.Securable;
+import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.Json;
 
@@ -88,5 +89,10 @@ public record Policy(
   public Policy withBindings(Bindings resolved) {
     return new Policy(
         table, name, kind, columns, expression, to, except, author, Json.write(resolved));
+  }
+
+  /** Returns whether the table is in a catalog with the user's identity. Libra stores no case. */
+  public boolean isInUserCatalog() {
+    return UserCatalogs.names().stream().anyMatch(table.name().get(0)::equalsIgnoreCase);
   }
 }

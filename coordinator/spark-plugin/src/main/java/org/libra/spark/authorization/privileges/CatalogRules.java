@@ -38,7 +38,6 @@ import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.sources.Source;
 import org.libra.spark.catalog.sources.SourceAdapter;
 import org.libra.spark.common.Plans;
-import scala.Option;
 import scala.Product;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -148,7 +147,9 @@ public final class CatalogRules {
     // A metastore refuses an ambiguous new name itself.
     if (adapter != CatalogAdapter.NONE
         && !adapter.names.ignoresCase
-        && !refusesName(object, caller)) {
+        && !refusesName(object, caller)
+        // The user may be allowed to create, but not to list.
+        && adapter != CatalogAdapter.ICEBERG_USER) {
       newNames.put(object, old);
     }
   }
@@ -232,7 +233,7 @@ public final class CatalogRules {
   void addCommand(LogicalPlan command, Privilege privilege, Caller caller) {
     createsIcebergView |= command.nodeName().equals("CreateIcebergView");
     CatalogPlugin catalog =
-        privilege == null || privilege == Privilege.SELECT ? null : catalogOfTarget(command);
+        privilege == null || privilege == Privilege.SELECT ? null : Catalogs.ofTarget(command);
     if (catalog == null) {
       return;
     }
@@ -253,19 +254,6 @@ public final class CatalogRules {
       CollectionConverters.asJava(command.productIterator().toList())
           .forEach(it -> refuseQuotes(it, caller));
     }
-  }
-
-  private static CatalogPlugin catalogOfTarget(LogicalPlan command) {
-    for (String field : List.of("table", "name", "namespace", "child")) {
-      if (Plans.field(command, field) instanceof LogicalPlan target) {
-        Object catalog = Plans.field(target, "catalog");
-        return (catalog instanceof Option<?> option ? option.getOrElse(() -> null) : catalog)
-                instanceof CatalogPlugin it
-            ? it
-            : null;
-      }
-    }
-    return null;
   }
 
   /** Names and comments become part of the DDL that runs with the catalog's database account. */

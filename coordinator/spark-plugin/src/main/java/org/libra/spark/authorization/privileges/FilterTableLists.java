@@ -2,13 +2,16 @@ package org.libra.spark.authorization.privileges;
 
 import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.function.Function;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.ResolvedNamespace;
+import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.ShowTables;
@@ -30,11 +33,16 @@ import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.owners.ListedOwners;
+import org.libra.spark.authorization.owners.StatementLookups;
 import org.libra.spark.authorization.policies.VisibleDetails;
 import org.libra.spark.catalog.CatalogAdapter;
+import org.libra.spark.catalog.CatalogRefusal;
+import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
+import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.compat.Reflection;
@@ -46,7 +54,11 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    if (seesAll()) {
+    boolean isInUserCatalog =
+        plan instanceof Command
+            && Plans.field(plan, "namespace") instanceof ResolvedNamespace it
+            && UserCatalogs.isUserCatalog(it.catalog().name());
+    if (isInUserCatalog ? !loadsEachTable(plan) : seesAll()) {
       return plan;
     }
     if (plan instanceof ShowTables tables
@@ -81,6 +93,24 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
             ? new FilterTableLists(session).filtered((RunnableCommand) plan)
             // A command below other operators of a Spark Connect request is the root only now.
             : new FilterTableLists(session).apply(plan);
+  }
+
+  /** A catalog with the user's identity filters its lists, but may list what it refuses to load. */
+  private static boolean loadsEachTable(LogicalPlan list) {
+    return list instanceof ShowTablesExtended
+        || (list instanceof ShowTables && CallStack.isInListTables());
+  }
+
+  private static boolean mayLoad(CatalogPlugin catalog, Identifier table) {
+    try {
+      ((TableCatalog) catalog).loadTable(table);
+      return true;
+    } catch (Exception error) {
+      if (Catalogs.mayExist(error) && CatalogRefusal.in(error).isEmpty()) {
+        throw Errors.throwUnchecked(error);
+      }
+      return false;
+    }
   }
 
   private static boolean seesAll() {
@@ -178,6 +208,13 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
                   StringUtils.filterPattern(
                       Plans.seq(names.stream().map(Identifier::name).toList()), pattern.get())));
       names = names.stream().filter(it -> matching.contains(it.name())).toList();
+    }
+    if (UserCatalogs.isUserCatalog(catalog.name())) {
+      Set<Identifier> loadable = new HashSet<>();
+      StatementLookups.inParallel(
+              names, name -> Optional.of(name).filter(it -> mayLoad(catalog, it)))
+          .forEach(it -> it.ifPresent(loadable::add));
+      return entries.stream().filter(it -> loadable.contains(nameOf.apply(it))).toList();
     }
     Grants grants = Grants.current();
     String user = Caller.current().name();

@@ -16,6 +16,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.execution.command.SetCommand;
 import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.Privilege;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.grants.HomeDirectories;
@@ -361,7 +362,9 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
     if (!missing.stream().allMatch(RequiredPrivilege::isGrantable)) {
       return caller.hasReadOnlyToken()
           ? "The token is for reading only."
-          : "Only an administrator may do that.";
+          : RequiredPrivilege.whyCodeIsRefused()
+              .filter(it -> missing.stream().anyMatch(need -> need.privilege() == Privilege.CODE))
+              .orElse("Only an administrator may do that.");
     }
     List<String> owners = missing.stream().map(need -> need.object().owner()).distinct().toList();
     boolean hasOwner =

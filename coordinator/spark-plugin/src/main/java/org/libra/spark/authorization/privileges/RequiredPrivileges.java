@@ -68,6 +68,7 @@ import org.libra.spark.authorization.grants.HomeDirectories;
 import org.libra.spark.authorization.grants.PythonPrivileges;
 import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.owners.CatalogEntry;
+import org.libra.spark.authorization.owners.IcebergViews;
 import org.libra.spark.authorization.owners.ObjectNames;
 import org.libra.spark.authorization.owners.PresentOwners;
 import org.libra.spark.authorization.owners.RecordSchemaOwner;
@@ -78,13 +79,16 @@ import org.libra.spark.authorization.views.GlobalTempViews;
 import org.libra.spark.authorization.views.MetricViews;
 import org.libra.spark.cache.tables.SharedOptions;
 import org.libra.spark.catalog.CatalogAdapter;
+import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.TableEntries;
+import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.catalog.commands.CommandEffects;
 import org.libra.spark.catalog.commands.CommandEffects.Trait;
 import org.libra.spark.catalog.commands.CommandTable;
 import org.libra.spark.catalog.commands.FileInsert;
 import org.libra.spark.catalog.sources.Source;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.MetricViewNodes;
@@ -152,6 +156,7 @@ public final class RequiredPrivileges {
   private final CatalogRules catalogRules;
 
   private boolean hasViewOfOthers;
+  private boolean isInViewOfUserCatalog;
   private boolean hasMetricView;
   private boolean usesHome;
   private boolean hasFunctionOfOperator;
@@ -213,7 +218,9 @@ public final class RequiredPrivileges {
     RequiredPrivilege byName =
         new RequiredPrivilege(user, anyOf.get(0), TableObjects.of(catalog, table, null));
     // Ask the catalog only if no grant gives the privilege.
-    if (!(catalog instanceof TableCatalog) || (grants.ranger == null && grants.allows(byName))) {
+    if (!(catalog instanceof TableCatalog)
+        || byName.isLeftToCatalog()
+        || (grants.ranger == null && grants.allows(byName))) {
       return List.of();
     }
     List<RequiredPrivilege> first = null;
@@ -237,7 +244,7 @@ public final class RequiredPrivileges {
     // also inside the views of others.
     boolean mayReadAll = Caller.current().hasReadOnlyToken() && grants.mode != Grants.Mode.ON;
     for (RequiredPrivilege need : needs) {
-      if (mayReadAll && need.privilege() == Privilege.SELECT) {
+      if ((mayReadAll && need.privilege() == Privilege.SELECT) || need.isLeftToCatalog()) {
         continue;
       }
       // Ask the catalog only if no grant gives the privilege.
@@ -256,6 +263,7 @@ public final class RequiredPrivileges {
   private boolean isForRanger(RequiredPrivilege need) {
     return grants.ranger != null
         && need.object().isInCatalog()
+        && !need.object().isInUserCatalog()
         && (!need.caller().hasReadOnlyToken() || need.privilege() == Privilege.SELECT);
   }
 
@@ -321,17 +329,33 @@ public final class RequiredPrivileges {
   }
 
   void needCode(Caller caller) {
+    if (grants.mode == Grants.Mode.ON
+        && !UserCatalogs.names().isEmpty()
+        && (isInViewOfUserCatalog
+            || !(caller.isAdmin() || caller.name().equals(Caller.current().name())))) {
+      throw Errors.permissionDenied(
+          "A view that this statement reads has code, which could take the reader's catalog token."
+              + " Run the view's query yourself, or use a function that the operator has"
+              + " installed.");
+    }
     need(Privilege.CODE, Securable.ALL_CODE, caller);
   }
 
   private boolean isAllowed(RequiredPrivilege need) {
-    return grants.allows(need) || RecordSchemaOwner.isOwnerOfSchema(need, session);
+    return need.isLeftToCatalog()
+        || grants.allows(need)
+        || RecordSchemaOwner.isOwnerOfSchema(need, session);
   }
 
   /** Returns the privileges that the caller lacks to manage an object, for example to run GRANT. */
   public static List<RequiredPrivilege> missingToManage(Securable object, SparkSession session) {
     RequiredPrivileges needs = new RequiredPrivileges(session, Grants.current());
-    needs.addOwnership(object, Caller.current());
+    if (object.isInUserCatalog()) {
+      // The catalog does not tell who may manage a table.
+      needs.refuse("change policies or grants in a catalog with identity: user", Caller.current());
+    } else {
+      needs.addOwnership(object, Caller.current());
+    }
     return needs.missing();
   }
 
@@ -495,6 +519,10 @@ public final class RequiredPrivileges {
       return;
     }
     uses.inView(() -> table(view.desc(), Privilege.SELECT, caller));
+    if (IcebergViews.isInUserCatalog(view.desc())) {
+      addViewOfUserCatalog(view);
+      return;
+    }
     boolean isChecked = grants.requiresPrivilegeCheck(Caller.current());
     String owner =
         isChecked
@@ -507,6 +535,18 @@ public final class RequiredPrivileges {
     uses.inViewOf(user, () -> add(view.child(), user));
     addSettingsOfView(view, user);
     MetricViews.measuresOf(view).forEach(measure -> uses.inViewOf(user, () -> add(measure, user)));
+  }
+
+  /**
+   * Libra does not know who has written such a view. So it has only the reader's privileges, also
+   * inside the view of another owner.
+   */
+  private void addViewOfUserCatalog(View view) {
+    noteView(view, hasViewOfOthers);
+    boolean before = isInViewOfUserCatalog;
+    isInViewOfUserCatalog = true;
+    add(view.child(), Caller.current());
+    isInViewOfUserCatalog = before;
   }
 
   private void noteView(View view, boolean isOfOtherUser) {
@@ -1054,6 +1094,9 @@ public final class RequiredPrivileges {
         table = PresentOwners.load(catalog, identifier, session);
       }
     } catch (Exception error) {
+      if (CatalogRefusal.in(error).isPresent()) {
+        throw error;
+      }
       exists = Catalogs.mayExist(error);
     }
     named(table, exists, demand, caller);

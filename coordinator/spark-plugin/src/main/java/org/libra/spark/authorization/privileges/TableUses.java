@@ -152,6 +152,10 @@ public final class TableUses {
     for (Use use : grants.ranger == null ? List.<Use>of() : uses) {
       Caller user = use.need().caller();
       Securable object = use.need().object();
+      // Without an engine, Ranger's filters and masks are unknown. It then refuses everywhere.
+      if (object.isInUserCatalog() && grants.ranger.hasEngine()) {
+        continue;
+      }
       for (String access : user.isAdmin() ? List.<String>of() : accessTypes(use)) {
         String action =
             access.equals("create") ? "create " + object : use.need().describeDeniedAction();
@@ -349,6 +353,9 @@ public final class TableUses {
   }
 
   private boolean mayReadDirectly(Caller user, Use use) {
+    if (use.need().object().isInUserCatalog()) {
+      return true;
+    }
     Securable table = withOwner(use.need().object(), Privilege.SELECT);
     return grants.ranger == null
         ? grants.allows(new RequiredPrivilege(user, Privilege.SELECT, table))

@@ -112,6 +112,11 @@ public final class Ranger {
     return engineProblem;
   }
 
+  /** Returns whether there is a copy of the policies that can be used. */
+  public boolean hasEngine() {
+    return engine != null;
+  }
+
   /** Returns whether answers can change with the time alone. */
   public boolean hasSchedules() {
     return hasSchedules;
@@ -147,7 +152,8 @@ public final class Ranger {
   /** Returns the columns on which the user lacks {@code select}, as policies that hide them. */
   public List<Policy> hiddenColumns(Caller user, Securable table, StructType columns) {
     List<Policy> policies = new ArrayList<>();
-    for (String column : engine == null ? new String[0] : columns.fieldNames()) {
+    for (String column :
+        engine == null || table.isInUserCatalog() ? new String[0] : columns.fieldNames()) {
       Answer answer = engine.access(request(user, "select", table, column, false));
       if (!answer.isAllowed()) {
         policies.add(policy(table, answer, Policy.Kind.HIDE_COLUMNS, column, ""));

@@ -10,9 +10,11 @@ import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.ExternalCommandRunner;
+import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.Privilege;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.OwnStatements;
 import org.libra.spark.common.Plans;
 import org.libra.spark.common.SqlTokens;
@@ -94,6 +96,7 @@ public final class GrantStatements extends StatementParser {
     expect("TO");
     String owner = user();
     expectEnd();
+    refuseInUserCatalog(object);
     return (name, options) -> new OwnerChange(session, owner).alter(object);
   }
 
@@ -123,6 +126,10 @@ public final class GrantStatements extends StatementParser {
       principals.add(principal());
     } while (skip(","));
     expectEnd();
+    // An administrator can still remove the grants from the time of the service identity.
+    if (!isRevoke || !Caller.current().isAdmin()) {
+      refuseInUserCatalog(object);
+    }
     PrivilegeCheck.requireOwnership(object, session);
     return new GrantChange(session, isRevoke, privileges, object, principals);
   }
@@ -162,6 +169,16 @@ public final class GrantStatements extends StatementParser {
         };
     if (!fits) {
       throw wrong(privilege + " on " + (object.name().isEmpty() ? "nothing" : object));
+    }
+  }
+
+  private static void refuseInUserCatalog(Securable object) {
+    if (object.isInUserCatalog()) {
+      throw Errors.raise(
+          "LIBRA_CHANGE_REFUSED",
+          "42000",
+          "The catalog %s has identity: user, so Libra's grants and owners do not count there. Change the permission in the catalog."
+              .formatted(object.name().get(0)));
     }
   }
 }

@@ -209,6 +209,9 @@ public final class PolicyStatements extends StatementParser {
     if (user.isAdmin()) {
       return true;
     }
+    if (policy.isInUserCatalog()) {
+      return false;
+    }
     // A table named pay@a gets the policies of pay, which can have another owner.
     List<Securable> tables =
         new ObjectNames(session)

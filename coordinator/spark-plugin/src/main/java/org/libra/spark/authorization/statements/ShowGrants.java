@@ -18,6 +18,7 @@ import org.libra.spark.authorization.owners.CatalogLookupResult;
 import org.libra.spark.authorization.owners.OwnedObjects;
 import org.libra.spark.authorization.privileges.RequiredPrivileges;
 import org.libra.spark.catalog.CatalogAdapter;
+import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.common.Errors;
 
 /**
@@ -67,6 +68,11 @@ final class ShowGrants {
               + ". Ask an administrator. For an object that you own, use"
               + " SHOW GRANTS FOR USER … ON object.");
     }
+    if (object != null && object.isInUserCatalog()) {
+      return result(
+          List.of(decidedBy(object.name().get(0), name)),
+          COLUMNS.add("Reason", DataTypes.StringType));
+    }
     if (grants.ranger != null) {
       String text =
           "Ranger controls access to tables and schemas; SHOW GRANTS lists only the"
@@ -77,6 +83,7 @@ final class ShowGrants {
     List<Row> rows = generalRows(user);
     List<Grants.Grant> owned;
     if (object == null) {
+      UserCatalogs.names().stream().sorted().forEach(it -> rows.add(decidedBy(it, name)));
       OwnedObjects search = new OwnedObjects(name, session);
       owned = search.asGrants();
       // The errors of a catalog can name tables that a user may not see.
@@ -90,6 +97,7 @@ final class ShowGrants {
     owned.forEach(it -> rows.add(row(it, name + " owns " + it.object())));
     grantsOnObject()
         .filter(it -> user.principals().contains(it.principal()))
+        .filter(it -> !it.object().isInUserCatalog())
         .forEach(it -> rows.add(row(it, reason(it, name))));
     return result(rows, COLUMNS.add("Reason", DataTypes.StringType));
   }
@@ -156,6 +164,11 @@ final class ShowGrants {
     Stream<String> values =
         Stream.of(grant.principal(), grant.privilege().name(), on.kind().name(), on.fullName());
     return RowFactory.create(Stream.concat(values, Stream.of(more)).toArray());
+  }
+
+  private static Row decidedBy(String catalog, String user) {
+    return warning(
+        user, "the catalog " + catalog + " has identity: user, and keeps its own permissions");
   }
 
   private static Row warning(String user, String text) {

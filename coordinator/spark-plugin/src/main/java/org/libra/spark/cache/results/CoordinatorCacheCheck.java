@@ -13,6 +13,7 @@ import org.apache.spark.sql.catalyst.catalog.SQLFunction;
 import org.apache.spark.sql.catalyst.plans.logical.View;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.HadoopLogin;
 import org.libra.spark.protocol.CacheMessages.CacheEntryTerms;
@@ -102,6 +103,11 @@ final class CoordinatorCacheCheck {
     catalogs.add(name);
   }
 
+  /** Returns whether the query reads a catalog that keeps its own permissions. */
+  synchronized boolean hasUserCatalog() {
+    return catalogs.stream().anyMatch(UserCatalogs::isUserCatalog);
+  }
+
   synchronized void addDirectory(Path directory) {
     directories.add(nameOf(directory));
   }
@@ -129,7 +135,8 @@ final class CoordinatorCacheCheck {
     }
     long validForMs = Duration.between(began, expressions.nextVisibleTime(began)).toMillis();
     return refusal.isEmpty()
-        ? new CacheEntryTerms(List.copyOf(directories), validForMs, "", HadoopLogin.USER != null)
+        ? new CacheEntryTerms(
+            List.copyOf(directories), validForMs, "", HadoopLogin.USER != null || hasUserCatalog())
         : new CacheEntryTerms(List.of(), 0, refusal, false);
   }
 }

@@ -16,7 +16,9 @@ import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.permission.FsAction;
+import org.apache.spark.sql.connector.catalog.Table;
 import org.libra.spark.common.ParallelCalls;
+import org.libra.spark.compat.TableFormats;
 
 /**
  * Checks that Spark may still read the files of a query, before the query gets a stored result. A
@@ -39,6 +41,9 @@ final class FileAccess {
   /** The directories of tables whose files only their format knows. */
   private final Set<Path> directories = new HashSet<>();
 
+  /** The Iceberg tables that are read with the storage keys of a user, and not through Hadoop. */
+  private final Set<Table> tablesWithOwnKeys = new HashSet<>();
+
   /** One file for each group of files with equal permissions. */
   private final Map<Object, Path> samples = new ConcurrentHashMap<>();
 
@@ -58,6 +63,10 @@ final class FileAccess {
     } else {
       unlisted.put(file.getPath(), table);
     }
+  }
+
+  void addTableWithOwnKeys(Table table) {
+    tablesWithOwnKeys.add(table);
   }
 
   void addDirectories(Collection<Path> tables) {
@@ -86,6 +95,9 @@ final class FileAccess {
    * @throws NotCacheable if Spark cannot read one of the files
    */
   void check(Configuration hadoop) {
+    if (!tablesWithOwnKeys.stream().allMatch(FileAccess::canRead)) {
+      throw new NotCacheable("the user's storage keys cannot read one of its tables");
+    }
     try {
       sampleUnlistedFiles(hadoop);
       for (Path table : directories) {
@@ -151,5 +163,13 @@ final class FileAccess {
 
   private static boolean isLocal(Path file) {
     return "file".equals(file.toUri().getScheme());
+  }
+
+  private static boolean canRead(Table table) {
+    try {
+      return TableFormats.canReadIcebergFiles(table);
+    } catch (RuntimeException refused) {
+      return false;
+    }
   }
 }

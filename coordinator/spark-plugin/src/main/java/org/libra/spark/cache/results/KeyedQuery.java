@@ -16,6 +16,7 @@ import org.apache.spark.sql.execution.QueryExecution;
 import org.apache.spark.sql.execution.columnar.InMemoryRelation;
 import org.apache.spark.sql.types.DataTypes;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.authorization.Caller;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
@@ -67,6 +68,7 @@ final class KeyedQuery {
   private final CoordinatorCacheCheck entryCheck = new CoordinatorCacheCheck();
 
   private volatile SparkSession session;
+  private volatile Caller reader;
   private volatile LockRegistryClient registry;
   private volatile Exception failure;
   private volatile ResultKey first;
@@ -97,6 +99,7 @@ final class KeyedQuery {
       return parsed;
     }
     session = parsedIn;
+    reader = Caller.current();
     registry = LockRegistries.OF_PROCESS.current();
     if (!Boolean.parseBoolean(session.conf().get(SWITCH_KEY, "true").strip())) {
       return refuse(SWITCH_KEY + " is not true", parsed);
@@ -187,7 +190,7 @@ final class KeyedQuery {
 
   private ResultKey keyOf(LogicalPlan plan, long since) {
     return orRefuse(
-        () -> ResultKey.of(request.query(), plan, session, registry, since, entryCheck));
+        () -> ResultKey.of(request.query(), plan, reader, session, registry, since, entryCheck));
   }
 
   private <T> T orRefuse(Supplier<T> partOfKey) {

@@ -36,6 +36,7 @@ import org.apache.spark.sql.types.Decimal;
 import org.apache.spark.sql.types.Metadata;
 import org.apache.spark.sql.types.ObjectType;
 import org.apache.spark.unsafe.types.UTF8String;
+import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.policies.HiddenColumn;
 import org.libra.spark.authorization.policies.NullOnError;
@@ -83,6 +84,7 @@ final class ResultKey {
    * @param query identifies the text without its comments, and the parameters
    * @param plan the plan after the plug-in's rules. It has the bodies of views and functions, the
    *     values of variables and parameters, and the user if the query asks for it
+   * @param reader counts if a catalog has the user's identity. It may give metadata but no data
    * @param registry has the versions of directories; null if there is none
    * @param since a {@link System#nanoTime}; the key covers all writes that had ended by then
    * @param entryCheck gets what the key depends on
@@ -91,6 +93,7 @@ final class ResultKey {
   static ResultKey of(
       String query,
       LogicalPlan plan,
+      Caller reader,
       SparkSession session,
       LockRegistryClient registry,
       long since,
@@ -103,6 +106,10 @@ final class ResultKey {
     key.add(plan);
     key.add(plan.schema());
     key.tables.finish();
+    if (entryCheck.hasUserCatalog()) {
+      key.digest.add(reader.name(), reader.groups().size());
+      reader.groups().stream().sorted().forEach(key.digest::add);
+    }
     key.digest.add(key.expressions.visibleTime());
     key.addSettings(session);
     key.prefix = key.digest.finish();

@@ -22,6 +22,7 @@ import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.cache.tables.StatementFileIndex;
 import org.libra.spark.cache.tables.TableVersions;
 import org.libra.spark.catalog.CatalogAdapter;
+import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.SparkClasses;
@@ -142,7 +143,11 @@ final class TableStates {
     }
     digest.add(relation.table().name(), relation.identifier(), snapshot);
     Path directory = TableFormats.icebergLocation(relation.table());
-    access.addDirectories(List.of(directory));
+    if (relation.catalog().exists(it -> UserCatalogs.isUserCatalog(it.name()))) {
+      access.addTableWithOwnKeys(relation.table());
+    } else {
+      access.addDirectories(List.of(directory));
+    }
     entryCheck.addDirectory(directory);
     entryCheck.addCatalog(relation.catalog().map(CatalogPlugin::name).getOrElse(() -> ""));
   }

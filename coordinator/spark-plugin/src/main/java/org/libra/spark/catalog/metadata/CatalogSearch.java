@@ -32,6 +32,7 @@ import org.apache.spark.sql.types.StructType;
 import org.libra.spark.authorization.owners.ListedOwners;
 import org.libra.spark.authorization.owners.StatementLookups;
 import org.libra.spark.catalog.CatalogAdapter;
+import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.NameRules;
 import org.libra.spark.catalog.TableEntries;
@@ -191,6 +192,23 @@ final class CatalogSearch {
 
   /** Returns the schemas of a catalog at all depths, sorted by name. */
   List<Schema> schemasOf(String catalog) throws AnalysisException {
+    return unlessRefused(catalog, this::askForSchemas);
+  }
+
+  /** What a catalog with the user's identity refuses to list is empty for this user. */
+  private static <P, T> List<T> unlessRefused(P place, Lister<P, T> lister)
+      throws AnalysisException {
+    try {
+      return lister.list(place);
+    } catch (Exception error) {
+      if (CatalogRefusal.in(error).isEmpty()) {
+        throw error;
+      }
+      return List.of();
+    }
+  }
+
+  private List<Schema> askForSchemas(String catalog) throws AnalysisException {
     List<Schema> found = new ArrayList<>();
     if (Catalogs.get(catalog, session) instanceof SupportsNamespaces namespaces) {
       // Each question for children is a remote call, and these catalogs have none.
@@ -329,10 +347,10 @@ final class CatalogSearch {
   /** Returns the tables and views of a schema, sorted by name, without comments and columns. */
   List<Relation> namesIn(Schema schema) throws AnalysisException {
     Set<String> views = new TreeSet<>();
-    Set<String> names = new TreeSet<>(shown("TABLES", schema));
+    Set<String> names = new TreeSet<>(unlessRefused(schema, it -> shown("TABLES", it)));
     try {
       if (!CatalogAdapter.isOnlyMetastore(Catalogs.get(schema.catalog(), session))) {
-        views.addAll(shown("VIEWS", schema));
+        views.addAll(unlessRefused(schema, it -> shown("VIEWS", it)));
       } else if (!names.isEmpty()) {
         // A metastore lists its views among the tables, so the privileges have been checked.
         StatementLookups.stopIfCancelled();

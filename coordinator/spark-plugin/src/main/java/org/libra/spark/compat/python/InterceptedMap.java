@@ -15,7 +15,7 @@ import scala.collection.mutable.HashMap;
  * Creates a Scala HashMap whose {@code getOrElseUpdate} only calls a function. The subclass is
  * generated, because javac rejects the signatures that it would inherit.
  */
-final class InterceptedMap {
+public final class InterceptedMap {
   private static final String NAME = InterceptedMap.class.getName() + "Generated";
   private static final String FIELD = "getOrElseUpdate";
 
@@ -24,12 +24,14 @@ final class InterceptedMap {
   private InterceptedMap() {}
 
   /** Also recognizes a map that the plug-in has created in another class loader. */
-  static boolean isInstance(Object map) {
+  public static boolean isInstance(Object map) {
     return map.getClass().getName().equals(NAME);
   }
 
+  /** Returns an empty map. */
   @SuppressWarnings("unchecked")
-  static synchronized <K, V> HashMap<K, V> create(BiFunction<K, Function0<V>, V> getOrElseUpdate) {
+  public static synchronized <K, V> HashMap<K, V> create(
+      BiFunction<K, Function0<V>, V> getOrElseUpdate) {
     try {
       if (generated == null) {
         generated = MethodHandles.lookup().defineClass(bytecode());

@@ -3,7 +3,6 @@ package org.libra.spark.protocol.calls;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.stream.Collectors;
-import java.util.stream.Stream;
 import org.apache.spark.SparkConf;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.cache.results.UnknownExtensions;
@@ -27,6 +26,7 @@ public final class CatalogGuarantees {
         .forEach((key, value) -> all.set("spark.sql.catalog." + key, value));
     CatalogAdapter.configured(all)
         .forEach((name, adapter) -> guarantees.addCatalog(name, adapter, all));
+    guarantees.reports.addAll(UserCatalogChecks.guarantees(all, System.getenv()));
     UnknownExtensions.installed(server).forEach(guarantees::addExtension);
     return guarantees.reports;
   }
@@ -60,6 +60,7 @@ public final class CatalogGuarantees {
     // A Hadoop catalog cannot rename tables.
     if (adapter.isIceberg()
         && adapter != CatalogAdapter.ICEBERG_HADOOP
+        && adapter != CatalogAdapter.ICEBERG_USER
         && Grants.current().mode == Grants.Mode.ON
         && !server.get(unique, "").equalsIgnoreCase("true")) {
       limit(
@@ -86,9 +87,7 @@ public final class CatalogGuarantees {
   private void addUnknownCatalog(String name, SparkConf server) {
     String key = CatalogAdapter.adapterKey(name);
     String adapters =
-        Stream.of(CatalogAdapter.values())
-            .map(CatalogAdapter::label)
-            .collect(Collectors.joining(", "));
+        CatalogAdapter.declarable().map(CatalogAdapter::label).collect(Collectors.joining(", "));
     String cure =
         "if the catalog behaves like a known one, set %s to one of %s%s"
             .formatted(key, adapters, PAGE);

@@ -5,10 +5,12 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.TreeMap;
 import org.apache.spark.SparkContext;
+import org.apache.spark.SparkEnv;
 import org.apache.spark.sql.catalyst.analysis.NoSuchNamespaceException;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.session.settings.OperatorSession;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -50,7 +52,10 @@ final class CatalogProbe {
     return problems;
   }
 
-  private String run() {
+  private String run() throws InterruptedException {
+    if (UserCatalogs.isUserCatalog(catalog)) {
+      return UserCatalogChecks.probe(catalog, SparkEnv.get().conf());
+    }
     if (session == null) {
       session = OperatorSession.create();
     }

@@ -10,6 +10,7 @@ import java.util.concurrent.TimeoutException;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.policies.Bindings;
 import org.libra.spark.authorization.policies.Policy;
 import org.libra.spark.authorization.policies.rules.PolicyChecks;
 import org.libra.spark.common.Errors;
@@ -73,12 +74,22 @@ final class PolicyReports {
     List<GuaranteeReport> broken =
         Grants.current().allPolicies.stream()
             .flatMap(it -> check(it).stream())
+            .distinct()
             .limit(MAX_REPORTS)
             .toList();
     return broken.isEmpty() ? List.of(new GuaranteeReport(GUARANTEE, "holds", "", "")) : broken;
   }
 
   private static Optional<GuaranteeReport> check(Policy policy) {
+    if (policy.isInUserCatalog() || readsUserCatalog(policy)) {
+      return Optional.of(
+          new GuaranteeReport(
+              GUARANTEE,
+              "limited",
+              "policies that use a catalog with identity: user are checked only when a user needs"
+                  + " them",
+              "run SHOW POLICIES as a user who may read their tables"));
+    }
     return PolicyChecks.problemOf(policy, true)
         .map(
             it ->
@@ -88,5 +99,15 @@ final class PolicyReports {
                     "the policy " + policy.label() + " refuses the users whom it restricts: " + it,
                     "undo the change, or run CREATE OR REPLACE POLICY. SHOW POLICIES lists all"
                         + " problems (deploy/docs/policies.md)"));
+  }
+
+  private static boolean readsUserCatalog(Policy policy) {
+    try {
+      return Bindings.of(policy).stream()
+          .flatMap(it -> it.tables().stream())
+          .anyMatch(Bindings.Table::isInUserCatalog);
+    } catch (IllegalArgumentException reportedByCheck) {
+      return false;
+    }
   }
 }

@@ -138,7 +138,8 @@ public final class SessionSettings {
         || (ConfigEntry.findEntry(key) != null && !SQLConf$.MODULE$.containsConfigKey(key));
   }
 
-  static boolean isConfigured(String key, String value, SparkSession session) {
+  /** Returns whether this value is the operator's choice, or Spark's default. */
+  public static boolean isConfigured(String key, String value, SparkSession session) {
     if (DEFAULTS.contains(List.of(key, value))
         || value.equals(PoolSettings.of(session).config().get(key))) {
       return true;

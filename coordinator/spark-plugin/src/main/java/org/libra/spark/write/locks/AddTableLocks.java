@@ -24,6 +24,7 @@ import org.libra.spark.cache.tables.RefreshFileLists;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.TableEntries;
+import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.catalog.commands.CommandEffects;
 import org.libra.spark.catalog.commands.CommandEffects.Changes;
 import org.libra.spark.catalog.commands.CommandEffects.Lock;
@@ -219,6 +220,10 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
       addTable(new TableIdentifier(table.table(), schema), true, locked);
     }
     for (ResolvedIdentifier resolved : fields(command, ResolvedIdentifier.class)) {
+      // Nobody has checked the user yet, and the catalog drops a table atomically.
+      if (UserCatalogs.isUserCatalog(resolved.catalog().name())) {
+        continue;
+      }
       List<String> parts = Catalogs.fullName(resolved.catalog(), resolved.identifier());
       locked.needs(name(parts), true);
       if (parts.size() == 3 && CatalogAdapter.extendsMetastore(resolved.catalog())) {

@@ -16,6 +16,7 @@ import org.apache.spark.sql.catalyst.plans.logical.DeleteFromTable;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.TableCapability;
 import org.apache.spark.sql.execution.command.AlterTableAddPartitionCommand;
 import org.apache.spark.sql.execution.command.AlterViewAsCommand;
@@ -27,6 +28,8 @@ import org.apache.spark.sql.execution.command.LeafRunnableCommand;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.catalog.CatalogAdapter;
+import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.catalog.commands.CommandEffects.Changes;
 import org.libra.spark.catalog.commands.CommandTable;
 import org.libra.spark.common.DriverContext;
@@ -84,6 +87,9 @@ public record RecordVisibleChanges(SparkSession session) implements PlanRule {
         if (CallStack.isInScript()) {
           WriteAttempts.current().noteScript();
         }
+        CatalogPlugin catalog = Catalogs.ofTarget(command);
+        WriteAttempts.current()
+            .noteCommand(catalog != null && UserCatalogs.isUserCatalog(catalog.name()));
         record(command);
       }
     }

@@ -24,6 +24,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
+import org.libra.spark.authorization.Caller;
 import org.libra.spark.common.LocalSpark;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -177,7 +178,8 @@ class ResultKeyTest {
 
   private static String key(String sql) {
     QueryExecution query = spark.sql(sql).queryExecution();
-    return ResultKey.of("", query.normalized(), spark, null, 0, new CoordinatorCacheCheck())
+    return ResultKey.of(
+            "", query.normalized(), Caller.ANONYMOUS, spark, null, 0, new CoordinatorCacheCheck())
         .whole(query::optimizedPlan);
   }
 }

@@ -8,6 +8,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.DelegatingCatalogExtension;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.authorization.Caller;
 import org.libra.spark.common.LocalSpark;
 
 class UnknownCatalogTest {
@@ -18,6 +19,7 @@ class UnknownCatalogTest {
     ResultKey.of(
         "",
         spark.table("t").queryExecution().normalized(),
+        Caller.ANONYMOUS,
         spark,
         null,
         0,

@@ -20,6 +20,7 @@ import org.libra.spark.authorization.policies.Policy;
 import org.libra.spark.authorization.policies.Restriction;
 import org.libra.spark.cache.tables.InlineCurrentUser;
 import org.libra.spark.catalog.CatalogAdapter;
+import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
@@ -157,6 +158,9 @@ public final class PolicyChecks {
 
   /** Leaves out Spark's message, which can name what only the policy's author may see. */
   static String summaryOf(Exception error) {
+    if (CatalogRefusal.in(error).isPresent()) {
+      return "the catalog does not let this user read a table that it uses";
+    }
     if (error instanceof PolicyNames.Changed it) {
       return it.summary;
     }

@@ -222,6 +222,9 @@ final class PolicyNames {
   void requireResolvable() {
     refuseAmbiguousNames();
     for (Bindings.Table table : tables) {
+      if (table.isInUserCatalog()) {
+        throw new Changed("a table that it reads was created after it", unknownCreator(table));
+      }
       if (isRestricted(table.owner())) {
         throw new Changed(
             "a table that it reads was created after it",
@@ -257,12 +260,19 @@ final class PolicyNames {
                           "the tables that it reads have changed",
                           "It would now read " + table.name()));
       boolean isSameTable = !table.id().isEmpty() && table.id().equals(before.id());
+      if (!isSameTable && table.isInUserCatalog()) {
+        throw new Changed("a table that it reads was replaced", unknownCreator(table));
+      }
       if (!isSameTable && !table.owner().equals(before.owner()) && isRestricted(table.owner())) {
         throw new Changed(
             "a table that it reads was replaced",
             table.name() + " now belongs to " + table.owner() + ", to whom the policy applies");
       }
     }
+  }
+
+  private static String unknownCreator(Bindings.Table table) {
+    return "Libra does not know who has created " + table.name();
   }
 
   private boolean isRestricted(String name) {

@@ -1,0 +1,77 @@
+package org.libra.spark.authorization.usercatalogs;
+
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.Deque;
+import java.util.IdentityHashMap;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import org.apache.spark.sql.catalyst.analysis.ResolvedTable;
+import org.apache.spark.sql.catalyst.plans.logical.CommandResult;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.View;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.apache.spark.sql.connector.catalog.Identifier;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.libra.spark.authorization.Securable;
+import org.libra.spark.authorization.owners.IcebergViews;
+import org.libra.spark.authorization.owners.TableObjects;
+import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.UserCatalogs;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * A table or view in a plan, as a catalog with the user's identity has once returned it.
+ *
+ * @param answer the {@code Table}, or the description of the view
+ */
+record LoadedObject(LogicalPlan node, CatalogPlugin catalog, Identifier name, Object answer) {
+  /**
+   * Returns all that a plan reads or describes, also in subqueries and in the queries of commands.
+   */
+  static List<LoadedObject> allIn(LogicalPlan plan, SparkSession session) {
+    if (UserCatalogs.names().isEmpty()) {
+      return List.of();
+    }
+    List<LoadedObject> found = new ArrayList<>();
+    Set<Object> seen = Collections.newSetFromMap(new IdentityHashMap<>());
+    Deque<Object> open = new ArrayDeque<>(List.of(plan));
+    while (!open.isEmpty()) {
+      // The command of a result has already run.
+      if (open.pop() instanceof LogicalPlan node
+          && !(node instanceof CommandResult)
+          && seen.add(node)) {
+        of(node, session).ifPresent(found::add);
+        open.addAll(CollectionConverters.asJava(node.children()));
+        open.addAll(CollectionConverters.asJava(node.innerChildren()));
+        open.addAll(CollectionConverters.asJava(node.subqueries()));
+      }
+    }
+    return found;
+  }
+
+  static Optional<LoadedObject> of(Object node, SparkSession session) {
+    LoadedObject object = null;
+    if (node instanceof DataSourceV2Relation it
+        && it.catalog().isDefined()
+        && it.identifier().isDefined()) {
+      object = new LoadedObject(it, it.catalog().get(), it.identifier().get(), it.table());
+    } else if (node instanceof ResolvedTable it) {
+      object = new LoadedObject(it, it.catalog(), it.identifier(), it.table());
+    } else if (node instanceof View it && IcebergViews.isInUserCatalog(it.desc())) {
+      List<String> name = TableObjects.of(it.desc(), session).name();
+      object =
+          new LoadedObject(
+              it, Catalogs.get(name.get(0), session), Catalogs.identifier(name), it.desc());
+    }
+    return Optional.ofNullable(object).filter(it -> UserCatalogs.isUserCatalog(it.catalog.name()));
+  }
+
+  @Override
+  public String toString() {
+    return Securable.table(catalog, name, null).fullName();
+  }
+}

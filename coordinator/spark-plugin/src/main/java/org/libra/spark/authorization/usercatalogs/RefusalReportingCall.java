@@ -1,0 +1,123 @@
+package org.libra.spark.authorization.usercatalogs;
+
+import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.regex.Pattern;
+import org.apache.commons.lang3.exception.ExceptionUtils;
+import org.apache.spark.connect.proto.AnalyzePlanRequest;
+import org.apache.spark.connect.proto.ExecutePlanRequest;
+import org.apache.spark.connect.proto.ReattachExecuteRequest;
+import org.apache.spark.sql.connect.service.SessionHolder;
+import org.libra.spark.catalog.CatalogRefusal;
+import org.libra.spark.catalog.UserCatalogs;
+import org.libra.spark.common.BoundedMaps;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
+import org.libra.spark.compat.iceberg.RestRequests;
+import org.libra.spark.write.WriteAttempts;
+import org.sparkproject.connect.google_protos.rpc.ErrorInfo;
+import org.sparkproject.connect.grpc.ForwardingServerCall.SimpleForwardingServerCall;
+import org.sparkproject.connect.grpc.Metadata;
+import org.sparkproject.connect.grpc.ServerCall;
+import org.sparkproject.connect.grpc.Status;
+
+/**
+ * Ends a call with {@code LIBRA_PERMISSION_DENIED} if a catalog, or its store, has refused the
+ * user.
+ */
+public final class RefusalReportingCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
+  /** Matches the errors of S3, Google and Azure for a valid key that lacks a permission. */
+  private static final Pattern REFUSAL_OF_STORE =
+      Pattern.compile(
+          "(?s)software\\.amazon\\.awssdk\\.\\S+: .*(Access Denied|Forbidden|not"
+              + " authorized).*Status Code: 403|com\\.google\\.\\S+: .*does not have"
+              + " storage\\.|com\\.azure\\.\\S+: .*AuthorizationPermissionMismatch");
+
+  /** The operations that read or write files of such a catalog, by {@code SESSION/OPERATION}. */
+  private static final Map<String, String> CATALOGS = BoundedMaps.withMaxSize(20_000);
+
+  private record Key(String user, String session, String operation) {
+    String joined() {
+      return session + "/" + operation;
+    }
+  }
+
+  /** Null if the request has no plan. */
+  private volatile Key key;
+
+  public RefusalReportingCall(ServerCall<Q, A> call) {
+    super(call);
+  }
+
+  /** Notes that this thread's operation uses the storage keys of a catalog. */
+  static void noteFilesOf(String catalog) {
+    String session = DriverContext.localProperty(DriverContext.SESSION_ID_PROPERTY);
+    CATALOGS.put(session + "/" + DriverContext.operationId(), catalog);
+  }
+
+  /** Call this with the request of the call. */
+  public void onRequest(Object request) {
+    if (request instanceof ExecutePlanRequest it) {
+      key = new Key(it.getUserContext().getUserId(), it.getSessionId(), it.getOperationId());
+    } else if (request instanceof ReattachExecuteRequest it) {
+      key = new Key(it.getUserContext().getUserId(), it.getSessionId(), it.getOperationId());
+    } else if (request instanceof AnalyzePlanRequest it) {
+      key = new Key(it.getUserContext().getUserId(), it.getSessionId(), "");
+    }
+  }
+
+  @Override
+  public void close(Status status, Metadata trailers) {
+    ErrorInfo info =
+        key == null || status.isOk() || UserCatalogs.names().isEmpty()
+            ? null
+            : Errors.infoOf(status, trailers);
+    Optional<String> message = info == null ? Optional.empty() : messageFor(status, info);
+    if (message.isEmpty()) {
+      super.close(status, trailers);
+      return;
+    }
+    WriteAttempts.of(key.joined()).endWithRefusalOfUserCatalog();
+    Errors.failCall(
+        delegate(), Errors.PERMISSION_DENIED, Errors.INSUFFICIENT_PRIVILEGE, message.get());
+  }
+
+  private Optional<String> messageFor(Status status, ErrorInfo info) {
+    // A session can tell Spark not to keep its errors, so try the text first.
+    String text = Objects.toString(status.getDescription(), "");
+    if (info.getReason().endsWith(".ForbiddenException")
+        && text.startsWith(CatalogAnswers.DENIED)) {
+      return Optional.of(text.substring(CatalogAnswers.DENIED.length()));
+    }
+    try {
+      SessionHolder session = DriverContext.connectSession(key.user(), key.session());
+      Throwable error =
+          session == null
+              ? null
+              : session.errorIdToError().getIfPresent(info.getMetadataOrDefault("errorId", ""));
+      return CatalogRefusal.in(error).or(() -> refusalOfFiles(error)).map(Throwable::getMessage);
+    } catch (RuntimeException unreadable) {
+      // The methods of an exception can be a user's code. The call must end in any case.
+      return Optional.empty();
+    }
+  }
+
+  /**
+   * A reader's INSERT fails at the store or at the catalog's signer, before any commit. Their texts
+   * name files, which a policy may hide.
+   */
+  private Optional<CatalogRefusal> refusalOfFiles(Throwable error) {
+    String catalog = CATALOGS.get(key.joined());
+    boolean isRefused =
+        catalog != null
+            && (RestRequests.refusalIn(error).isPresent()
+                || ExceptionUtils.getThrowableList(error).stream()
+                    .anyMatch(it -> REFUSAL_OF_STORE.matcher(it.toString()).lookingAt()));
+    return isRefused
+        ? Optional.of(
+            new CatalogRefusal(
+                catalog, "the access to a table's files is denied; Spark's log has the details"))
+        : Optional.empty();
+  }
+}

@@ -1,0 +1,100 @@
+package org.libra.spark.compat.iceberg;
+
+import java.util.Objects;
+import java.util.Optional;
+import java.util.Set;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import org.apache.commons.lang3.exception.ExceptionUtils;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.libra.spark.compat.ForwardingProxy;
+import org.libra.spark.compat.Reflection;
+
+/** Observes the requests of Iceberg's REST client, which has no hook for responses. */
+public final class RestRequests {
+  private static final String ERRORS = "org.apache.iceberg.exceptions.";
+
+  /** The bodies of the POST requests that change nothing. */
+  private static final Set<String> READS =
+      Set.of("FetchScanTasksRequest", "PlanTableScanRequest", "ReportMetricsRequest");
+
+  /** Nessie 0.99 refuses with status 500. For a commit, Iceberg keeps only the message. */
+  private static final Pattern REFUSAL_OF_NESSIE =
+      Pattern.compile(
+          "(?s)(?:Server error: AccessCheckException: |Service failed: 500: (?='[A-Z_]+' is not"
+              + " allowed for role '))(.*)");
+
+  /** Surrounds each request. */
+  public interface Observer {
+    Object send(boolean isChange, ForwardingProxy.OriginalCall request) throws Throwable;
+  }
+
+  private RestRequests() {}
+
+  /** Observes a catalog without a cache, and the tables that it loads from now on. */
+  public static void observe(CatalogPlugin catalog, Observer observer) {
+    Object rest =
+        Reflection.read(Reflection.callGetterChain(catalog, "icebergCatalog"), "sessionCatalog");
+    Reflection.write(rest, "client", observed(Reflection.read(rest, "client"), observer));
+  }
+
+  private static Object observed(Object client, Observer observer) {
+    return ForwardingProxy.create(
+        client,
+        (method, arguments, original) ->
+            switch (method.getName()) {
+              case "withAuthSession" -> observed(original.run(), observer);
+              case "get", "head" -> observer.send(false, original);
+              case "post" -> observer.send(isChange(arguments[1]), original);
+              case "delete" -> observer.send(true, original);
+              default -> original.run();
+            });
+  }
+
+  private static boolean isChange(Object body) {
+    String type = body == null ? "" : body.getClass().getSimpleName().replace("Immutable", "");
+    return type.equals("CreateTableRequest")
+        ? !Reflection.<Boolean>callGetterChain(body, "stageCreate")
+        : !READS.contains(type);
+  }
+
+  /** Returns the catalog's answer, if it has caused this error by refusing the user. */
+  public static Optional<String> refusalIn(Throwable error) {
+    for (Throwable cause : ExceptionUtils.getThrowableList(error)) {
+      if (is(cause, "ForbiddenException")) {
+        return Optional.of(Objects.toString(cause.getMessage(), "Forbidden"));
+      }
+      if (is(cause, "ServiceFailureException")) {
+        return Optional.of(REFUSAL_OF_NESSIE.matcher(cause.getMessage()))
+            .filter(Matcher::matches)
+            .map(it -> it.group(1));
+      }
+    }
+    return Optional.empty();
+  }
+
+  /** Returns whether the catalog has rejected a commit, because another one was first. */
+  public static boolean isConflict(Throwable error) {
+    return is(error, "CommitFailedException");
+  }
+
+  /**
+   * Returns Iceberg's error for status 403.
+   *
+   * @param original an error from Iceberg's class loader
+   */
+  public static RuntimeException forbidden(Throwable original, String message, Throwable cause) {
+    try {
+      return (RuntimeException)
+          Class.forName(ERRORS + "ForbiddenException", true, original.getClass().getClassLoader())
+              .getConstructor(Throwable.class, String.class, Object[].class)
+              .newInstance(cause, "%s", new Object[] {message});
+    } catch (ReflectiveOperationException error) {
+      return new IllegalStateException(message, cause);
+    }
+  }
+
+  private static boolean is(Throwable error, String type) {
+    return error.getClass().getName().equals(ERRORS + type);
+  }
+}
