@@ -6,6 +6,8 @@ import org.apache.spark.api.plugin.DriverPlugin;
 import org.apache.spark.api.plugin.ExecutorPlugin;
 import org.apache.spark.api.plugin.PluginContext;
 import org.apache.spark.api.plugin.SparkPlugin;
+import org.libra.spark.catalog.identity.TokenRelay;
+import org.libra.spark.catalog.identity.UserTokens;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.launch.BatchListener;
 import org.libra.spark.launch.BatchLockReporter;
@@ -17,6 +19,7 @@ import org.libra.spark.launch.ExecutorOutputForwarder;
  */
 public final class BatchPlugin implements SparkPlugin {
   private static final String EXTENSIONS = "spark.sql.extensions";
+  private static final String NEEDS_TOKENS = "userCatalogs";
 
   @Override
   public DriverPlugin driverPlugin() {
@@ -32,7 +35,8 @@ public final class BatchPlugin implements SparkPlugin {
                 EXTENSIONS,
                 BatchExtensions.class.getName() + (others.isEmpty() ? "" : "," + others));
         context.addSparkListener(new BatchListener(context.conf()));
-        return Map.of();
+        String user = context.conf().get(BatchExtensions.USER, "");
+        return UserTokens.configureBatch(user, context) ? Map.of(NEEDS_TOKENS, "") : Map.of();
       }
 
       /**
@@ -52,6 +56,9 @@ public final class BatchPlugin implements SparkPlugin {
     return new ExecutorPlugin() {
       @Override
       public void init(PluginContext plugin, Map<String, String> settings) {
+        if (settings.containsKey(NEEDS_TOKENS)) {
+          TokenRelay.installOnExecutor();
+        }
         // In local mode the executor runs in the driver's JVM, so its output is already in the log.
         if (!plugin.executorID().equals("driver")) {
           new ExecutorOutputForwarder(plugin).install();

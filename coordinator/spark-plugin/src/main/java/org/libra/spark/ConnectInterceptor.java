@@ -17,6 +17,7 @@ import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.ConnectToken;
 import org.libra.spark.authorization.OperationOwners;
 import org.libra.spark.authorization.RequestContext;
+import org.libra.spark.authorization.Ticket;
 import org.libra.spark.authorization.early.RequestCheck;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.pipelines.PipelineRuns;
@@ -131,7 +132,9 @@ final class ConnectInterceptor implements ServerInterceptor {
           CoordinatorCallHandler.createListener(call, version)) {
         @Override
         public void onHalfClose() {
-          new RequestContext(Caller.ANONYMOUS, null, emptyProperties()).serve(super::onHalfClose);
+          RequestContext context = new RequestContext(Caller.ANONYMOUS, null, emptyProperties());
+          context.setTicket(Ticket.of(headers));
+          context.serve(super::onHalfClose);
         }
       };
     }
@@ -158,6 +161,7 @@ final class ConnectInterceptor implements ServerInterceptor {
       private ConfigRequest config;
       private RunningStreams.Stream stream;
       private Caller caller = Caller.of(user, headers);
+      private Ticket ticket = Ticket.of(headers);
       private boolean isRefused;
 
       @Override
@@ -174,9 +178,10 @@ final class ConnectInterceptor implements ServerInterceptor {
         if (user == null && pool == null && caller == Caller.ANONYMOUS) {
           stream = RunningStreams.ofRequest(message).orElse(null);
           caller = stream == null ? caller : stream.context().caller();
+          ticket = stream == null ? ticket : stream.context().ticket();
         }
         if (poolSettings.applyOrFail(message, ResultCache::onSettingChanged)
-            || RequestCheck.failCallIfDenied(call, message, caller)) {
+            || failCallIfDenied(message)) {
           isRefused = true;
           return;
         }
@@ -230,6 +235,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         }
         forgetJobProperties();
         RequestContext context = createContext();
+        context.setTicket(ticket);
         if (revision != null) {
           // Only then is the pushed state at least as new as the groups in the header.
           context.setExternalGroups(Caller.externalGroups(headers));
@@ -251,6 +257,10 @@ final class ConnectInterceptor implements ServerInterceptor {
                 OperationStarts.inTurn(received, super::onHalfClose);
               }
             });
+      }
+
+      private boolean failCallIfDenied(Q message) {
+        return Ticket.callWith(ticket, () -> RequestCheck.failCallIfDenied(call, message, caller));
       }
 
       private RequestContext createContext() {

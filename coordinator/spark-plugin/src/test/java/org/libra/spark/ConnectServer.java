@@ -187,6 +187,7 @@ final class ConnectServer implements AutoCloseable {
   Client client(String user) {
     Metadata headers = new Metadata();
     headers.put(Protocol.USER_HEADER, user);
+    headers.put(Protocol.TICKET_HEADER, user + "~ticket");
     CallerInfo info = new CallerInfo(List.of(), true, user.equals("admin"), false, false);
     headers.put(Protocol.CALLER_HEADER, Json.write(info).getBytes(StandardCharsets.UTF_8));
     return client(headers);

@@ -10,6 +10,7 @@ import org.apache.spark.sql.Row;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.RequestContext;
+import org.libra.spark.authorization.Ticket;
 import org.libra.spark.authorization.grants.GrantRequest;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.Errors;
@@ -70,7 +71,9 @@ final class ServerWithAuthorization implements AutoCloseable {
       Caller caller =
           Caller.of(user, new CallerInfo(List.of(), true, user.equals("admin"), isReadOnly, false));
       List<T> result = new ArrayList<>();
-      new RequestContext(caller, user, Map.of()).serve(() -> result.add(action.get()));
+      RequestContext context = new RequestContext(caller, user, Map.of());
+      context.setTicket(new Ticket(user, List.of(), true, user + "~ticket"));
+      context.serve(() -> result.add(action.get()));
       return result.get(0);
     }
   }

@@ -55,6 +55,7 @@ public final class RequestContext {
       Collections.synchronizedMap(new WeakHashMap<>());
   private volatile Disclosure disclosure = new Disclosure();
   private volatile Caller caller;
+  private volatile Ticket ticket;
   private volatile List<String> externalGroups;
   private volatile boolean isStopped;
   private volatile boolean isInterrupted;
@@ -102,6 +103,21 @@ public final class RequestContext {
 
   public String user() {
     return user;
+  }
+
+  /** Returns the request's ticket, or null. */
+  public Ticket ticket() {
+    return ticket;
+  }
+
+  /** Call this before {@link #serve}. */
+  public void setTicket(Ticket ticket) {
+    this.ticket = ticket;
+  }
+
+  /** Returns the requests that have a ticket, and are still running. */
+  static Stream<RequestContext> running() {
+    return ALL.values().stream().filter(it -> it.ticket != null && it.hasLiveThread());
   }
 
   /** Call this before {@link #serve}. The repeated requests of an operation share one. */

@@ -8,10 +8,15 @@ import java.util.Set;
 import java.util.TreeSet;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
+import org.apache.commons.lang3.StringUtils;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogManager;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
+import org.apache.spark.sql.internal.SQLConf;
+import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.SparkClasses;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
@@ -39,6 +44,28 @@ public final class Catalogs {
   /** Returns the catalog with this name. Throws Spark's error if there is none. */
   public static CatalogPlugin get(String name, SparkSession session) {
     return session.sessionState().catalogManager().catalog(name);
+  }
+
+  /**
+   * Returns the session's current schema, starting with the catalog. Loads none of the {@link
+   * UserCatalogs}, because that needs a user's token.
+   */
+  public static List<String> currentSchema(SparkSession session) {
+    CatalogManager catalogs = session.sessionState().catalogManager();
+    String name =
+        PrivateMembers.chosenCatalog(catalogs)
+            .getOrElse(() -> session.conf().get(SQLConf.DEFAULT_CATALOG().key()));
+    String[] namespace;
+    if (!UserCatalogs.isUserCatalog(name)) {
+      name = catalogs.currentCatalog().name();
+      namespace = catalogs.currentNamespace();
+    } else {
+      String standard = session.conf().get("spark.sql.catalog." + name + ".default-namespace", "");
+      namespace =
+          PrivateMembers.chosenNamespace(catalogs)
+              .getOrElse(() -> StringUtils.split(standard, '.'));
+    }
+    return Stream.concat(Stream.of(name), Stream.of(namespace)).toList();
   }
 
   /** Returns the parts of a table's name, starting with the catalog. */

@@ -44,11 +44,9 @@ public final class UserCatalogs {
     current = new CatalogIdentity(names, sent.coordinators(), sent.certificates());
   }
 
-  /** Replaces the coordinators' URLs, unless the list is empty. */
+  /** Replaces the coordinators' URLs. */
   public static synchronized void setCoordinators(List<String> urls) {
-    if (!urls.isEmpty()) {
-      current = new CatalogIdentity(names(), urls, certificates());
-    }
+    current = new CatalogIdentity(names(), urls, certificates());
   }
 
   /** Forgets all catalogs. For tests, which start several servers in one JVM. */

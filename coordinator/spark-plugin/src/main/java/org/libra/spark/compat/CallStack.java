@@ -8,6 +8,7 @@ import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import org.apache.commons.lang3.exception.ExceptionUtils;
+import org.apache.spark.TaskContext;
 import org.apache.spark.sql.catalyst.analysis.Analyzer;
 import org.apache.spark.sql.catalyst.analysis.CheckAnalysis;
 import org.apache.spark.sql.catalyst.analysis.EvalSubqueriesForTimeTravel;
@@ -210,6 +211,16 @@ public final class CallStack {
             type.equals(SQL_EXECUTION)
                 ? method.startsWith("$anonfun$withThreadLocalCaptured")
                 : !type.endsWith(".ThreadUtils$") || method.startsWith("$anonfun$parmap"));
+  }
+
+  /**
+   * Returns whether an action of Iceberg, such as a compaction, has started this thread for itself.
+   * The pools that all users share have names with {@code iceberg-}.
+   */
+  public static boolean isOnThreadOfIcebergAction() {
+    return !Thread.currentThread().getName().startsWith("iceberg-")
+        && TaskContext.get() == null
+        && has(type -> type.startsWith(TableFormats.ICEBERG + "spark.actions."));
   }
 
   /** Returns whether an error has ended the analysis or the normalization. No hook sees that. */

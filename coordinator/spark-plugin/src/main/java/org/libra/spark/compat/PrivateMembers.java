@@ -23,6 +23,7 @@ import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.catalog.VariableDefinition;
 import org.apache.spark.sql.catalyst.expressions.Literal;
 import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
+import org.apache.spark.sql.connector.catalog.CatalogManager;
 import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.CachedData;
 import org.apache.spark.sql.execution.ColumnarRule;
@@ -38,6 +39,7 @@ import org.sparkproject.guava.cache.Cache;
 import org.sparkproject.guava.cache.CacheBuilder;
 import scala.Function0;
 import scala.Function1;
+import scala.Option;
 import scala.collection.immutable.Seq;
 import scala.collection.mutable.Buffer;
 import scala.jdk.javaapi.CollectionConverters;
@@ -51,6 +53,16 @@ public final class PrivateMembers {
   private static final Map<SessionCatalog, Cache<?, ?>> DISABLED_CACHES = new WeakHashMap<>();
 
   private PrivateMembers() {}
+
+  /** Returns the catalog that USE has chosen, without loading it. */
+  public static Option<String> chosenCatalog(CatalogManager catalogs) {
+    return Reflection.read(catalogs, "_currentCatalogName");
+  }
+
+  /** Returns the namespace that USE has chosen, without loading its catalog. */
+  public static Option<String[]> chosenNamespace(CatalogManager catalogs) {
+    return Reflection.read(catalogs, "_currentNamespace");
+  }
 
   /** Returns what resolves references in the values of these settings. A copy has its own. */
   public static ConfigReader reader(SparkConf conf) throws ReflectiveOperationException {

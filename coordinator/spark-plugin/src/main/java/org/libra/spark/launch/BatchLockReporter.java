@@ -3,6 +3,7 @@ package org.libra.spark.launch;
 import java.io.IOException;
 import java.security.GeneralSecurityException;
 import java.util.List;
+import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
 import org.libra.spark.write.locks.registry.LockRegistries;
@@ -66,6 +67,8 @@ public final class BatchLockReporter {
             LOG.warn("no coordinator is reachable: commits wait until one responds");
           }
           Thread.sleep(RETRY_PAUSE_MS);
+        } else {
+          UserCatalogs.setCoordinators(coordinators.addresses());
         }
         isCutOff = answer == null;
       } catch (InterruptedException error) {

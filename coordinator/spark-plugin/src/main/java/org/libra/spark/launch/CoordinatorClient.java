@@ -1,7 +1,6 @@
 package org.libra.spark.launch;
 
 import com.fasterxml.jackson.core.JsonProcessingException;
-import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.net.URI;
 import java.net.http.HttpClient;
@@ -11,13 +10,9 @@ import java.net.http.HttpResponse;
 import java.net.http.HttpResponse.BodyHandler;
 import java.net.http.HttpResponse.BodyHandlers;
 import java.net.http.HttpResponse.BodySubscribers;
-import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
-import java.security.KeyStore;
-import java.security.cert.Certificate;
-import java.security.cert.CertificateFactory;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -26,8 +21,7 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.BooleanSupplier;
-import javax.net.ssl.SSLContext;
-import javax.net.ssl.TrustManagerFactory;
+import org.libra.spark.common.HttpClients;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.ResponseToDriver;
 import org.slf4j.Logger;
@@ -50,7 +44,6 @@ public final class CoordinatorClient {
 
   private static final Logger LOG = LoggerFactory.getLogger(CoordinatorClient.class);
   private static final String SECRET_HEADER = "Libra-Secret";
-  private static final Duration CONNECT_WITHIN = Duration.ofSeconds(3);
 
   private static final long RETRY_PAUSE_MS = 500;
 
@@ -77,12 +70,7 @@ public final class CoordinatorClient {
       throws GeneralSecurityException, IOException {
     this.addresses = addresses;
     this.secret = secret;
-    HttpClient.Builder builder = HttpClient.newBuilder().connectTimeout(CONNECT_WITHIN);
-    String certificates = System.getenv(CERTIFICATES);
-    if (certificates != null && !certificates.isEmpty()) {
-      builder.sslContext(trusting(certificates));
-    }
-    client = builder.build();
+    client = HttpClients.create(System.getenv(CERTIFICATES));
   }
 
   /** Creates the client of a driver. {@code addresses} are separated by commas. */
@@ -90,6 +78,11 @@ public final class CoordinatorClient {
       throws GeneralSecurityException, IOException {
     return new CoordinatorClient(
         List.of(addresses.split(",")), System.getenv().getOrDefault(SECRET_ENV_VAR, ""));
+  }
+
+  /** Returns the coordinators' URLs as of their last answer. */
+  List<String> addresses() {
+    return addresses;
   }
 
   /** Resends a report until a coordinator answers. Returns null if the caller gives up first. */
@@ -226,22 +219,5 @@ public final class CoordinatorClient {
       next.add(answered);
     }
     addresses = next;
-  }
-
-  private static SSLContext trusting(String certificates)
-      throws GeneralSecurityException, IOException {
-    KeyStore trusted = KeyStore.getInstance(KeyStore.getDefaultType());
-    trusted.load(null, null);
-    byte[] text = certificates.getBytes(StandardCharsets.UTF_8);
-    CertificateFactory factory = CertificateFactory.getInstance("X.509");
-    for (Certificate one : factory.generateCertificates(new ByteArrayInputStream(text))) {
-      trusted.setCertificateEntry(String.valueOf(trusted.size()), one);
-    }
-    TrustManagerFactory managers =
-        TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
-    managers.init(trusted);
-    SSLContext context = SSLContext.getInstance("TLS");
-    context.init(null, managers.getTrustManagers(), null);
-    return context;
   }
 }

@@ -35,6 +35,7 @@ import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.PrivateMembers;
@@ -118,8 +119,7 @@ final class SessionObjects {
     // Each commit of Delta sets it. As a change of the session, it would keep the session's other
     // lost writes from running again.
     found.remove(List.of("setting", "spark.databricks.delta.lastCommitVersionInSession"));
-    List<String> schema = new ArrayList<>(List.of(catalogs().currentCatalog().name()));
-    schema.addAll(Arrays.asList(catalogs().currentNamespace()));
+    List<String> schema = Catalogs.currentSchema(session);
     found.put(List.of("schema", ""), new Found(schema, () -> Json.write(schema)));
     List<List<?>> path = SqlSearchPath.get(catalogs());
     if (path != null) {

@@ -21,6 +21,7 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SQLExecution;
 import org.libra.spark.authorization.RequestContext;
+import org.libra.spark.authorization.Ticket;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.commands.CommandEffects;
@@ -155,13 +156,14 @@ public final class StatementLookups {
   /** Makes one look-up for each input, in parallel. None starts after a cancellation. */
   public static <T, R> List<R> inParallel(Collection<T> inputs, Function<T, R> lookUp) {
     StatementLookups lookups = current();
+    Ticket ticket = Ticket.current();
     return Errors.orThrow(
         () ->
             ParallelCalls.map(
                 inputs,
                 input -> {
                   lookups.checkCancellation();
-                  return lookUp.apply(input);
+                  return Ticket.callWith(ticket, () -> lookUp.apply(input));
                 }));
   }
 

@@ -11,6 +11,7 @@ import java.util.Properties;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
+import org.apache.commons.lang3.ClassUtils;
 import org.apache.commons.lang3.ThreadUtils;
 import org.apache.spark.JobArtifactSet;
 import org.apache.spark.SparkEnv;
@@ -130,11 +131,11 @@ public final class WorkerInternals {
   }
 
   /** Calls a static method with a class loader for the jar that is never closed. */
-  public static void callInOwnLoader(Path jar, Class<?> type, String method, String argument)
+  public static void callInOwnLoader(Path jar, Class<?> type, String method, Object... arguments)
       throws IOException, ReflectiveOperationException {
     new URLClassLoader(new URL[] {jar.toUri().toURL()}, SparkEnv.class.getClassLoader())
         .loadClass(type.getName())
-        .getMethod(method, String.class)
-        .invoke(null, argument);
+        .getMethod(method, ClassUtils.toClass(arguments))
+        .invoke(null, arguments);
   }
 }

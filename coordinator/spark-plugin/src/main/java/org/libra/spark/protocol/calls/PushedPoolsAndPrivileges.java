@@ -2,6 +2,7 @@ package org.libra.spark.protocol.calls;
 
 import org.apache.spark.SparkContext;
 import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.catalog.identity.UserTokens;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
 import org.libra.spark.scheduling.CoreScheduler;
 
@@ -57,6 +58,9 @@ public final class PushedPoolsAndPrivileges {
    * the server has now.
    */
   static synchronized String update(PoolsAndPrivilegesUpdate state, SparkContext currentContext) {
+    if (state.catalogIdentity() != null) {
+      UserTokens.configure(state.catalogIdentity(), currentContext);
+    }
     Revision sent = Revision.parse(state.revision());
     if (context != currentContext || revision.isBefore(sent)) {
       CoreScheduler.of(currentContext).updatePools(state.pools());

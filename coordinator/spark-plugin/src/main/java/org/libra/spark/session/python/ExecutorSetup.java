@@ -48,15 +48,19 @@ public final class ExecutorSetup implements Serializable {
     return copy;
   }
 
+  /** This class belongs to a session. Spark will close its loader, and delete its jar. */
+  static void callInOwnLoader(Class<?> type, String method, Object... arguments) {
+    orThrow(
+        () ->
+            WorkerInternals.callInOwnLoader(
+                copyOfPluginJar(SparkEnv.get()), type, method, arguments));
+  }
+
   private Object readResolve() {
     SparkEnv env = SparkEnv.get();
     synchronized (env) {
       if (!WorkerInternals.hasFactorySource(env)) {
-        // This class belongs to a session. Spark will close its loader, and delete its jar.
-        orThrow(
-            () ->
-                WorkerInternals.callInOwnLoader(
-                    copyOfPluginJar(env), getClass(), "install", settings));
+        callInOwnLoader(getClass(), "install", settings);
       }
     }
     return code;

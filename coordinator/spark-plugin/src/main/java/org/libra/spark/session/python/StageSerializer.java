@@ -3,6 +3,7 @@ package org.libra.spark.session.python;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.OutputStream;
+import java.io.Serializable;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import org.apache.spark.SparkContext;
@@ -14,6 +15,7 @@ import org.apache.spark.scheduler.Stage;
 import org.apache.spark.serializer.DeserializationStream;
 import org.apache.spark.serializer.SerializationStream;
 import org.apache.spark.serializer.SerializerInstance;
+import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.compat.python.WorkerInternals;
 import scala.Tuple2;
 import scala.jdk.javaapi.CollectionConverters;
@@ -21,7 +23,8 @@ import scala.reflect.ClassTag;
 
 /**
  * Adds an {@link ExecutorSetup} and the plug-in's jar to each stage that contains a Python
- * function. So executors need no installation. Only the scheduler's thread calls this.
+ * function. If a catalog has the user's identity, each stage gets a {@link CatalogSetup}. So
+ * executors need no installation. Only the scheduler's thread calls this.
  */
 final class StageSerializer extends SerializerInstance {
   private final SerializerInstance plain;
@@ -49,11 +52,19 @@ final class StageSerializer extends SerializerInstance {
     if (!settings.isEmpty()) {
       keepUploadsInTheirSessions();
     }
-    ByteBuffer bytes = plain.serialize(value, type);
-    if (!(value instanceof Tuple2<?, ?> code) || !hasPython(bytes)) {
+    if (!(value instanceof Tuple2<?, ?> stage)) {
+      return plain.serialize(value, type);
+    }
+    Serializable code = stage;
+    if (!UserCatalogs.names().isEmpty()) {
+      addJarToJobsOf(stage._1());
+      code = new CatalogSetup(stage);
+    }
+    ByteBuffer bytes = plain.serialize(code, ClassTag.AnyRef());
+    if (!hasPython(bytes)) {
       return bytes;
     }
-    addJarToJobsOf(code._1());
+    addJarToJobsOf(stage._1());
     return plain.serialize(new ExecutorSetup(code, settings), ClassTag.AnyRef());
   }
 

@@ -8,6 +8,7 @@ import java.util.stream.Collectors;
 import org.apache.spark.SparkConf;
 import org.apache.spark.connect.proto.KeyValue;
 import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.catalog.UserCatalogs;
 import scala.Tuple2;
 
 /**
@@ -19,6 +20,7 @@ public final class OperatorSession {
   private static final String DEFAULT_CATALOG = "spark.sql.defaultCatalog";
 
   private static Map<String, String> settings = Map.of();
+  private static List<String> userCatalogs = List.of();
   private static SparkSession session;
 
   private OperatorSession() {}
@@ -47,10 +49,14 @@ public final class OperatorSession {
   /** Returns the shared session. It is replaced when the settings of the catalogs change. */
   public static synchronized SparkSession get() {
     SparkSession first = SparkSession.getDefaultSession().get();
-    if (settings.isEmpty()) {
+    List<String> latest = UserCatalogs.names();
+    if (settings.isEmpty() && latest.isEmpty()) {
       return first;
     }
-    if (session == null || session.sparkContext() != first.sparkContext()) {
+    if (session == null
+        || session.sparkContext() != first.sparkContext()
+        || !latest.equals(userCatalogs)) {
+      userCatalogs = latest;
       session = create();
     }
     return session;

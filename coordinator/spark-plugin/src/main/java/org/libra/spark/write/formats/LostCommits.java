@@ -38,7 +38,8 @@ public final class LostCommits {
             : IcebergReceipt.class;
     Receipt receipt = Json.read(query.receipt().substring(type.getSimpleName().length()), type);
     DriverContext.setLocalProperty(LockRegistries.ID_PROPERTY, query.registryId());
-    // The outcome must be established even if the user has lost the privileges since.
+    // The outcome must be established even if the user has lost the privileges since. A catalog
+    // with the user's identity still decides for itself.
     Caller.setCurrent(Caller.SESSION_RESTORER);
     try {
       return holder.withSession(session -> Errors.orThrow(() -> step.run(receipt, session)));

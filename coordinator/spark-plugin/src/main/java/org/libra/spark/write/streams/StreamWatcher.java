@@ -14,6 +14,7 @@ import org.apache.spark.sql.execution.streaming.runtime.StreamExecution;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.streaming.StreamingQueryException;
 import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.Ticket;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
@@ -89,9 +90,13 @@ public final class StreamWatcher {
     return (plan, session) -> {
       if (plan instanceof WriteToStream stream) {
         Caller caller = Caller.current();
+        Ticket ticket = Ticket.current();
         Function<Grants, Optional<String>> ofPlan = check.of(plan, session);
         Function<Grants, Optional<String>> newRefusal =
-            before -> caller.call(() -> session.withActive(() -> ofPlan.apply(before)));
+            before ->
+                Ticket.callWith(
+                    ticket,
+                    () -> caller.call(() -> session.withActive(() -> ofPlan.apply(before))));
         new StreamWatcher(session, stream.resolvedCheckpointLocation(), reports, newRefusal)
             .start(stream);
         starts.accept(plan, session);
