@@ -19,6 +19,7 @@ import java.util.stream.Stream;
 import javax.net.ssl.SSLException;
 import org.apache.commons.lang3.StringUtils;
 import org.apache.spark.SparkConf;
+import org.apache.spark.SparkContext$;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.policies.Policy;
 import org.libra.spark.catalog.UserCatalogSettings;
