@@ -14,6 +14,7 @@ import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.util.Utils;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.compat.iceberg.IcebergAuth;
 import org.libra.spark.protocol.Json;
 import scala.Tuple2;
 
@@ -44,8 +45,9 @@ public final class CatalogId {
     for (Tuple2<String, String> setting : conf.getAllWithPrefix("spark.sql.catalog.")) {
       parts.put(setting._1(), setting._2());
     }
-    // The plug-in adds this setting at the server's first call.
+    // The plug-in adds these settings at the server's first calls.
     parts.keySet().removeIf(key -> key.endsWith(".cache-enabled"));
+    parts.values().removeIf(IcebergAuth.MANAGER_CLASS::equals);
     parts.put(Catalogs.SESSION_CATALOG + ".metastore", metastore(conf, hadoop));
     String catalog = conf.get("spark.sql.defaultCatalog", Catalogs.SESSION_CATALOG);
     for (Map.Entry<String, String> part : parts.entrySet()) {
@@ -56,8 +58,15 @@ public final class CatalogId {
     }
     Path directory = directory(conf, hadoop);
     String text = Json.write(new Object[] {catalog, parts, directory.toString()});
+    // Without a shared metastore, servers have no reason to share a local warehouse.
+    boolean hasOwnWarehouse =
+        conf.get(SharedDirectory.KEY, "").isBlank()
+            && "file".equals(directory.toUri().getScheme())
+            && EMBEDDED.matcher(metastore(conf, hadoop)).find();
     boolean isOnThisMachine =
-        LOOPBACK.matcher(text).find() || defaultWarehouse().equals(directory.getParent());
+        hasOwnWarehouse
+            || LOOPBACK.matcher(text).find()
+            || defaultWarehouse().equals(directory.getParent());
     return Hashing.sha256().hashUnencodedChars(isOnThisMachine ? text + host : text).toString();
   }
 
