@@ -58,8 +58,15 @@ public final class CatalogId {
     }
     Path directory = directory(conf, hadoop);
     String text = Json.write(new Object[] {catalog, parts, directory.toString()});
+    // Without a shared metastore, servers have no reason to share a local warehouse.
+    boolean hasOwnWarehouse =
+        conf.get(SharedDirectory.KEY, "").isBlank()
+            && "file".equals(directory.toUri().getScheme())
+            && EMBEDDED.matcher(metastore(conf, hadoop)).find();
     boolean isOnThisMachine =
-        LOOPBACK.matcher(text).find() || defaultWarehouse().equals(directory.getParent());
+        hasOwnWarehouse
+            || LOOPBACK.matcher(text).find()
+            || defaultWarehouse().equals(directory.getParent());
     return Hashing.sha256().hashUnencodedChars(isOnThisMachine ? text + host : text).toString();
   }
 
