@@ -42,9 +42,13 @@ record CountedQuery(String value, Calls calls, CacheMessages.Report report) {
 
   /** Runs a query with the result cache. It is a hit if it has one of the stored keys. */
   static CountedQuery cached(Client client, String sql, String... storedKeys) {
+    return cached(client, sql, false, storedKeys);
+  }
+
+  static CountedQuery cached(Client client, String sql, boolean wantsTerms, String... storedKeys) {
     var request =
         new CacheMessages.Request(
-            sql, storedKeys.length > 0, List.of(storedKeys), List.of(), "", false);
+            sql, storedKeys.length > 0, List.of(storedKeys), List.of(), "", wantsTerms);
     Metadata headers = new Metadata();
     headers.put(Protocol.CACHE_HEADER, Json.write(request).getBytes(StandardCharsets.UTF_8));
     return run(client, sql, headers);
