@@ -17,6 +17,7 @@ import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.ConnectToken;
 import org.libra.spark.authorization.OperationOwners;
 import org.libra.spark.authorization.RequestContext;
+import org.libra.spark.authorization.Ticket;
 import org.libra.spark.authorization.early.ConnectPlanInspector;
 import org.libra.spark.authorization.early.RequestCheck;
 import org.libra.spark.authorization.grants.Grants;
@@ -24,6 +25,7 @@ import org.libra.spark.authorization.pipelines.PipelineRuns;
 import org.libra.spark.authorization.policies.rules.RedactingServerCall;
 import org.libra.spark.authorization.policies.rules.StableSettings;
 import org.libra.spark.authorization.privileges.RequestGrants;
+import org.libra.spark.authorization.usercatalogs.RefusalReportingCall;
 import org.libra.spark.cache.results.ResultCache;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
@@ -133,7 +135,9 @@ final class ConnectInterceptor implements ServerInterceptor {
           CoordinatorCallHandler.createListener(call, version)) {
         @Override
         public void onHalfClose() {
-          new RequestContext(Caller.ANONYMOUS, null, emptyProperties()).serve(super::onHalfClose);
+          RequestContext context = new RequestContext(Caller.ANONYMOUS, null, emptyProperties());
+          context.setTicket(Ticket.of(headers));
+          context.serve(super::onHalfClose);
         }
       };
     }
@@ -152,14 +156,16 @@ final class ConnectInterceptor implements ServerInterceptor {
     HideCatalogSettings.InResponses<Q, A> hidingCall = new HideCatalogSettings.InResponses<>(call);
     RedactingServerCall<Q, A> redactingCall = new RedactingServerCall<>(hidingCall);
     CauseRecordingCall<Q, A> recordingCall = new CauseRecordingCall<>(redactingCall);
+    RefusalReportingCall<Q, A> refusalCall = new RefusalReportingCall<>(recordingCall);
     IgnoreCommitProtocolSetting.WarningServerCall<Q, A> notingCall =
-        new IgnoreCommitProtocolSetting.WarningServerCall<>(recordingCall);
+        new IgnoreCommitProtocolSetting.WarningServerCall<>(refusalCall);
     return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
       private Q received;
       private ExecutePlanRequest execution;
       private ConfigRequest config;
       private RunningStreams.Stream stream;
       private Caller caller = Caller.of(user, headers);
+      private Ticket ticket = Ticket.of(headers);
       private boolean isRefused;
 
       @Override
@@ -172,13 +178,15 @@ final class ConnectInterceptor implements ServerInterceptor {
         message = (Q) ClearOwnCache.asSql(message);
         WriteAttempts.onRequest(message);
         redactingCall.onRequest(message);
+        refusalCall.onRequest(message);
         RequestContext.clearThread();
         if (user == null && pool == null && caller == Caller.ANONYMOUS) {
           stream = RunningStreams.ofRequest(message).orElse(null);
           caller = stream == null ? caller : stream.context().caller();
+          ticket = stream == null ? ticket : stream.context().ticket();
         }
         if (poolSettings.applyOrFail(message, ResultCache::onSettingChanged)
-            || RequestCheck.failCallIfDenied(call, message, caller)) {
+            || failCallIfDenied(message)) {
           isRefused = true;
           return;
         }
@@ -232,6 +240,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         }
         forgetJobProperties();
         RequestContext context = createContext();
+        context.setTicket(ticket);
         if (revision != null) {
           // Only then is the pushed state at least as new as the groups in the header.
           context.setExternalGroups(Caller.externalGroups(headers));
@@ -256,6 +265,10 @@ final class ConnectInterceptor implements ServerInterceptor {
                 OperationStarts.inTurn(received, super::onHalfClose);
               }
             });
+      }
+
+      private boolean failCallIfDenied(Q message) {
+        return Ticket.callWith(ticket, () -> RequestCheck.failCallIfDenied(call, message, caller));
       }
 
       private RequestContext createContext() {

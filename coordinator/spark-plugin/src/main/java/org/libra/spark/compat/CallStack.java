@@ -8,6 +8,7 @@ import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import org.apache.commons.lang3.exception.ExceptionUtils;
+import org.apache.spark.TaskContext;
 import org.apache.spark.sql.catalyst.analysis.Analyzer;
 import org.apache.spark.sql.catalyst.analysis.CheckAnalysis;
 import org.apache.spark.sql.catalyst.analysis.EvalSubqueriesForTimeTravel;
@@ -55,6 +56,7 @@ public final class CallStack {
   static final Frame CACHE_QUERY = new Frame(CacheManager.class, "cacheQueryInternal");
   static final Frame CACHE_REQUEST = new Frame(CacheManager.class, "cacheQuery");
   static final Frame REFRESH_TABLE = new Frame(Catalog.class, "refreshTable");
+  static final Frame LIST_TABLES = new Frame(Catalog.class, "listTables");
   static final Frame CLIENTS_REFRESH =
       new Frame(SparkConnectPlanner.class, "transformRefreshTable");
   static final Frame CLIENTS_RELATION = new Frame(SparkConnectPlanner.class, "transformRelation");
@@ -212,6 +214,16 @@ public final class CallStack {
                 : !type.endsWith(".ThreadUtils$") || method.startsWith("$anonfun$parmap"));
   }
 
+  /**
+   * Returns whether an action of Iceberg, such as a compaction, has started this thread for itself.
+   * The pools that all users share have names with {@code iceberg-}.
+   */
+  public static boolean isOnThreadOfIcebergAction() {
+    return !Thread.currentThread().getName().startsWith("iceberg-")
+        && TaskContext.get() == null
+        && has(type -> type.startsWith(TableFormats.ICEBERG + "spark.actions."));
+  }
+
   /** Returns whether an error has ended the analysis or the normalization. No hook sees that. */
   public static boolean isBeforeOptimizer(Throwable error) {
     return ExceptionUtils.getThrowableList(error).stream()
@@ -337,6 +349,13 @@ public final class CallStack {
    */
   public static boolean isInRefreshTable() {
     return REFRESH_TABLE.isOnStack();
+  }
+
+  /**
+   * Returns whether this thread is inside {@code catalog.listTables}. It runs a plain SHOW TABLES.
+   */
+  public static boolean isInListTables() {
+    return LIST_TABLES.isOnStack();
   }
 
   /** Returns whether JVM code lists the SQL settings. In a task, they are the task's properties. */
