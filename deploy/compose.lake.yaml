@@ -5,6 +5,7 @@
 #   export AWS_ENDPOINT_URL=https://store.example      # not for Amazon S3
 #   docker compose -f deploy/compose.yaml -f deploy/compose.lake.yaml up --build --detach --wait
 #
+# For abfss://, export AZURE_STORAGE_KEY instead. For gs://, the containers use the machine's service account.
 # deploy/docs/lake.md says what of this was tried.
 
 # Volumes of its own, because a metastore keeps the warehouse of its first start.
@@ -13,7 +14,7 @@ name: libra-lake
 x-lake: &lake
   image: whereq/libra-spark:4.2.1-delta
   build:
-    args: {PYSPARK_VERSION: 4.2.1, LAKE: delta s3a}
+    args: {PYSPARK_VERSION: 4.2.1, LAKE: delta s3a abfs gs}
   environment:
     # compose.yaml uses it. This line only makes it required.
     LAKE_WAREHOUSE: ${LAKE_WAREHOUSE:?set it to s3a://bucket/path}
@@ -23,6 +24,7 @@ x-lake: &lake
     AWS_ACCESS_KEY_ID:
     AWS_SECRET_ACCESS_KEY:
     AWS_SESSION_TOKEN:
+    AZURE_STORAGE_KEY:
 
 services:
   spark: *lake

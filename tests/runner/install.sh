@@ -133,6 +133,10 @@ need_chaos_tools() {
   need_program usr/sbin/nft nftables
   need_program usr/sbin/xfs_io xfsprogs
   need_program usr/bin/strace strace
+  need_faketime
+}
+
+need_faketime() {
   unpack_debian usr/bin/faketime faketime libfaketime
   LIBRA_TEST_FAKETIME="$(echo "$CACHE"/faketime/usr/lib/*/faketime/libfaketimeMT.so.1)"
   export LIBRA_TEST_FAKETIME
@@ -179,6 +183,19 @@ need_lake() {
   eval "$variables"
   LIBRA_TEST_RANGER="$(tests/ranger.sh)"
   export LIBRA_TEST_RANGER
+}
+
+# Azurite and fake-gcs-server, and their connectors for Spark 4.1. Only long tests use them.
+need_emulators() {
+  local azurite="$CACHE/azurite-3.37.0" gcs="$CACHE/fake-gcs-server-1.56.1"
+  export LIBRA_TEST_AZURITE="$azurite/node_modules/.bin/azurite-blob" LIBRA_TEST_FAKE_GCS="$gcs/fake-gcs-server"
+  # The date pins the dependencies.
+  [[ -x $LIBRA_TEST_AZURITE ]] ||
+    npm install --prefix "$azurite" --loglevel error --ignore-scripts --no-audit --no-fund --before 2027-01-01 "azurite@${azurite##*-}"
+  [[ -x $LIBRA_TEST_FAKE_GCS ]] ||
+    PATH="$PATH:/usr/local/go/bin" GOBIN="$gcs" CGO_ENABLED=0 go install "github.com/fsouza/fake-gcs-server@v${gcs##*-}"
+  LIBRA_TEST_CONNECTORS="$(tests/jar.sh org.apache.hadoop:hadoop-azure:3.4.2 com.google.cloud.bigdataoss:gcs-connector:4.0.4:jar:shaded)"
+  export LIBRA_TEST_CONNECTORS
 }
 
 need_spark_4_1() {

@@ -106,7 +106,7 @@ run_on_spark() {
   local variables options=()
   need_clients
   if is_due ' (browser|kerberos)::'; then need_browser; fi
-  if is_due ' thrift::'; then need_ldap; fi
+  if is_due ' (thrift|lake::identity)::'; then need_ldap; fi
   if is_due '[ :](long_|run_as::)'; then
     need_kerberos
     need_hadoop
@@ -251,6 +251,8 @@ stage_real-4.1() {
   require_tests 1 "$LAKE - $LONG"
   require_tests 1 "$WRITES_AND_MOVES"
   if is_due '[ :](long_|lake::)'; then need_lake; fi
+  if is_due '::long_.*_emulator'; then need_emulators; fi
+  if is_due ' lake::identity::'; then need_faketime; fi
   run_on_spark 4.1
 }
 

@@ -4,12 +4,12 @@
 //! `deploy/spark/lake.py` adds. Servers, batches and the metastore all start from there, so all have
 //! the same jars and settings.
 //!
-//! **Invariant:** the keys of the store are only in environment variables, never in a file, a setting or an argument.
+//! **Invariant:** keys of the store that are in environment variables never get into a file, a setting or an argument.
 
 use std::ffi::OsString;
 use std::fs;
 use std::io::{self, IsTerminal as _};
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -20,6 +20,7 @@ use crate::install;
 use crate::options::{Options, TableFormat};
 use crate::programs::Pyspark;
 use crate::settings::Settings;
+use crate::store::{NO_ROOT, Store};
 use crate::{Stop, say, watchdog};
 
 const SCRIPT: &str = include_str!("../../../deploy/spark/lake.py");
@@ -28,10 +29,10 @@ const WAREHOUSE_KEY: &str = "spark.sql.warehouse.dir";
 pub(crate) const EXTENSIONS_KEY: &str = "spark.sql.extensions";
 const PLUGINS_KEY: &str = "spark.plugins";
 const KILL_TIMEOUT_KEY: &str = "spark.task.reaper.killTimeout";
-/// Coordinators pass `HADOOP_*` on to their drivers, but not `AWS_*`. So [`environment`] gives these variables that
+/// Coordinators pass `HADOOP_*` on to their drivers, but not the variables of a store. So [`environment`] gives these a
 /// prefix, and this `spark-env.sh` takes it away.
 const SPARK_ENV: &str =
-    "for name in \"${!HADOOP_AWS_@}\"; do export \"${name#HADOOP_}=${!name}\"; done\n";
+    "for name in \"${!HADOOP_STORE_@}\"; do export \"${name#HADOOP_STORE_}=${!name}\"; done\n";
 /// File in the data directory with the options that its tables were made with. Plain `libra dev` writes none.
 const MADE_WITH: &str = "table-options";
 
@@ -82,14 +83,16 @@ pub(crate) fn prepare(
     }
     let home = data.join("spark-home");
     link_home(&pyspark.home, &home, &defaults)
+        .and_then(|()| crate::catalog::export_credential(&home.join("conf/spark-env.sh"), options))
         .with_context(|| format!("cannot write to {}", home.display()))?;
     run_script(&home, &[], options, stop)?;
     let written = fs::read_to_string(home.join(DEFAULTS_FILE))?;
     for key in [EXTENSIONS_KEY, PLUGINS_KEY] {
         add_class(&mut settings.conf, key, &written);
     }
-    if let Some(warehouse) = &options.warehouse {
-        let listing = list(&home, warehouse, stop)?;
+    if let Some((warehouse, store)) = options.warehouse.as_ref().zip(options.store()) {
+        add_file_system_settings(&home.join("conf/core-site.xml"), &settings.conf)?;
+        let listing = list(&home, warehouse, &store, stop)?;
         for table in examples {
             ensure!(
                 !is_new || options.no_tables || !listing.contains(&format!("/{table}\n")),
@@ -133,14 +136,37 @@ fn add_class(conf: &mut [(String, String)], key: &str, defaults: &str) {
     }
 }
 
+/// Appends the user's `spark.hadoop.fs.*` to Hadoop's file, because the metastore does not read Spark's settings.
+fn add_file_system_settings(site: &Path, conf: &[(String, String)]) -> io::Result<()> {
+    const END: &str = "</configuration>";
+    let escape = |text: &str| {
+        text.replace('&', "&amp;")
+            .replace('<', "&lt;")
+            .replace('>', "&gt;")
+    };
+    let rows = conf.iter().filter_map(|(key, value)| {
+        let (name, value) = (escape(key.strip_prefix("spark.hadoop.fs.")?), escape(value));
+        Some(format!(
+            "  <property><name>fs.{name}</name><value>{value}</value></property>\n"
+        ))
+    });
+    let text = fs::read_to_string(site)?.replace(END, &(rows.collect::<String>() + END));
+    fs::set_permissions(site, fs::Permissions::from_mode(0o600))?;
+    fs::write(site, text)
+}
+
 /// Changes the environment of a coordinator, so that its drivers find the settings and the store.
 pub(crate) fn environment(coordinator: &mut Command, options: &Options) {
     if options.adds_jars() {
         coordinator.env_remove("SPARK_CONF_DIR");
     }
+    let prefixes = options.store().map(|it| it.variables).unwrap_or_default();
     for (name, value) in std::env::vars_os() {
-        if options.warehouse.is_some() && name.as_encoded_bytes().starts_with(b"AWS_") {
-            coordinator.env(OsString::from_iter(["HADOOP_".into(), name]), value);
+        if prefixes
+            .iter()
+            .any(|it| name.as_encoded_bytes().starts_with(it.as_bytes()))
+        {
+            coordinator.env(OsString::from_iter(["HADOOP_STORE_".into(), name]), value);
         }
     }
 }
@@ -196,12 +222,16 @@ fn link_home(original: &Path, home: &Path, defaults: &str) -> io::Result<()> {
 
 /// The command that runs `lake.py` for the Spark in `home`.
 fn script(home: &Path, cache: &Path, options: &Options) -> Command {
+    let format = match options.catalog {
+        Some(_) => Some("iceberg-rest"),
+        None => options.table_format.map(TableFormat::name),
+    };
     let mut command = Command::new("python3");
     command
         .args(["-I", "-c", SCRIPT])
         .arg(home)
-        .args(options.table_format.map(TableFormat::name))
-        .args(options.warehouse.is_some().then_some("s3a"))
+        .args(format)
+        .args(options.store().map(|store| store.part))
         .args(options.comet.then_some("comet"))
         .args(io::stderr().is_terminal().then_some("--terminal"))
         .arg("--cache")
@@ -236,49 +266,41 @@ fn run(command: &Command, output: &mut (impl io::Write + Send), stop: &Stop) -> 
 
 /// Lists the warehouse with the same jars and settings as Spark. Spark itself would retry for minutes, and hide the
 /// cause in a log.
-fn list(home: &Path, warehouse: &str, stop: &Stop) -> Result<String> {
+fn list(home: &Path, warehouse: &str, store: &Store, stop: &Stop) -> Result<String> {
+    // Spark and the metastore run in other directories.
+    if let Some(file) = std::env::var_os("GOOGLE_APPLICATION_CREDENTIALS") {
+        ensure!(
+            store.part != "gs" || file.is_empty() || Path::new(&file).is_absolute(),
+            "GOOGLE_APPLICATION_CREDENTIALS: expected the absolute path of a file"
+        );
+    }
     say(&format!("checking {warehouse}"));
-    let mut command = Command::new(home.join("bin/spark-class"));
-    command
-        .args(["-XX:TieredStopAtLevel=1", "org.apache.hadoop.fs.FsShell"])
-        .args(["-Dfs.s3a.retry.limit=1", "-Dfs.s3a.attempts.maximum=1"])
-        .args(["-Dfs.s3a.bucket.probe=2", "-ls", "-C", warehouse])
-        .env("SPARK_HOME", home)
-        .env_remove("SPARK_CONF_DIR");
-    let mut output = Vec::new();
-    let is_listed = run(&command, &mut output, stop)?;
-    let output = String::from_utf8_lossy(&output).into_owned();
-    // The metastore creates the directory.
-    if is_listed || output.contains(&format!("`{warehouse}': No such file")) {
+    let ls = |url: &str| -> Result<(bool, String)> {
+        let mut command = Command::new(home.join("bin/spark-class"));
+        command
+            .args(["-XX:TieredStopAtLevel=1", "org.apache.hadoop.fs.FsShell"])
+            .args(store.few_retries.split(' '))
+            .args(["-ls", "-C", url])
+            .env("SPARK_HOME", home)
+            .env_remove("SPARK_CONF_DIR");
+        let mut output = Vec::new();
+        let is_listed = run(&command, &mut output, stop)?;
+        Ok((is_listed, String::from_utf8_lossy(&output).into_owned()))
+    };
+    let (is_listed, mut output) = ls(warehouse)?;
+    if is_listed {
         return Ok(output);
     }
-    let store = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]
-        .into_iter()
-        .find_map(|name| {
-            let url = std::env::var(name).ok().filter(|url| !url.is_empty())?;
-            Some(format!("the store at {name}={url}"))
-        });
-    let store = store.unwrap_or_else(|| "Amazon S3 (AWS_ENDPOINT_URL is not set)".to_owned());
-    bail!("--warehouse {warehouse}: {}", explain(&output, &store))
-}
-
-/// Says why Hadoop could not list the warehouse, and what to do.
-fn explain(output: &str, store: &str) -> String {
-    const KEYS: &str = "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE";
-    if output.contains("Unable to load credentials") {
-        format!("there are no keys for {store}. Set {KEYS}")
-    } else if output.contains("Status Code: 403") {
-        format!(
-            "{store} rejected the credentials, or they have no read access to this bucket. Check {KEYS}"
-        )
-    } else if output.contains("Bucket does not exist") || output.contains("NoSuchBucket") {
-        format!("{store} has no such bucket. Create it first")
-    } else {
-        let cause = output.lines().find_map(|line| line.strip_prefix("ls: "));
-        // Hadoop says it twice.
-        let cause = cause.and_then(|line| line.split(" (SDK Attempt").next());
-        format!("cannot read from {store}: {}", cause.unwrap_or(output))
+    if output.contains(&format!("`{warehouse}': No such file")) {
+        if let Some(root) = store.root_to_check(warehouse) {
+            output = ls(&root)?.1;
+        }
+        // The metastore creates the directory. The credentials need no access to the root.
+        if !output.contains(NO_ROOT) {
+            return Ok(String::new());
+        }
     }
+    bail!("--warehouse {warehouse}: {}", store.explain(&output))
 }
 
 #[cfg(test)]
@@ -336,6 +358,20 @@ mod tests {
         assert_eq!(fs::read_dir(&cache).unwrap().count(), 0);
         fs::rename(jar, cache.join(jar.file_name().unwrap())).unwrap();
         assert_eq!(error(), missing);
+    }
+
+    #[test]
+    fn azure_and_google_have_a_connector_for_each_spark() {
+        let directory = TempDir::new().unwrap();
+        for spark in ["4.1.4", "4.2.1", "4.3.0"] {
+            for (url, jar) in [
+                ("abfss://c@a.net/t", "/hadoop-azure-"),
+                ("gs://b/t", "-shaded.jar"),
+            ] {
+                let error = script_error(directory.path(), spark, &["--warehouse", url]);
+                assert!(error.contains(jar), "{error}");
+            }
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ use regex::Regex;
 /// A value is a secret if its name contains one of these parts. They are compared in lower case and without dots,
 /// dashes and underscores. They cover the names that Spark hides by default (`spark.redaction.regex`), and the keys of
 /// object stores.
-const PARTS: [&str; 15] = [
+const PARTS: [&str; 16] = [
     "secret",
     "password",
     "passwd",
@@ -23,6 +23,7 @@ const PARTS: [&str; 15] = [
     "privatekey",
     "sharedkey",
     "azuresas",
+    "azureencryptionencoded",
 ];
 /// A value is a secret if the last word of its name is one of these.
 const LAST_WORDS: [&str; 3] = ["pass", "pwd", "sig"];
@@ -78,6 +79,7 @@ mod tests {
             "fs.azure.account.key.acct.dfs.core.windows.net",
             "fs.azure.sas.container.acct.blob.core.windows.net",
             "fs.gs.auth.service.account.private.key",
+            "fs.azure.encryption.encoded.client-provided-key",
             "fs.adl.oauth2.credential",
             "fs.s3a.encryption.key",
             "spark.ssl.keyStorePassword",

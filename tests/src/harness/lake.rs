@@ -10,6 +10,7 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 use tempfile::TempDir;
 
+use super::emulator::{Cloud, Emulator};
 use super::metastore::Metastore;
 use super::ports::free_port;
 use super::process::GroupProcess;
@@ -171,28 +172,38 @@ impl Lake {
     /// The settings of Spark for the store and both table formats.
     #[must_use]
     pub fn spark_settings(&self) -> Vec<(String, String)> {
-        let store = self.store.hadoop_settings().into_iter();
-        let store = store.map(|(key, value)| (format!("spark.hadoop.{key}"), value));
-        let catalog = &self.store.proxy.urls[2];
-        let formats = FORMAT_SETTINGS.split_whitespace();
-        let formats = formats.filter_map(|it| it.split_once('='));
-        let formats = formats.chain([("spark.sql.catalog.ice.uri", catalog.as_str())]);
-        let formats = formats.map(|(key, value)| (key.to_owned(), value.to_owned()));
-        store.chain(formats).collect()
+        let catalog = self.store.proxy.urls[2].clone();
+        let mut settings = lake_settings(self.store.hadoop_settings());
+        settings.push(("spark.sql.catalog.ice.uri".to_owned(), catalog));
+        settings
     }
 
     /// A Spark server with Libra's plug-in that has its tables here.
     #[must_use]
     pub fn spark(&self) -> SparkBuilder {
-        let mut spark = self.metastore.spark(SparkServer::builder());
-        for jar in self.jars.split(':') {
-            spark = spark.class_path(Path::new(jar));
-        }
-        for (key, value) in self.spark_settings() {
-            spark = spark.conf(&key, &value);
-        }
-        spark.conf("spark.driver.memory", "1500m")
+        lake_spark(&self.metastore, &self.jars, self.spark_settings())
     }
+}
+
+/// The settings of Spark for both table formats, and for a store with these settings of Hadoop.
+fn lake_settings(store: Vec<(String, String)>) -> Vec<(String, String)> {
+    let store = store.into_iter();
+    let store = store.map(|(key, value)| (format!("spark.hadoop.{key}"), value));
+    let formats = FORMAT_SETTINGS.split_whitespace();
+    let formats = formats.filter_map(|it| it.split_once('='));
+    let formats = formats.map(|(key, value)| (key.to_owned(), value.to_owned()));
+    store.chain(formats).collect()
+}
+
+fn lake_spark(metastore: &Metastore, jars: &str, settings: Vec<(String, String)>) -> SparkBuilder {
+    let mut spark = metastore.spark(SparkServer::builder());
+    for jar in jars.split(':') {
+        spark = spark.class_path(Path::new(jar));
+    }
+    for (key, value) in settings {
+        spark = spark.conf(&key, &value);
+    }
+    spark.conf("spark.driver.memory", "1500m")
 }
 
 /// Where a scenario keeps its tables.
@@ -200,6 +211,7 @@ impl Lake {
 pub enum Catalog {
     Local(Box<Metastore>),
     Lake(Box<Lake>),
+    Emulated(Box<Metastore>, Box<Emulator>),
 }
 
 impl Catalog {
@@ -215,10 +227,39 @@ impl Catalog {
         })
     }
 
+    /// As [`Self::start`], but with the emulator of `cloud` as the store, if there is one.
+    ///
+    /// # Errors
+    /// If a server does not start.
+    pub async fn start_on(on_lake: bool, cloud: Option<Cloud>) -> Result<Self> {
+        let Some(cloud) = cloud else {
+            return Box::pin(Self::start(on_lake)).await;
+        };
+        let store = Box::new(Emulator::start(cloud).await?);
+        let warehouse = format!("{}/warehouse", store.url);
+        let metastore =
+            Metastore::start_on(&warehouse, &store.jars, store.hadoop_settings()).await?;
+        Ok(Self::Emulated(metastore.into(), store))
+    }
+
+    /// A Spark server with Libra's plug-in that has its tables here.
+    #[must_use]
+    pub fn spark(&self) -> SparkBuilder {
+        match self {
+            Self::Local(metastore) => metastore.spark(SparkServer::builder()),
+            Self::Lake(lake) => lake.spark(),
+            Self::Emulated(metastore, store) => {
+                let mut settings = lake_settings(store.hadoop_settings());
+                settings.extend(store.spark.clone());
+                lake_spark(metastore, &store.jars, settings)
+            }
+        }
+    }
+
     #[must_use]
     pub fn metastore(&self) -> &Metastore {
         match self {
-            Self::Local(metastore) => metastore,
+            Self::Local(metastore) | Self::Emulated(metastore, _) => metastore,
             Self::Lake(lake) => &lake.metastore,
         }
     }

@@ -5,6 +5,8 @@
 #     -t whereq/libra-spark:4.2.1-delta .
 #   docker build -f deploy/Dockerfile --target with-spark \
 #     --build-arg SPARK_BASE=whereq/libra-spark:4.2.1-delta -t whereq/libra-with-spark:delta .
+#
+# For abfss://, build with `abfs`, and pass AZURE_STORAGE_KEY in place of the AWS_* variables.
 image:
   tag: delta
 launch:

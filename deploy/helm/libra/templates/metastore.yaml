@@ -119,11 +119,19 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/spark}
             - {name: tmp, mountPath: /tmp}
+            {{- range $index, $name := keys (default dict $.Values.metastore.secretMounts) | sortAlpha }}
+            - {name: secret-{{ $index }}, mountPath: {{ get $.Values.metastore.secretMounts $name | quote }}, readOnly: true}
+            {{- end }}
             {{- if $warehouse.claim }}
             - {name: warehouse, mountPath: {{ include "libra.warehouse" $ }}}
             {{- end }}
       volumes:
         - {name: tmp, emptyDir: {}}
+        {{- range $index, $name := keys (default dict $.Values.metastore.secretMounts) | sortAlpha }}
+        - name: secret-{{ $index }}
+          secret:
+            secretName: {{ $name | quote }}
+        {{- end }}
         {{- with $warehouse.claim }}
         - name: warehouse
           persistentVolumeClaim:

@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 
 from libra_kit import Rest, spark_session, wait_until
+from libra_kit.emulators import emulator
 from pyspark.errors import PySparkException
 
 
@@ -79,6 +80,20 @@ class Bucket(LocalFiles):
     def list(self, directory):
         # The objects with this ending are markers of directories.
         return [it for it in super().list(directory) if not it[0].endswith("__XLDIR__")]
+
+
+class Container:
+    """The container of an emulator."""
+
+    def __init__(self, client):
+        self.store = emulator(*client)
+        self.url = f"{self.store.url}/tables"
+        self.name = self.url.partition(":")[0]
+
+    def list(self, directory):
+        prefix = f"tables/{directory}/"
+        below = [(name.removeprefix(prefix), *rest) for name, *rest in self.store.objects(prefix)]
+        return {(it[0].partition("/")[0], None, None) if "/" in it[0] else it for it in below}
 
 
 def data_files(files, directory):

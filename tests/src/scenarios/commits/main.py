@@ -17,7 +17,7 @@ import traceback
 import warnings
 
 import examples
-from clients import Bucket, Libra, LocalFiles, data_files
+from clients import Bucket, Container, Libra, LocalFiles, data_files
 from faults import Fault, Faults
 from libra_kit import Hdfs
 
@@ -161,7 +161,10 @@ def main():
     warnings.simplefilter("ignore")
     faults = Faults(setup["filesPort"], setup["proxyPort"], setup["metastore"])
     libra = Libra(setup["ready"])
-    stores = [Bucket(setup["bucket"]) if "bucket" in setup else LocalFiles(setup["directory"])]
+    if "emulator" in setup:
+        stores = [Container(setup["emulator"])]
+    else:
+        stores = [Bucket(setup["bucket"]) if "bucket" in setup else LocalFiles(setup["directory"])]
     fixed = examples.WITHOUT_HDFS
     if "hdfs" in setup:
         stores.append(Hdfs(setup["hdfs"], setup["webHdfs"]))
@@ -185,7 +188,7 @@ def main():
         chosen = [(dice.choice(stores), write) for write in dice.sample(WRITES, 4)]
     else:
         chosen = list(itertools.product(stores, WRITES))
-    if "bucket" not in setup:
+    if stores[0].name == LocalFiles.name:
         chosen += [(stores[0], write) for write in (dice.sample(DDL, 1) if is_sample else DDL)]
     chosen = [(files, write) for files, write in chosen if re.search(setup["only"], f"{write.name} on {files.name}")]
     all_series = [Series(libra, faults, files, write) for files, write in chosen]

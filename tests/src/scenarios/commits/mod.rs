@@ -12,19 +12,17 @@ use serde_json::json;
 
 use super::steps::add_outcome;
 use super::{Options, Scenario};
-use crate::harness::{
-    Catalog, GroupProcess, Libra, SparkBuilder, SparkServer, Yarn, free_port, pyspark,
-};
+use crate::harness::{Catalog, Cloud, GroupProcess, Libra, SparkBuilder, Yarn, free_port, pyspark};
 use crate::report::Report;
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/scenarios/commits");
 const TIME_LIMIT: Duration = Duration::from_hours(2);
 
-/// A scheme, and the class of its file system below `org.apache.hadoop`.
-type FileSystem = (&'static str, &'static str);
-const LOCAL: FileSystem = ("file", "fs.LocalFileSystem");
-const HDFS: FileSystem = ("hdfs", "hdfs.DistributedFileSystem");
-const S3A: FileSystem = ("s3a", "fs.s3a.S3AFileSystem");
+/// A scheme, and the class of its file system.
+type FileSystem<'a> = (&'a str, &'a str);
+const LOCAL: FileSystem<'_> = ("file", "org.apache.hadoop.fs.LocalFileSystem");
+const HDFS: FileSystem<'_> = ("hdfs", "org.apache.hadoop.hdfs.DistributedFileSystem");
+const S3A: FileSystem<'_> = ("s3a", "org.apache.hadoop.fs.s3a.S3AFileSystem");
 
 /// The file system or the metastore fails in a write, on local files and on HDFS: 300 failures (short: 30).
 #[derive(Debug, clap::Args)]
@@ -35,6 +33,9 @@ pub(super) struct Commits {
     /// Keeps the tables on s3a, and leaves out the examples and DDL. Needs what the scenario `lake` needs.
     #[arg(long)]
     lake: bool,
+    /// With `--lake`: keeps the tables on the emulator of this cloud's store.
+    #[arg(long, requires = "lake")]
+    emulator: Option<Cloud>,
     /// Only the writes whose name matches this regular expression, such as `overwrite on hdfs`.
     #[arg(long, default_value = "")]
     only: String,
@@ -43,7 +44,7 @@ pub(super) struct Commits {
 impl Scenario for Commits {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
         let directory = tempfile::tempdir()?;
-        let catalog = Catalog::start(self.lake).await?;
+        let catalog = Catalog::start_on(self.lake, self.emulator).await?;
         let (files_port, proxy_port, spark_ready) = (
             free_port()?,
             free_port()?,
@@ -56,28 +57,24 @@ impl Scenario for Commits {
             "filesPort": files_port, "proxyPort": proxy_port, "ready": spark_ready,
         });
         let classes = directory.path().join("classes");
-        let (spark, _hdfs) = match &catalog {
+        let (file_systems, jars, _hdfs) = match &catalog {
             Catalog::Lake(lake) => {
                 setup["bucket"] = json!(lake.store.directory_of_bucket("lake"));
-                (
-                    with_faults(lake.spark(), &[S3A], &lake.jars, &classes)?,
-                    None,
-                )
+                (vec![S3A], lake.jars.as_str(), None)
             }
-            Catalog::Local(metastore) if self.without_hdfs => {
-                let spark = metastore.spark(SparkServer::builder());
-                (with_faults(spark, &[LOCAL], "", &classes)?, None)
+            Catalog::Emulated(_, store) => {
+                setup["emulator"] = store.client.clone();
+                let scheme = store.url.split(':').next().unwrap_or_default();
+                (vec![(scheme, &*store.file_system)], &*store.jars, None)
             }
-            Catalog::Local(metastore) => {
+            Catalog::Local(_) if self.without_hdfs => (vec![LOCAL], "", None),
+            Catalog::Local(_) => {
                 let hdfs = Yarn::start_only_hdfs().await?;
                 [setup["hdfs"], setup["webHdfs"]] = hdfs.hdfs_urls().map(|url| json!(url));
-                let spark = metastore.spark(SparkServer::builder());
-                (
-                    with_faults(spark, &[LOCAL, HDFS], "", &classes)?,
-                    Some(hdfs),
-                )
+                (vec![LOCAL, HDFS], "", Some(hdfs))
             }
         };
+        let spark = with_faults(catalog.spark(), &file_systems, jars, &classes)?;
         // The script starts first, because Spark needs its proxy.
         let mut command = pyspark()?;
         command
@@ -126,7 +123,7 @@ impl Scenario for Commits {
 /// Compiles a subclass with faults for each file system into the directory `classes`, and makes Spark use it.
 fn with_faults(
     mut spark: SparkBuilder,
-    file_systems: &[FileSystem],
+    file_systems: &[FileSystem<'_>],
     more_jars: &str,
     classes: &Path,
 ) -> Result<SparkBuilder> {

@@ -6,6 +6,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 
 use super::{Check, Servers};
+use crate::harness::Catalog;
 use crate::report::Report;
 
 const PLUGIN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../coordinator/spark-plugin");
@@ -77,7 +78,7 @@ pub(super) async fn find_each(seed: u64, checks: &[Check], report: &mut Report) 
     let directory = tempfile::tempdir()?;
     let jar = directory.path().join("libra-spark.jar");
     build_with_edits(directory.path(), &jar, &FAULTS.map(|it| it.edits).concat())?;
-    let mut servers = Servers::start("any", Some(&jar), false).await?;
+    let mut servers = Servers::start("any", Some(&jar), Catalog::start(false).await?).await?;
     for fault in FAULTS.iter().filter(|it| checks.contains(&it.found_by)) {
         let (counted, count) = fault.found_by.size();
         let arguments = format!("--seed {seed} --count {count} --first-difference");

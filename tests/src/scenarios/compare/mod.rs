@@ -32,7 +32,7 @@ use tempfile::TempDir;
 
 use super::{Options, Scenario};
 use crate::harness::{
-    ADMIN_TOKEN, Catalog, GroupProcess, Libra, LibraBuilder, ObjectStore, SparkBuilder,
+    ADMIN_TOKEN, Catalog, Cloud, GroupProcess, Libra, LibraBuilder, ObjectStore, SparkBuilder,
     SparkServer, libra_binary, pyspark, run_users, tokens_of_users,
 };
 use crate::report::Report;
@@ -77,6 +77,9 @@ pub(super) struct Compare {
     /// Keeps the tables on s3a, and draws Delta and Iceberg too. Needs what `tests/lake.sh` installs.
     #[arg(long, conflicts_with = "with_old_faults")]
     lake: bool,
+    /// With `--lake`: keeps the tables on the emulator of this cloud's store.
+    #[arg(long, requires = "lake")]
+    emulator: Option<Cloud>,
     /// Runs the check `writes` with `run-as: user` on HDFS with Kerberos, beside foreign owners, snapshots and quotas: 500
     /// writes (short: 40). Needs what the scenario `run-as` needs.
     #[arg(long, conflicts_with_all = ["only", "cases", "with_old_faults", "lake"])]
@@ -154,7 +157,8 @@ impl Scenario for Compare {
         let count = |check: Check| (check.size().1 * options.count(40, WRITES)).div_ceil(WRITES);
         let seeds = seeds(options);
         for &seed in &seeds {
-            let mut servers = Servers::start(table_writers(seed), None, self.lake).await?;
+            let catalog = Catalog::start_on(self.lake, self.emulator).await?;
+            let mut servers = Servers::start(table_writers(seed), None, catalog).await?;
             if let Some(groups) = &self.cases {
                 // The error has the output of all cases, and a note is printed whole.
                 if let Err(error) = servers.run_cases(groups).await {
@@ -198,15 +202,14 @@ struct Servers {
 
 impl Servers {
     /// `jar` replaces the plug-in of the source tree.
-    async fn start(table_writers: &'static str, jar: Option<&Path>, on_lake: bool) -> Result<Self> {
-        let catalog = Catalog::start(on_lake).await?;
+    async fn start(
+        table_writers: &'static str,
+        jar: Option<&Path>,
+        catalog: Catalog,
+    ) -> Result<Self> {
         let server = || -> SparkBuilder {
-            let server = match &catalog {
-                Catalog::Local(metastore) => metastore.spark(SparkServer::builder()),
-                Catalog::Lake(lake) => lake.spark(),
-            };
             // A task that fails gets a second attempt.
-            let server = server.master("local[4,2]").runs_python();
+            let server = catalog.spark().master("local[4,2]").runs_python();
             (SETTINGS.iter()).fold(server, |spark, (key, value)| spark.conf(key, value))
         };
         let with_plugin = || {
@@ -269,6 +272,7 @@ impl Servers {
         }
         let store = match &self.catalog {
             Catalog::Local(_) => None,
+            Catalog::Emulated(_, store) => Some(json!({"emulator": store.client})),
             Catalog::Lake(lake) => Some(json!({
                 "endpoint_override": lake.store.proxy.url(),
                 "access_key": ObjectStore::ACCESS_KEY,

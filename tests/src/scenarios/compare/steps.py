@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pyarrow.fs
 from libra_kit import Hdfs, spark_session
+from libra_kit.emulators import emulator
 from pyspark.errors import PySparkException
 from pyspark.sql.connect import functions
 
@@ -96,15 +97,29 @@ def describe(outcome):
     return outcome.condition if isinstance(outcome, Failure) else "success"
 
 
+class Bucket:
+    """The bucket on MinIO, with the interface of an emulator."""
+
+    url = "s3a://lake"
+
+    def __init__(self, options):
+        self.s3 = pyarrow.fs.S3FileSystem(region="us-east-1", **options)
+
+    def objects(self, prefix):
+        below = pyarrow.fs.FileSelector(f"lake/{prefix}".rstrip("/"), recursive=True, allow_not_found=True)
+        return [(it.path.removeprefix("lake/"), it.size, it.mtime_ns) for it in self.s3.get_file_info(below) if it.is_file]
+
+
 class Setup:
     """The processes that `mod.rs` has started. They all have one metastore."""
 
     def __init__(self, file):
         setup = json.loads(Path(file).read_text())
         # Without an object store there are no table formats either.
-        self.store = setup.get("store") and pyarrow.fs.S3FileSystem(region="us-east-1", **setup["store"])
+        store = setup.get("store")
+        self.store = store and (emulator(*store["emulator"]) if "emulator" in store else Bucket(store))
         self.hdfs = setup.get("hdfs") and Hdfs(*setup["hdfs"])
-        self.directory = "s3a://lake" if self.store else self.hdfs.url if self.hdfs else setup["directory"]
+        self.directory = self.store.url if self.store else self.hdfs.url if self.hdfs else setup["directory"]
         self.jars = Path(setup["sparkHome"]) / "jars"
         self.table_writers = setup["tableWriters"]
         # The address of the Spark server without the plug-in.
@@ -164,7 +179,7 @@ class Schema:
         setup.admin.sql(f"CREATE SCHEMA {self.name} LOCATION '{self.tables}'")
 
     def create_directories(self, setup):
-        self.storage = setup.store or pyarrow.fs.LocalFileSystem()
+        self.store = setup.store
         if setup.store:
             setup.admin.sql(f"CREATE NAMESPACE ice.{self.name}")
         else:
@@ -227,13 +242,13 @@ class Schema:
 
     def files(self):
         """All files with their sizes, and all directories. An object store has no directories."""
+        if self.store:
+            objects = [it for root in ("schemas", "directories") for it in self.store.objects(f"{root}/{self.name}/")]
+            return sorted(self.with_size(self.neutral(name), size) for name, size, _ in objects)
         found = []
         for root in (self.tables, self.directory):
-            below = pyarrow.fs.FileSelector(root.removeprefix("s3a://"), recursive=True, allow_not_found=True)
-            for entry in self.storage.get_file_info(below):
+            below = pyarrow.fs.FileSelector(root, recursive=True, allow_not_found=True)
+            for entry in pyarrow.fs.LocalFileSystem().get_file_info(below):
                 name = self.neutral(entry.path.removeprefix(below.base_dir.rsplit("/", 2)[0] + "/"))
-                if entry.is_file:
-                    found.append(self.with_size(name, entry.size))
-                elif not root.startswith("s3a:"):
-                    found.append(name + "/")
+                found.append(self.with_size(name, entry.size) if entry.is_file else name + "/")
         return sorted(found)

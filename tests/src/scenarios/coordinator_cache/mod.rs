@@ -170,14 +170,11 @@ impl Site {
             "spark.driver.extraJavaOptions".to_owned(),
             "-XX:TieredStopAtLevel=1".to_owned(),
         )]);
-        let mut spark = match &catalog {
-            Catalog::Local(metastore) => metastore.spark(SparkServer::builder()),
-            Catalog::Lake(lake) => {
-                launch.extend(lake.spark_settings());
-                launch.insert("spark.driver.extraClassPath".to_owned(), lake.jars.clone());
-                lake.spark()
-            }
-        };
+        if let Catalog::Lake(lake) = &catalog {
+            launch.extend(lake.spark_settings());
+            launch.insert("spark.driver.extraClassPath".to_owned(), lake.jars.clone());
+        }
+        let mut spark = catalog.spark();
         if let Some(jar) = jar {
             spark = spark.with_plugin_jar(jar);
         }

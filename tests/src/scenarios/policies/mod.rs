@@ -56,11 +56,7 @@ impl Scenario for Policies {
         }
         let catalog = Catalog::start(self.lake).await?;
         let spark = || -> Result<SparkBuilder> {
-            let spark = match &catalog {
-                Catalog::Local(metastore) => metastore.spark(SparkServer::builder()),
-                Catalog::Lake(lake) => lake.spark(),
-            };
-            let spark = spark.conf("spark.driver.memory", "3g");
+            let spark = catalog.spark().conf("spark.driver.memory", "3g");
             if self.without_barrier {
                 return Ok(spark.with_plugin_jar(&jar));
             }

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::{
-    Api, GroupProcess, ObjectStore, Signal, State, Submit, built_binary, free_port, until,
+    Api, Cloud, Emulator, GroupProcess, ObjectStore, Signal, State, Submit, built_binary,
+    free_port, lakehouse_script, until,
 };
 use serde_json::Value;
 
@@ -20,18 +21,61 @@ from pyspark.sql import SparkSession
 SparkSession.builder.getOrCreate().sql('DELETE FROM t WHERE id = 0')
 ";
 
+/// What `libra dev` needs to reach a store.
+struct Store {
+    bucket: String,
+    environment: Vec<(String, String)>,
+    arguments: Vec<String>,
+    /// The name of Hadoop's setting, and the value.
+    secret: Option<(String, String)>,
+}
+
+impl From<&ObjectStore> for Store {
+    fn from(store: &ObjectStore) -> Self {
+        let (url, secret) = (store.proxy.url(), ObjectStore::SECRET_KEY);
+        let environment = [
+            ("AWS_ENDPOINT_URL", url.as_str()),
+            ("AWS_ACCESS_KEY_ID", ObjectStore::ACCESS_KEY),
+            ("AWS_SECRET_ACCESS_KEY", secret),
+        ];
+        Self {
+            bucket: "s3a://lake".to_owned(),
+            environment: environment
+                .map(|it| (it.0.to_owned(), it.1.to_owned()))
+                .into(),
+            arguments: Vec::new(),
+            secret: Some(("fs.s3a.secret.key".to_owned(), secret.to_owned())),
+        }
+    }
+}
+
+impl From<&Emulator> for Store {
+    fn from(store: &Emulator) -> Self {
+        let (secret, settings) = (store.secret.as_ref(), store.hadoop.iter());
+        let set =
+            settings.map(|(key, value)| format!("--set=spark.config.spark.hadoop.{key}={value}"));
+        Self {
+            bucket: store.url.clone(),
+            environment: Vec::from_iter(secret.map(|it| (it.variable.clone(), it.value.clone()))),
+            arguments: set.collect(),
+            secret: secret.map(|it| (it.setting.clone(), it.value.clone())),
+        }
+    }
+}
+
 fn libra(directory: &Path, arguments: &str) -> Result<Command> {
     let mut command = Command::new(built_binary("libra")?);
     command.current_dir(directory).args(arguments.split(' '));
     for (key, _) in std::env::vars() {
-        if key.starts_with("AWS_") || key.starts_with("LIBRA_") && key != "LIBRA_CACHE_DIR" {
+        let prefixes = ["AWS_", "AZURE_", "GOOGLE_", "LIBRA_"];
+        if prefixes.iter().any(|it| key.starts_with(it)) && key != "LIBRA_CACHE_DIR" {
             command.env_remove(key);
         }
     }
     Ok(command)
 }
 
-fn dev(directory: &Path, store: &ObjectStore, arguments: &str) -> Result<Command> {
+fn dev(directory: &Path, store: &Store, arguments: &str) -> Result<Command> {
     let mut command = libra(directory, &format!("dev {arguments}"))?;
     if !arguments.contains(ELASTIC) {
         command.arg(format!("--spark-port={}", free_port()?));
@@ -43,9 +87,8 @@ fn dev(directory: &Path, store: &ObjectStore, arguments: &str) -> Result<Command
         ));
     }
     command
-        .env("AWS_ENDPOINT_URL", store.proxy.url())
-        .env("AWS_ACCESS_KEY_ID", ObjectStore::ACCESS_KEY)
-        .env("AWS_SECRET_ACCESS_KEY", ObjectStore::SECRET_KEY)
+        .args(&store.arguments)
+        .envs(store.environment.clone())
         .env("JDK_JAVA_OPTIONS", QUICK_JAVA)
         .env("SPARK_SUBMIT_OPTS", QUICK_JAVA);
     Ok(command)
@@ -65,7 +108,8 @@ async fn expect(command: Command, code: i32, text: &str) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_dev_mode_stores_delta_tables_in_a_bucket() -> Result<()> {
-    let (store, directory) = (ObjectStore::start().await?, tempfile::tempdir()?);
+    let (minio, directory) = (ObjectStore::start().await?, tempfile::tempdir()?);
+    let store = Store::from(&minio);
     let (directory, port) = (directory.path(), free_port()?);
     let delta = |more: &str| {
         dev(
@@ -98,26 +142,61 @@ async fn long_real_dev_mode_stores_delta_tables_in_a_bucket() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_dev_mode_stores_iceberg_tables_in_a_bucket() -> Result<()> {
-    let (store, directory) = (ObjectStore::start().await?, tempfile::tempdir()?);
+    let (minio, directory) = (ObjectStore::start().await?, tempfile::tempdir()?);
+    let store = Store::from(&minio);
     let directory = directory.path();
     Box::pin(use_tables(directory, &store, "iceberg", false)).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_a_view_of_a_delta_table_survives_scaling_to_zero() -> Result<()> {
-    let (store, directory) = (ObjectStore::start().await?, tempfile::tempdir()?);
+    let (minio, directory) = (ObjectStore::start().await?, tempfile::tempdir()?);
+    let store = Store::from(&minio);
     Box::pin(use_tables(directory.path(), &store, "delta", true)).await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_real_dev_mode_stores_tables_on_the_azure_emulator() -> Result<()> {
+    Box::pin(use_emulator(Cloud::Azure, "delta")).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_real_dev_mode_stores_tables_on_the_google_emulator() -> Result<()> {
+    Box::pin(use_emulator(Cloud::Google, "delta")).await
+}
+
+async fn use_emulator(cloud: Cloud, format: &str) -> Result<()> {
+    let (emulator, directory) = (Emulator::start(cloud).await?, tempfile::tempdir()?);
+    let (store, directory, port) = (Store::from(&emulator), directory.path(), free_port()?);
+    let on = |bucket: &str| {
+        let arguments = format!("--port {port} --table-format {format} --warehouse {bucket}/t");
+        dev(directory, &store, &arguments)
+    };
+    let missing = store.bucket.replace("lake", "missing");
+    expect(on(&missing)?, 1, "Storage has no such").await?;
+    if let Some(secret) = &emulator.secret {
+        let wrong = "A".repeat(secret.value.len());
+        for (key, message) in [("", "are no keys"), (&*wrong, "rejected the credentials")] {
+            let mut command = on(&store.bucket)?;
+            command.env(&secret.variable, key);
+            expect(command, 1, message).await?;
+        }
+    }
+    Box::pin(use_tables(directory, &store, format, false)).await
+}
+
+#[test]
+fn long_real_dev_mode_uses_nessie_as_its_only_catalog() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let status = lakehouse_script("tests/real/lake/dev_catalog.py", directory.path())?.status()?;
+    ensure!(status.success(), "dev_catalog.py ended with {status}");
+    Ok(())
+}
+
 /// Runs `libra dev`, and writes tables in a session and a batch.
-async fn use_tables(
-    directory: &Path,
-    store: &ObjectStore,
-    format: &str,
-    is_elastic: bool,
-) -> Result<()> {
-    let port = free_port()?;
-    let arguments = format!("--port {port} --table-format {format} --warehouse s3a://lake/t");
+async fn use_tables(directory: &Path, store: &Store, format: &str, is_elastic: bool) -> Result<()> {
+    let (port, bucket) = (free_port()?, &store.bucket);
+    let arguments = format!("--port {port} --table-format {format} --warehouse {bucket}/t");
     let arguments = if is_elastic {
         format!("{arguments} {ELASTIC}")
     } else {
@@ -154,7 +233,7 @@ async fn use_tables(
     };
     let detail = sql(&format!("DESCRIBE {form} t")).await?;
     ensure!(
-        detail.contains(&format!("\"{format}\"")) && detail.contains("s3a://lake/t/t"),
+        detail.contains(&format!("\"{format}\"")) && detail.contains(&format!("{bucket}/t/t")),
         "{detail}"
     );
     sql("CREATE TEMPORARY VIEW v AS SELECT id FROM t").await?;
@@ -174,22 +253,21 @@ async fn use_tables(
     }
     assert_eq!(sql("SELECT id FROM v").await?, "[[1]]");
 
-    for code in ["SET", "SET fs.s3a.secret.key"] {
-        ensure!(
-            !sql(code).await?.contains(ObjectStore::SECRET_KEY),
-            "{code}"
-        );
+    if let Some((setting, secret)) = &store.secret {
+        for code in ["SET", &format!("SET {setting}")] {
+            ensure!(!sql(code).await?.contains(secret), "{code}");
+        }
+        // No file has the secret, and no command line that names the directory. Other tests use the same secret.
+        let mut search = Command::new("bash");
+        search
+            .args([
+                "-c",
+                r#"grep -rlF "$SECRET" . || pgrep -af "$PWD" | grep -F "$SECRET""#,
+            ])
+            .current_dir(directory)
+            .env("SECRET", secret);
+        expect(search, 1, "").await?;
     }
-    // No file has the secret, and no command line that names the directory. Other tests use the same secret.
-    let mut search = Command::new("bash");
-    search
-        .args([
-            "-c",
-            r#"grep -rlF "$SECRET" . || pgrep -af "$PWD" | grep -F "$SECRET""#,
-        ])
-        .current_dir(directory)
-        .env("SECRET", ObjectStore::SECRET_KEY);
-    expect(search, 1, "").await?;
     running.signal(Signal::INT)?;
     ensure!(running.ended(LIMIT).await?.success());
     Ok(())

@@ -42,6 +42,28 @@ async fn long_real_failed_commits_on_s3a_report_what_they_wrote() -> Result<()> 
     passes("commits --lake --count 8", seed()).await
 }
 
+#[tokio::test]
+async fn long_real_random_statements_on_the_azure_emulator_are_no_worse_than_on_plain_spark()
+-> Result<()> {
+    passes("compare --lake --emulator azure --count 8", seed()).await
+}
+
+#[tokio::test]
+async fn long_real_failed_commits_on_the_azure_emulator_report_what_they_wrote() -> Result<()> {
+    passes("commits --lake --emulator azure --count 8", seed()).await
+}
+
+#[tokio::test]
+async fn long_real_random_statements_on_the_google_emulator_are_no_worse_than_on_plain_spark()
+-> Result<()> {
+    passes("compare --lake --emulator google --count 8", seed()).await
+}
+
+#[tokio::test]
+async fn long_real_failed_commits_on_the_google_emulator_report_what_they_wrote() -> Result<()> {
+    passes("commits --lake --emulator google --count 8", seed()).await
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_a_server_is_replaced_during_long_writes_to_delta() -> Result<()> {
     passes("server-groups --lake --steps long-writes,end", seed()).await
