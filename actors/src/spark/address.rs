@@ -11,6 +11,7 @@ use tonic::metadata::{Ascii, MetadataKey, MetadataValue};
 
 use super::observer::{CallObserver, Optional, OptionalObserver};
 use super::pushed_state::{PushedState, StateSource};
+use super::sender::Sender;
 
 const DEFAULT_PORT: u16 = 15002;
 const HTTPS_PORT: u16 = 443;
@@ -148,6 +149,10 @@ impl ServerAddress {
 
     pub(super) fn state(&self) -> Option<Arc<PushedState>> {
         self.state.0.as_ref().map(|source| source.present())
+    }
+
+    pub(super) fn ticket(&self, sender: Sender<'_>) -> Option<String> {
+        self.state.0.as_ref()?.ticket(sender)
     }
 
     pub(super) fn user_agent(&self) -> &str {

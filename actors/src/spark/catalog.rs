@@ -12,10 +12,10 @@ use libra_proto::spark::{
 };
 use tokio::time::timeout;
 use tonic::Status;
-use tonic::metadata::MetadataValue;
 
 use super::error::SparkError;
-use super::session::{SparkSession, USER_HEADER};
+use super::sender::{Sender, TicketScope};
+use super::session::SparkSession;
 
 impl SparkSession {
     /// Runs a command that only reads the catalog, such as `SHOW TABLES`. Returns its rows as an Arrow stream. The rows
@@ -70,21 +70,20 @@ impl SparkSession {
         plan: &plan::OpType,
         limit: Duration,
     ) -> Result<Bytes, SparkError> {
-        let send = |revision: HeaderMap| {
+        let sender = Sender {
+            user,
+            access,
+            scope: TicketScope::Request,
+        };
+        let send = |required: HeaderMap| {
             let mut request = self.client().request(self.catalog_request(plan.clone()));
-            if let Ok(value) = MetadataValue::try_from(user)
-                && !user.is_empty()
-            {
-                request.metadata_mut().insert(USER_HEADER, value);
-            }
             let headers: &mut HeaderMap = request.metadata_mut().as_mut();
-            headers.extend(revision);
-            headers.extend(self.client().state().map(|it| it.caller_header(access)));
+            headers.extend(required);
             let mut rpc = self.client().rpc();
             async move { rpc.execute_plan(request).await }
         };
         let read = async move {
-            let started = self.client().start_statement(access, send).await;
+            let started = self.client().start_statement(sender, send).await;
             let mut responses = started?.into_inner();
             let mut rows = Bytes::new();
             while let Some(response) = responses.message().await? {

@@ -3,12 +3,13 @@
 use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use backon::{ExponentialBuilder, Retryable as _};
+use http::HeaderMap;
 use libra_proto::spark::UserContext;
 use libra_proto::spark::spark_connect_service_client::SparkConnectServiceClient;
+use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::runtime::Handle;
 use tokio::time::timeout;
@@ -19,7 +20,7 @@ use tower::ServiceExt as _;
 
 use super::error::{SparkErrorKind, classify};
 use super::observer::OptionalObserver;
-use super::{ClientOptions, ServerAddress};
+use super::{CatalogIdentity, ClientOptions, PushedState, ServerAddress};
 
 /// Maximum size of the headers of a response. It is large because Spark sends the details of an error in
 /// headers.
@@ -59,6 +60,8 @@ pub enum ClientError {
 #[derive(Clone)]
 pub struct Client {
     inner: Arc<Inner>,
+    /// The headers of [`Client::for_user`].
+    call_headers: Option<Arc<HeaderMap>>,
 }
 
 struct Inner {
@@ -67,9 +70,12 @@ struct Inner {
     channel: Channel,
     rpc: Rpc,
     headers: MetadataMap,
-    /// Whether Libra's plug-in has answered this client.
-    has_plugin: AtomicBool,
+    /// `None` unless Libra's plug-in has answered the last push of this client.
+    accepted_push: Mutex<Option<AcceptedPush>>,
 }
+
+/// The part of a pushed state that its revision does not cover.
+struct AcceptedPush(Option<CatalogIdentity>);
 
 impl Client {
     /// A client that connects when it is first used, and again whenever the connection is lost.
@@ -98,10 +104,11 @@ impl Client {
             channel,
             rpc,
             headers,
-            has_plugin: AtomicBool::new(false),
+            accepted_push: Mutex::new(None),
         };
         Ok(Self {
             inner: Arc::new(inner),
+            call_headers: None,
         })
     }
 
@@ -128,12 +135,28 @@ impl Client {
         &self.inner.address
     }
 
-    pub(super) fn has_plugin(&self) -> bool {
-        self.inner.has_plugin.load(Ordering::Relaxed)
+    /// Whether Libra's plug-in has accepted a push of this client, with the same [`CatalogIdentity`] as in `state`.
+    pub(super) fn has_plugin_for(&self, state: &PushedState) -> bool {
+        let accepted = self.inner.accepted_push.lock();
+        accepted
+            .as_ref()
+            .is_some_and(|it| it.0 == state.catalog_identity)
     }
 
-    pub(super) fn note_plugin(&self) {
-        self.inner.has_plugin.store(true, Ordering::Relaxed);
+    pub(super) fn note_push(&self, state: &PushedState, is_accepted: bool) {
+        *self.inner.accepted_push.lock() =
+            is_accepted.then(|| AcceptedPush(state.catalog_identity.clone()));
+    }
+
+    pub(super) fn with_call_headers(&self, headers: Option<HeaderMap>) -> Self {
+        Self {
+            inner: Arc::clone(&self.inner),
+            call_headers: headers.map(Arc::new),
+        }
+    }
+
+    pub(super) fn call_headers(&self) -> HeaderMap {
+        self.call_headers.as_deref().cloned().unwrap_or_default()
     }
 
     pub(super) fn options(&self) -> &ClientOptions {

@@ -11,6 +11,7 @@ use libra_proto::spark::{
     AnalyzePlanRequest, AnalyzePlanResponse, Plan, Range, Relation, analyze_plan_response, plan,
     relation,
 };
+use libra_proto::types::PluginFeature;
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
@@ -73,8 +74,21 @@ impl Client {
         }
         // A plug-in for another Spark may fail only when it opens a session.
         let open = Open::empty(self.address().user_id(), PROBE_SESSION);
-        let opened = self.call_plugin::<Option<Opened>>(Call::OpenSession(&open), limit);
-        let Err(error) = opened.await else {
+        let opened = match self.push_catalog_identity().await {
+            Err(error) if error.kind == SparkErrorKind::Unimplemented => {
+                let feature = PluginFeature::CatalogIdentity.name();
+                return Ok(Some(Unusable {
+                    problem: format!("its plug-in does not support {feature}"),
+                    cure: UNFIT_PLUGIN_CURE,
+                }));
+            }
+            Err(error) => Err(error),
+            Ok(()) => {
+                self.call_plugin::<Option<Opened>>(Call::OpenSession(&open), limit)
+                    .await
+            }
+        };
+        let Err(error) = opened else {
             return Ok(None);
         };
         let has_thrown = matches!(

@@ -13,8 +13,12 @@ use super::error::{SparkError, SparkErrorKind};
 use super::plugin_calls::CACHE_HEADER;
 use super::poison::{self, Poisoned};
 use super::pushed_state::json_header;
-use super::session::{POOL_HEADER, STATEMENT_HEADER, SparkSession, USER_HEADER};
+use super::sender::{Sender, TicketScope};
+use super::session::{POOL_HEADER, STATEMENT_HEADER, SparkSession};
 use super::stream::{self, ResponseStream};
+
+/// How the plug-in says that a request cannot use a catalog with `identity: user`.
+const NO_TOKEN: &str = "Libra has no token";
 
 impl SparkSession {
     /// Like [`SparkSession::execute_as`], for the user that Spark itself runs as.
@@ -45,7 +49,7 @@ impl SparkSession {
     ///
     /// If `user` is not empty and Spark has Libra's plug-in, `current_user()` returns `user` in the statement. The
     /// plug-in checks the user's privileges. `access` gives the user's groups and role. With `cache`, the plug-in may skip
-    /// the execution. `job` marks the statement's lines in Spark's log.
+    /// the execution. `job` marks the statement's lines in Spark's log. Without it, the statement gets no ticket.
     ///
     /// If the same statement is sent again with the same id, Spark does not run it again, but returns the
     /// responses of the first operation from the beginning.
@@ -71,25 +75,22 @@ impl SparkSession {
             })?;
             headers.insert(POOL_HEADER, value);
         }
-        // Names of users contain only letters, digits and a few signs, so each is a valid header value.
-        if let Ok(value) = HeaderValue::from_str(user)
-            && !user.is_empty()
-        {
-            headers.insert(USER_HEADER, value);
-        }
         if let Some(value) = job.and_then(|it| HeaderValue::try_from(it.to_string()).ok()) {
             headers.insert(STATEMENT_HEADER, value);
         }
-        if let Some(state) = self.client().state() {
-            headers.extend([state.caller_header(access)]);
-        }
         headers.extend(cache.map(|request| json_header(CACHE_HEADER, request)));
         let message = self.execute_request(operation_id, sql);
-        let call = self.client().start_statement(access, |revision| {
+        let scope = job.map_or(TicketScope::None, |_| TicketScope::Operation(operation_id));
+        let sender = Sender {
+            user,
+            access,
+            scope,
+        };
+        let call = self.client().start_statement(sender, |required| {
             let mut request = self.client().request(message.clone());
             let metadata: &mut HeaderMap = request.metadata_mut().as_mut();
             metadata.extend(headers.clone());
-            metadata.extend(revision);
+            metadata.extend(required);
             let mut rpc = self.client().rpc();
             async move { rpc.execute_plan(request).await }
         });
@@ -153,6 +154,8 @@ impl SparkSession {
             Err(error) if error.kind == SparkErrorKind::OperationAlreadyExists => {
                 return Ok(Poisoned::Arrived);
             }
+            // Spark has taken the id, and then loaded a default catalog that needs a user.
+            Err(error) if error.is_of_statement() && error.error.message.contains(NO_TOKEN) => {}
             Err(error) => return Err(error),
         }
         // From now on, no statement can run with the id, even if this release fails.

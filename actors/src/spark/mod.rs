@@ -31,6 +31,7 @@ mod plugin_calls;
 mod plugin_protocol;
 pub mod poison;
 mod pushed_state;
+mod sender;
 mod session;
 mod session_messages;
 mod session_state;
@@ -59,9 +60,10 @@ pub use plugin_calls::{
 pub use plugin_protocol::GrantAnswer;
 pub use poison::Poisoned;
 pub use pushed_state::{
-    AUTHORIZATION_ON, GrantMessage, OwnershipMessage, PolicyMessage, PoolSettings, PushedPool,
-    PushedPrivileges, PushedRanger, PushedState, PushedUser, Revision, StateSource,
+    AUTHORIZATION_ON, CatalogIdentity, GrantMessage, OwnershipMessage, PolicyMessage, PoolSettings,
+    PushedPool, PushedPrivileges, PushedRanger, PushedState, PushedUser, Revision, StateSource,
 };
+pub use sender::{Sender, TicketScope};
 pub use session::{POOL_HEADER, SparkSession, USER_HEADER};
 pub use session_state::{Restored, unknown_changes};
 pub use stream::{Body, Response, ResponseStream};

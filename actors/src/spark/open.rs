@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use tonic::Status;
 
 use super::client::{Client, Rpc, user_context};
-use super::error::SparkError;
+use super::error::{SparkError, SparkErrorKind};
 use super::{time_text, ui};
 
 const APP_ID: &str = "spark.app.id";
@@ -38,7 +38,7 @@ impl Client {
     /// the incarnation.
     ///
     /// # Errors
-    /// [`SparkErrorKind::Conf`](super::SparkErrorKind::Conf) names the key that Spark does not let a session
+    /// [`SparkErrorKind::Conf`] names the key that Spark does not let a session
     /// set. Any other kind is possible, too.
     ///
     /// # Cancel safety
@@ -48,6 +48,12 @@ impl Client {
         spark_session_id: &str,
         conf: &BTreeMap<String, String>,
     ) -> Result<Incarnation, SparkError> {
+        // A new session copies the settings of the catalogs. On the previous plug-in, its statements fail with the reason.
+        if let Err(error) = self.push_catalog_identity().await
+            && error.kind != SparkErrorKind::Unimplemented
+        {
+            return Err(error);
+        }
         let first = self.fetch_version(spark_session_id, self.options().open_timeout);
         let first = first.await;
         let first =

@@ -26,6 +26,7 @@ use super::plugin_protocol::{Call, GrantAnswer, OperationKey};
 use super::pushed_state::{
     GrantMessage, OwnershipMessage, PolicyMessage, PoolSettings, PushedState,
 };
+use super::sender::Sender;
 
 /// Time limit for a look-up in the log of a table, or for a commit to it.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(120);
@@ -459,15 +460,20 @@ impl Client {
     /// # Errors
     /// When Spark gives no answer in time. Without the state, the plug-in refuses all statements.
     pub async fn push(&self, state: &PushedState) -> Result<(), SparkError> {
+        self.push_to_plugin(state).await.map(drop)
+    }
+
+    /// False if Spark has no plug-in.
+    async fn push_to_plugin(&self, state: &PushedState) -> Result<bool, SparkError> {
         let limit = match state.privileges.ranger {
             Some(_) => RANGER_PUSH_LIMIT,
             None => CALL_LIMIT,
         };
-        let revision: Option<String> = self.call_plugin(Call::PushState(state), limit).await?;
-        if revision.is_some() {
-            self.note_plugin();
-        }
-        Ok(())
+        let revision = self
+            .call_plugin::<String>(Call::PushState(state), limit)
+            .await;
+        self.note_push(state, matches!(revision, Ok(Some(_))));
+        revision.map(|it| it.is_some())
     }
 
     /// Sends the settings of a pool to the plug-in. Returns why Spark refuses some of them, by key. `None` without a plug-in.
@@ -518,19 +524,18 @@ impl Client {
         )]))
     }
 
-    /// Fails if the sender's privileges must be checked but Spark has no plug-in to check them.
+    /// Fails if the sender's privileges or identity count, but Spark has no plug-in that enforces them.
     async fn require_plugin(&self, access: &StatementAccess) -> Result<(), Status> {
         let Some(state) = self.state().filter(|state| state.needs_plugin(access)) else {
             return Ok(());
         };
-        if !self.has_plugin() {
-            let pushed = self.push(&state).await;
-            pushed.map_err(not_pushed)?;
-        }
-        if self.has_plugin() {
+        if self.has_plugin_for(&state) || self.push_to_plugin(&state).await.map_err(not_pushed)? {
             return Ok(());
         }
-        let what = self.at_server("Libra cannot check privileges");
+        let what = self.at_server(match state.catalog_identity {
+            Some(_) => "Libra cannot give catalogs your identity",
+            None => "Libra cannot check privileges",
+        });
         let message = format!(
             "the statement did not run: {what}, because Libra's plug-in is not installed there"
         );
@@ -548,12 +553,12 @@ impl Client {
     /// If the future is dropped, it is unknown whether Spark has received the request.
     pub async fn forward_statement(
         &self,
-        access: &StatementAccess,
+        sender: Sender<'_>,
         request: impl Fn() -> http::Request<Body>,
     ) -> Result<http::Response<Body>, Status> {
-        let send = move |revision: HeaderMap| {
+        let send = move |required: HeaderMap| {
             let mut request = request();
-            request.headers_mut().extend(revision);
+            request.headers_mut().extend(required);
             async move {
                 let response = self.forward(request).await?;
                 match Status::from_header_map(response.headers()) {
@@ -562,25 +567,26 @@ impl Client {
                 }
             }
         };
-        self.start_statement(access, send).await
+        self.start_statement(sender, send).await
     }
 
-    /// Sends a statement by calling `send` with the revision header. If the plug-in refuses the statement because the
+    /// Sends a statement by calling `send` with Libra's headers. If the plug-in refuses the statement because the
     /// plug-in's state is too old, this method pushes the current state and sends the statement again.
     pub(super) async fn start_statement<T, F>(
         &self,
-        access: &StatementAccess,
+        sender: Sender<'_>,
         send: impl Fn(HeaderMap) -> F,
     ) -> Result<T, Status>
     where
         F: Future<Output = Result<T, Status>>,
     {
-        self.require_plugin(access).await?;
-        let settings = Box::pin(self.settings_header(access)).await?;
+        self.require_plugin(sender.access).await?;
+        let settings = Box::pin(self.settings_header(sender.access)).await?;
         let begun = Instant::now();
         // All attempts require the same revision. The latest one could be ahead of the plug-in each time.
         let mut required = state_headers(self.state().as_deref());
         required.extend(settings);
+        required.extend(self.sender_headers(sender));
         for _ in 0..MAX_ATTEMPTS {
             match send(required.clone()).await {
                 Err(status) if is_behind(&status) => {}
@@ -646,6 +652,7 @@ mod tests {
     use super::super::conf::DEFAULTS_HEADER;
     use super::super::plugin_protocol::{CALL_HEADER, CALL_KEY, RESULT_KEY, StatementKey};
     use super::super::pushed_state::{CALLER_HEADER, PushedPool, PushedPrivileges, Revision};
+    use super::super::sender::TICKET_HEADER;
     use super::super::session::{CANCEL_JOBS_HEADER, POOL_HEADER, STATEMENT_HEADER, USER_HEADER};
     use super::super::session_messages as session;
     use super::*;
@@ -670,7 +677,8 @@ mod tests {
             "protocol": PLUGIN_PROTOCOL,
             "keys": [CALL_KEY, RESULT_KEY],
             "headers": [CALL_HEADER, REVISION_HEADER, BEHIND_TRAILER, POOL_HEADER, USER_HEADER, CALLER_HEADER,
-                CANCEL_JOBS_HEADER, DEFAULTS_HEADER, REGISTRY_HEADER, CACHE_HEADER, STATEMENT_HEADER, SETTINGS_HEADER],
+                CANCEL_JOBS_HEADER, DEFAULTS_HEADER, REGISTRY_HEADER, CACHE_HEADER, STATEMENT_HEADER, SETTINGS_HEADER,
+                TICKET_HEADER],
         });
         assert_eq!(names, example("names"));
         check::<OwnedObjects>("owned");
@@ -760,6 +768,7 @@ mod tests {
         let privileges = &example("state")["privileges"];
         PushedState {
             registry_id: None,
+            catalog_identity: from_value(example("state")["catalogIdentity"].take()).unwrap(),
             settings: BTreeMap::new(),
             revision: Revision {
                 clock_ms: 1_767_225_600_042,

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use http::HeaderMap;
 use libra_proto::spark::config_request::operation::OpType;
 use libra_proto::spark::config_request::{GetWithDefault, Operation};
 use libra_proto::spark::{ConfigRequest, KeyValue};
@@ -15,7 +16,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tonic::Request;
-use tonic::metadata::MetadataValue;
 
 use super::client::{Client, Rpc, user_context};
 use super::error::{SparkError, SparkErrorKind};
@@ -73,7 +73,6 @@ pub(super) enum Call<'a> {
     PushSettings(&'a PoolSettings),
     OpenSession(&'a Open),
     SessionChanges(&'a ChangesRequest),
-    /// It has no feature: the previous plug-in fails the statement itself, because it lacks `uploaded_file()`.
     ExchangeFile(&'a FileExchange),
 }
 
@@ -85,6 +84,10 @@ impl Call<'_> {
             Self::BindPolicy(_) => Some(PluginFeature::ApplySetup),
             Self::StatementLog(_) => Some(PluginFeature::StatementLog),
             Self::PushSettings(_) => Some(PluginFeature::PoolSettings),
+            Self::ExchangeFile(_) => Some(PluginFeature::UploadedFiles),
+            Self::PushState(state) if state.catalog_identity.is_some() => {
+                Some(PluginFeature::CatalogIdentity)
+            }
             _ => None,
         }
     }
@@ -187,8 +190,9 @@ impl Client {
         limit: Duration,
     ) -> Result<Option<String>, SparkError> {
         let send = |mut rpc: Rpc, mut request: Request<ConfigRequest>| async move {
-            let headers = request.metadata_mut();
-            headers.insert(CALL_HEADER, MetadataValue::from(version));
+            let headers: &mut HeaderMap = request.metadata_mut().as_mut();
+            headers.insert(CALL_HEADER, version.into());
+            headers.extend(self.call_headers());
             rpc.config(request).await
         };
         let response = self.unary("Config", limit, message, send).await;

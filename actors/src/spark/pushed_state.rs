@@ -12,6 +12,8 @@ use libra_proto::registry::{
 use serde::{Deserialize, Serialize, Serializer};
 use tonic::metadata::BinaryMetadataValue;
 
+use super::sender::Sender;
+
 /// The position of a change in the registry. Later changes have higher revisions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Revision {
@@ -65,12 +67,25 @@ impl fmt::Debug for PoolSettings {
     }
 }
 
+/// The catalogs with `identity: user`, and where Spark gets tokens for them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CatalogIdentity {
+    pub catalogs: Vec<String>,
+    /// The REST addresses of all coordinators.
+    pub coordinators: Vec<String>,
+    /// The CAs of their certificates, in PEM form. Empty if Java's default CAs are enough.
+    pub certificates: String,
+}
+
 /// What the plug-in must know before it runs a statement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PushedState {
     pub revision: Revision,
     pub pools: Vec<PushedPool>,
     pub privileges: PushedPrivileges,
+    /// `None` if no catalog has the user's identity. It can change while the revision stays.
+    #[serde(rename = "catalogIdentity", skip_serializing_if = "Option::is_none")]
+    pub catalog_identity: Option<CatalogIdentity>,
     /// The registry in which statements take their locks; `None` until it has an id. Each statement carries the id in a
     /// header, because several clusters can share a Spark server.
     #[serde(skip)]
@@ -295,7 +310,25 @@ impl PushedState {
 
     /// Whether a statement with this access must not run without the plug-in.
     pub fn needs_plugin(&self, access: &StatementAccess) -> bool {
-        self.privileges.mode == AUTHORIZATION_ON || access.is_reader
+        self.privileges.mode == AUTHORIZATION_ON
+            || access.is_reader
+            || self.catalog_identity.is_some()
+    }
+
+    /// What a user may do while absent.
+    pub(super) fn access_of(&self, user: &str) -> StatementAccess {
+        let known = self.privileges.users.iter().find(|it| it.name == user);
+        StatementAccess {
+            groups: known.map(|it| it.groups.clone()).unwrap_or_default(),
+            own_groups: self
+                .privileges
+                .own_groups
+                .get(user)
+                .cloned()
+                .unwrap_or_default(),
+            is_admin: known.is_some_and(|it| it.is_admin),
+            ..StatementAccess::default()
+        }
     }
 }
 
@@ -312,8 +345,11 @@ fn own_positions<'a>(
 /// If [`PushedPrivileges::mode`] has this value, a missing privilege stops the statement.
 pub const AUTHORIZATION_ON: &str = "ON";
 
-/// Knows the state that the plug-in must have. The method must not block.
+/// Knows the state that the plug-in must have. The methods must not block.
 pub trait StateSource: Send + Sync + 'static {
     /// The present state. Its revision rises only when its content changes.
     fn present(&self) -> Arc<PushedState>;
+
+    /// A new ticket. `None` if the request needs none.
+    fn ticket(&self, sender: Sender<'_>) -> Option<String>;
 }

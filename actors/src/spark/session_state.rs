@@ -59,9 +59,8 @@ impl SparkSession {
             ..Open::empty(self.user_id(), &self.session_id())
         };
         let call = Call::OpenSession(&request);
-        let opened = self
-            .client()
-            .call_plugin::<Option<Opened>>(call, RESTORE_LIMIT);
+        let client = self.client().for_absent_user(user);
+        let opened = client.call_plugin::<Option<Opened>>(call, RESTORE_LIMIT);
         let opened = match opened.await? {
             Some(Some(opened)) if opened.is_tracked => opened,
             Some(None) => return Err(self.is_gone()),

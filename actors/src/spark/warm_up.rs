@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use libra_proto::registry::{SessionObject, SessionStateRecord};
+use libra_proto::types::{DEFAULT_CATALOG_KEY, SESSION_CATALOG};
 use uuid::Uuid;
 
 use super::client::Client;
@@ -79,7 +80,13 @@ impl Client {
 
     async fn warm_up_session(&self) -> Result<SparkSession, SparkError> {
         let id = Uuid::new_v4().to_string();
-        Ok(self.session(&self.open(&id, &BTreeMap::new()).await?))
+        let session = self.session(&self.open(&id, &BTreeMap::new()).await?);
+        if self.state().is_some_and(|it| it.catalog_identity.is_some()) {
+            // The server's default catalog may need a user, and the warm-up has none.
+            let own = [(DEFAULT_CATALOG_KEY.to_owned(), SESSION_CATALOG.to_owned())];
+            session.config_set_defaults(&own.into()).await?;
+        }
+        Ok(session)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Messages between a coordinator and the driver of a batch. Not part of the public API.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use libra_proto::registry::{LifecycleChange, StreamProgress};
 use serde::{Deserialize, Serialize};
@@ -76,7 +77,7 @@ pub struct LogNode {
 }
 
 /// How a driver runs the program of a batch: it downloads `files` to an empty directory, and runs `spark-submit` there.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BatchCommand {
     /// The arguments of `spark-submit`.
     pub command: Vec<String>,
@@ -87,6 +88,16 @@ pub struct BatchCommand {
     pub files: Vec<BatchFile>,
     /// The first lines of the log. They name the settings that are ignored.
     pub notes: Vec<String>,
+}
+
+/// Leaves out the arguments, settings and variables, which can be secrets.
+impl fmt::Debug for BatchCommand {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BatchCommand")
+            .field("files", &self.files)
+            .field("notes", &self.notes)
+            .finish_non_exhaustive()
+    }
 }
 
 /// An uploaded file that the program needs.

@@ -37,6 +37,7 @@ pub fn default_group(config: &Config, recorded: Sharing) -> ServerGroupSettings 
             (Mode::Isolated, _) if launches => Sharing::ServerPerSession,
             (Mode::Isolated, _) => Sharing::PerSession,
             _ if launches && spark.launch.hadoop.runs_as_user() => Sharing::ServerPerUser,
+            _ if config.user_catalogs().next().is_some() => Sharing::PerUser,
             // A change of the authentication must not take away the sessions that users have.
             (_, Sharing::Shared | Sharing::PerUser) => recorded,
             _ if config.users_log_in() => Sharing::PerUser,
@@ -196,6 +197,17 @@ pub fn check(
     )?;
     if config.spark.launch.hadoop.runs_as_user() {
         check_run_as_user(settings)?;
+    }
+    if let Some(catalog) = config.user_catalogs().next() {
+        let levels = format!(
+            "per-user or server-per-user, because libra.catalogs.{catalog}.identity is user"
+        );
+        require(
+            sharing != Sharing::Shared,
+            "sharing",
+            &sharing.label(),
+            &levels,
+        )?;
     }
     if !settings.has_addresses {
         return check_launcher(&config.for_group(name), settings);

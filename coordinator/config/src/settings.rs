@@ -1,17 +1,19 @@
 //! The typed configuration. Each field declares its key, with default, parser and documentation: see [`Section`].
 
+mod catalogs;
 mod node;
 mod observability;
 mod security;
 mod spark;
 mod workload;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use libra_config_derive::Section;
 use libra_proto::registry::PoolRecord;
 use libra_proto::types::{Address, DEFAULT_GROUP};
 
+pub use self::catalogs::{CatalogLogin, Issuer, TokenExchange};
 pub use self::node::{Cluster, Http, Node};
 pub use self::observability::{Audit, AuditedSql, Lineage, Log, LogFormat, Telemetry};
 pub(super) use self::security::AUTHORIZATION_MODES;
@@ -56,6 +58,11 @@ pub struct Config {
     pub security: Security,
     #[key(section)]
     pub ranger: Ranger,
+    /// Whom each Iceberg REST catalog sees, service or user: {lake: {identity: user}}; see docs/catalog-tokens.md.
+    #[key(default = "{}", map = catalogs::insert)]
+    pub catalogs: BTreeMap<String, CatalogLogin>,
+    #[key(section)]
+    pub issuer: Issuer,
     #[key(section)]
     pub tls: Tls,
     #[key(section)]
@@ -144,7 +151,7 @@ impl Config {
         })
     }
 
-    pub(super) fn users_log_in(&self) -> bool {
+    pub fn users_log_in(&self) -> bool {
         match &self.security.authentication {
             Some(methods) => !methods.is_empty(),
             None => !self.listens_on_loopback(),
@@ -191,6 +198,8 @@ impl Config {
             http: Http::default(),
             security: Security::default(),
             ranger: Ranger::default(),
+            catalogs: BTreeMap::new(),
+            issuer: Issuer::default(),
             tls: Tls::default(),
             audit: Audit::default(),
             lineage: Lineage::default(),

@@ -55,6 +55,7 @@ impl SingleNode {
                 Vec::new(),
                 &libra_config::Config::default(),
                 None,
+                None,
             ),
             timeout: LIMIT,
         };

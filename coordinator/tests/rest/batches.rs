@@ -1,12 +1,17 @@
 //! Batches, with a driver and a controller that the tests play.
 
+use std::convert::Infallible;
+use std::sync::Arc;
+
 use axum::body::Body;
+use futures::{StreamExt as _, stream};
 use http::{Method, Request};
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{AuthorizationMode, Launch, LaunchBatch, Mode, Settings};
 use libra_proto::types::PLUGIN_PROTOCOL;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
+use tokio::sync::Notify;
 
 use crate::rest::client::{Answer, Client, request};
 use crate::rest::node::{TestNode, guarded, settings};
@@ -15,7 +20,7 @@ const BATCHES: &str = "/api/v1/batches";
 const PROGRAM: &str = r#"{"file": "/a.py"}"#;
 const UPLOAD: &str = "/api/v1/files/a.py";
 const STAGED: &str = "/api/v1/files/staged~a.csv";
-const SECRET: &str = "s3cret";
+pub(super) const SECRET: &str = "s3cret";
 
 async fn submit(node: &TestNode, body: Value) -> String {
     let answer = node.client.post(BATCHES, &body.to_string()).await;
@@ -26,7 +31,7 @@ async fn submit(node: &TestNode, body: Value) -> String {
 }
 
 /// Launches the driver, as the controller does.
-async fn launch(node: &TestNode, id: &str, attempt: u32) {
+pub(super) async fn launch(node: &TestNode, id: &str, attempt: u32) {
     let launch = Launch {
         attempt,
         secret_hash: Sha256::digest(SECRET).to_vec(),
@@ -39,7 +44,7 @@ async fn launch(node: &TestNode, id: &str, attempt: u32) {
     .await;
 }
 
-async fn report(node: &TestNode, id: &str, secret: &str, report: Value) -> Value {
+pub(super) async fn report(node: &TestNode, id: &str, secret: &str, report: Value) -> Value {
     let path = format!("/spark/batches/{id}");
     let headers = [("libra-secret", secret)];
     let report = report.to_string();
@@ -48,7 +53,7 @@ async fn report(node: &TestNode, id: &str, secret: &str, report: Value) -> Value
     answer.json
 }
 
-async fn admit(node: &TestNode, id: &str, driver: &str) -> Value {
+pub(super) async fn admit(node: &TestNode, id: &str, driver: &str) -> Value {
     report(
         node,
         id,
@@ -568,4 +573,36 @@ async fn staged_files_count_against_the_limits_until_they_are_deleted() {
         .assert_contains("100 staged files")
         .assert_status(429);
     put(100, "").await.assert_status(200);
+}
+
+#[tokio::test]
+async fn unfinished_uploads_take_only_the_share_of_their_user() {
+    let node = TestNode::with_users().await;
+    let small = Settings {
+        uploaded_bytes: 100,
+        user_share: 500,
+        ..settings(Mode::Shared)
+    };
+    node.put_settings(small, 1).await;
+    let (eve, bob) = (node.user("eve").await, node.user("bob").await);
+    let content = "x".repeat(40);
+    let has_arrived = Arc::new(Notify::new());
+    let signal = Arc::clone(&has_arrived);
+    let never_ends = stream::once(async move {
+        signal.notify_one();
+        std::future::pending().await
+    });
+    let parts = stream::iter([Ok::<_, Infallible>(content.clone())]).chain(never_ends);
+    let unfinished = Request::put(STAGED).body(Body::from_stream(parts)).unwrap();
+    let meanwhile = async {
+        has_arrived.notified().await;
+        let second = eve.put(STAGED, &content).await;
+        second.assert_problem(429, "quota-exceeded");
+        bob.put(STAGED, &content).await.assert_status(200);
+    };
+    tokio::select! {
+        answer = eve.send(unfinished) => panic!("the upload has ended: {answer:?}"),
+        () = meanwhile => {}
+    }
+    eve.put(STAGED, &content).await.assert_status(200);
 }

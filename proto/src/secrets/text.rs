@@ -1,7 +1,7 @@
 //! Finds secrets in any text: SQL, messages, URLs, command lines.
 //!
 //! A secret is the value after the name of a secret: `SET k=…`, `OPTIONS (k …)`, `k => …`, `"k": …`, `?k=…`; or the
-//! password in a URL. If a text can be read in two ways, more is hidden rather than less.
+//! password in a URL; or a JSON Web Token. If a text can be read in two ways, more is hidden rather than less.
 //!
 //! **Invariant:** the running time is linear in the length of the text.
 
@@ -58,7 +58,9 @@ pub(super) fn secrets_in(text: &str) -> Vec<Range<usize>> {
         }
         let is_set = text[before.clone()].eq_ignore_ascii_case("set")
             && begins_statement(&text[..before.start]);
-        let secret = if let Some(address) = rest.strip_prefix("://") {
+        let secret = if let Some(token) = jwt_in(word) {
+            Some(name.start + token.start..name.start + token.end)
+        } else if let Some(address) = rest.strip_prefix("://") {
             let from = name.end + "://".len();
             password_in(word, address).map(|it| from + it.start..from + it.end)
         } else if word.eq_ignore_ascii_case("thin") {
@@ -88,6 +90,17 @@ fn next_name(text: &str, from: usize) -> Option<Range<usize>> {
     let is_in = |c: char| c.is_alphanumeric() || "_.-".contains(c);
     let length = text[start..].find(|c| !is_in(c));
     Some(start..length.map_or(text.len(), |length| start + length))
+}
+
+/// Finds a JSON Web Token in a name. Its header and its claims are JSON objects, which begin with `eyJ` in Base64.
+fn jwt_in(word: &str) -> Option<Range<usize>> {
+    const START: &str = "eyJ";
+    let start = word.find(START)?;
+    let has_claims = word[start..]
+        .split('.')
+        .skip(1)
+        .any(|it| it.starts_with(START));
+    has_claims.then(|| start..word.trim_end_matches('.').len())
 }
 
 /// Whether a statement can begin after this text.
@@ -309,6 +322,8 @@ mod tests {
             r#"'{\"password\":\"X1\",\"a\":1}'"#,
             "--conf spark.x.password=X1 --conf a=b",
             "Authorization: Bearer X1",
+            "the catalog has refused eyJX1.eyJX1.X1-_X1.",
+            "sent lake%3AeyJX1.eyJX1.X1",
             "EXECUTE IMMEDIATE 'SET spark.x.password=X1'",
         ] {
             let shown = redact(text);

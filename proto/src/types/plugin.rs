@@ -14,6 +14,8 @@ pub enum PluginFeature {
     PoolSettings,
     ApplySetup,
     PythonPrivilege,
+    UploadedFiles,
+    CatalogIdentity,
 }
 
 impl PluginFeature {
@@ -24,6 +26,8 @@ impl PluginFeature {
         Self::PoolSettings,
         Self::ApplySetup,
         Self::PythonPrivilege,
+        Self::UploadedFiles,
+        Self::CatalogIdentity,
     ];
 
     /// The name in messages.
@@ -33,6 +37,8 @@ impl PluginFeature {
             Self::CauseMessages => "messages in the causes of errors",
             Self::ApplySetup => "groups, grants and policies from `libra admin apply`",
             Self::PythonPrivilege => "the privilege PYTHON",
+            Self::UploadedFiles => "`libra load`",
+            Self::CatalogIdentity => "catalogs with `identity: user`",
             Self::PoolSettings => "the Spark settings and locks of pools",
         }
     }

@@ -364,19 +364,26 @@ impl Registry {
 
     /// Whether a statement of anybody but `user` has this operation id.
     pub fn is_operation_of_others(&self, operation_id: &str, user: &str) -> bool {
+        self.statements_of_operation(operation_id)
+            .any(|it| it.user != user)
+    }
+
+    /// The statements with this operation id, in any session. One can occur twice.
+    pub fn statements_of_operation<'a>(
+        &'a self,
+        operation_id: &'a str,
+    ) -> impl Iterator<Item = &'a Arc<StatementRecord>> {
         let prefix = forwarded_key("", operation_id);
         let forwarded = self.index.operations.range(prefix.clone()..);
-        let forwarded = forwarded.take_while(|(key, _)| key.starts_with(&prefix));
+        let forwarded = forwarded.take_while(move |(key, _)| key.starts_with(&prefix));
         let jobs = forwarded
             .map(|(_, job)| *job)
             .chain(self.by_operation(operation_id));
         // The index lacks the new id that a query gets after it has waited for a cached result.
         let running = self
             .running_statements()
-            .filter(|it| it.operation_id == operation_id);
-        jobs.filter_map(|job| self.statement(job))
-            .chain(running)
-            .any(|it| it.user != user)
+            .filter(move |it| it.operation_id == operation_id);
+        jobs.filter_map(|job| self.statement(job)).chain(running)
     }
 
     /// The queued and running operations whose clients are connected to the node process with this boot id. Streaming

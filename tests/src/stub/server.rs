@@ -147,6 +147,12 @@ impl StubSpark {
         self.shared.speakers.turns()
     }
 
+    /// Takes the newest ticket that came with this method, or with this call to the plug-in.
+    #[must_use]
+    pub fn take_ticket(&self, call: &str) -> Option<String> {
+        self.shared.tickets().remove(call)
+    }
+
     /// Kills the driver. It is back after [`Settings::restart_ms`] without its state.
     pub fn restart_driver(&self) {
         self.process

@@ -34,6 +34,8 @@ const CANCEL_JOBS_HEADER: &str = "libra-cancel-jobs";
 const CALL_HEADER: &str = "libra-call";
 /// Header with the state that a statement relies on.
 const REVISION_HEADER: &str = "libra-revision";
+/// Header that lets Spark get the tokens of a user.
+const TICKET_HEADER: &str = "libra-ticket";
 /// Trailer of a refusal because Libra's plug-in has an older state.
 const BEHIND_TRAILER: &str = "libra-behind";
 
@@ -61,6 +63,14 @@ impl Service {
         shared
             .speakers
             .record_call(shared.now(), session_id, call, client_type);
+    }
+
+    fn record_ticket(&self, call: &str, headers: &MetadataMap) {
+        if let Some(Ok(ticket)) = headers.get(TICKET_HEADER).map(MetadataValue::to_str) {
+            self.shared
+                .tickets()
+                .insert(call.to_owned(), ticket.to_owned());
+        }
     }
 
     /// Calls the engine, with the next scripted fault of this method.
@@ -179,6 +189,7 @@ impl SparkConnectService for Service {
         request: Request<ExecutePlanRequest>,
     ) -> Result<Response<ResponseStream>, Status> {
         self.check_revision(request.metadata())?;
+        self.record_ticket("ExecutePlan", request.metadata());
         let request = request.into_inner();
         let session_id = request.session_id.clone();
         self.record_caller("ExecutePlan", &session_id, request.client_type.as_deref());
@@ -214,6 +225,7 @@ impl SparkConnectService for Service {
         &self,
         request: Request<AnalyzePlanRequest>,
     ) -> Result<Response<AnalyzePlanResponse>, Status> {
+        self.record_ticket("AnalyzePlan", request.metadata());
         let (request, caller) = split_request!(request);
         let is_spark_3 = self.shared.with(|engine, _| engine.settings().is_spark_3);
         let if_spark_4 = |id: String| if is_spark_3 { String::new() } else { id };
@@ -246,7 +258,8 @@ impl SparkConnectService for Service {
         &self,
         request: Request<ConfigRequest>,
     ) -> Result<Response<ConfigResponse>, Status> {
-        let version = request.metadata().get(CALL_HEADER).cloned();
+        let headers = request.metadata().clone();
+        let version = headers.get(CALL_HEADER).cloned();
         let (request, caller) = split_request!(request);
         let Some(operation) = request.operation.and_then(|it| it.op_type) else {
             return Err(Status::internal("config operation not set"));
@@ -262,8 +275,10 @@ impl SparkConnectService for Service {
                     "LIBRA_PLUGIN_MISMATCH: Libra's plug-in speaks protocol {previous}, but the coordinator does not."
                 )));
             }
+            let name = plug_in_call(&operation).unwrap_or_default()["call"].take();
+            self.record_ticket(name.as_str().unwrap_or_default(), &headers);
             // Libra repeats this call at once, because the real plug-in lets it wait.
-            if plug_in_call(&operation).is_some_and(|it| it["call"] == "next-grant-request") {
+            if name == "next-grant-request" {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
             let mut pairs = self

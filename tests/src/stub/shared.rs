@@ -1,7 +1,7 @@
 //! The state that calls, streams and the control port share.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -29,6 +29,8 @@ pub(super) struct Shared {
     pub(super) faults: Faults,
     pub(super) net: Net,
     pub(super) speakers: Speakers,
+    /// The newest ticket of each method, and of each call to the plug-in.
+    tickets: Mutex<HashMap<String, String>>,
 }
 
 impl Shared {
@@ -43,7 +45,12 @@ impl Shared {
             faults: Faults::default(),
             net,
             speakers: Speakers::default(),
+            tickets: Mutex::default(),
         }
+    }
+
+    pub(super) fn tickets(&self) -> MutexGuard<'_, HashMap<String, String>> {
+        self.tickets.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn now(&self) -> Millis {

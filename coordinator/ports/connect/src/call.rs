@@ -10,7 +10,9 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
-use libra_actors::spark::{POOL_HEADER, SparkErrorKind, USER_HEADER, classify};
+use libra_actors::spark::{
+    POOL_HEADER, Sender, SparkErrorKind, TicketScope, USER_HEADER, classify,
+};
 use libra_middleware::{
     Access, Failure, Middleware, SESSION, claimed_user, named_pool, parse_header, until_sent,
 };
@@ -590,7 +592,13 @@ impl Call {
         let client = &self.upstream.client;
         let response = match self.method {
             Method::ExecutePlan | Method::AnalyzePlan => {
-                client.forward_statement(&self.privileges, request).await?
+                let operation = self.ids.operation_id.as_deref();
+                let sender = Sender {
+                    user: &self.upstream.user,
+                    access: &self.privileges,
+                    scope: operation.map_or(TicketScope::Request, TicketScope::Operation),
+                };
+                client.forward_statement(sender, request).await?
             }
             Method::Config => {
                 let settings = client.settings_header(&self.privileges).await?;
@@ -710,6 +718,7 @@ mod tests {
             "libra-revision",
             "libra-user",
             "libra-pool",
+            "libra-ticket",
             "libra-cancel-jobs",
         ] {
             for name in [name.to_owned(), name.to_uppercase(), format!("{name}-bin")] {

@@ -19,7 +19,7 @@ use libra_proto::secrets;
 use libra_proto::text::hex;
 use libra_proto::types::{
     BatchId, ErrorClass, LockAnswer, LockReport, NodeId, PLUGIN_PROTOCOL, PREVIOUS_PLUGIN_PROTOCOL,
-    SECOND_LEVEL, sorted_names,
+    PluginFeature, SECOND_LEVEL, sorted_names,
 };
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
@@ -183,7 +183,15 @@ impl BatchService {
         }
         let newest_protocol = report.newest_protocol.unwrap_or(report.protocol);
         if report.protocol > PLUGIN_PROTOCOL || newest_protocol < PREVIOUS_PLUGIN_PROTOCOL {
-            return self.refuse_other_protocol(caller, id, report).await;
+            let need = format!(
+                "the coordinator speaks protocol {PREVIOUS_PLUGIN_PROTOCOL} or {PLUGIN_PROTOCOL}"
+            );
+            return self.refuse_other_protocol(caller, id, report, &need).await;
+        }
+        if self.core.has_user_catalogs() && newest_protocol < PLUGIN_PROTOCOL {
+            let feature = PluginFeature::CatalogIdentity.name();
+            let need = format!("{feature} need protocol {PLUGIN_PROTOCOL}");
+            return self.refuse_other_protocol(caller, id, report, &need).await;
         }
         self.note_time_of_report(id);
         let config = self.core.config();
@@ -213,6 +221,9 @@ impl BatchService {
             let value = format!("{registry_id} /spark/batches/{id}/locks {secret} {urls}");
             submit.environment.insert(LOCKS_VARIABLE.to_owned(), value);
         }
+        if let Some(signer) = self.core.options.servers.ticket_signer() {
+            submit.environment.extend(signer.batch_environment(&batch));
+        }
         let files = batch.uploads.iter().map(|upload| BatchFile {
             name: upload.name.clone(),
             url: format!("/spark/batches/{id}/files/{}", url_segment(&upload.name)),
@@ -232,11 +243,11 @@ impl BatchService {
         caller: &Caller,
         id: BatchId,
         report: &BatchDriverReport,
+        need: &str,
     ) -> Result<BatchDriverResponse, ServiceError> {
         let message = format!(
-            "the program did not start: its plug-in speaks protocol {}, but the coordinator speaks protocol \
-             {PREVIOUS_PLUGIN_PROTOCOL} or {PLUGIN_PROTOCOL}. An operator must install this release's plug-in for the \
-             drivers (in spark.launch.jar or the image)",
+            "the program did not start: its plug-in speaks protocol {}, but {need}. An operator must install this \
+             release's plug-in for the drivers (in spark.launch.jar or the image)",
             report.newest_protocol.unwrap_or(report.protocol)
         );
         let end = EndBatch {

@@ -70,12 +70,14 @@ impl PoolService {
     /// Checks the settings of the caller's new session or batch. Returns those of the caller's default pool.
     ///
     /// # Errors
-    /// When that pool locks one of the keys, and has another value for it or none.
+    /// When that pool locks one of the keys, and has another value for it or none. When a key belongs to a catalog with
+    /// `identity: user`.
     pub(crate) fn check_unlocked(
         &self,
         caller: &Caller,
         conf: &BTreeMap<String, String>,
     ) -> Result<BTreeMap<String, String>, ServiceError> {
+        ServiceError::check_fields(self.core.user_catalog_overrides("conf", conf))?;
         let name = self.default_pool(caller);
         let pool = self
             .core
@@ -102,6 +104,7 @@ impl PoolService {
         for error in &mut errors {
             error.field = error.field.replacen("conf", "config", 1);
         }
+        errors.extend(self.core.user_catalog_overrides("config", &pool.conf));
         for (key, value) in &mut pool.conf {
             if let Some(stored) = stored
                 .get(key)

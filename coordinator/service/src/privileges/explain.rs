@@ -71,7 +71,7 @@ impl PrivilegeService {
             .map(Grant::privilege);
         self.core.catch_up(caller).await?;
         let (mut owners, mut warnings) = match &mut object {
-            Some(object) => self.owners_or_warning(object).await,
+            Some(object) => self.owners_or_warning(caller, object).await,
             None if question.skips_search || !caller.sees(user) => Default::default(),
             None => self.owned_or_warnings(caller, user).await,
         };
@@ -133,7 +133,7 @@ impl PrivilegeService {
         self.core.catch_up(caller).await?;
         let Resolved {
             object, in_catalog, ..
-        } = self.resolve(&object).await;
+        } = self.resolve(caller, &object).await;
         let owners = owners_of(in_catalog.as_ref());
         let may_manage = self.may_manage(caller, &object, &owners);
         let is_complete = may_manage || caller.sees_only().is_none();
@@ -219,8 +219,12 @@ impl PrivilegeService {
     }
 
     /// Also gives `object` its canonical name.
-    pub(super) async fn owners_or_warning(&self, object: &mut Grant) -> (Vec<Grant>, Vec<String>) {
-        let resolved = self.resolve(object).await;
+    pub(super) async fn owners_or_warning(
+        &self,
+        caller: &Caller,
+        object: &mut Grant,
+    ) -> (Vec<Grant>, Vec<String>) {
+        let resolved = self.resolve(caller, object).await;
         *object = resolved.object;
         let in_catalog = resolved.in_catalog;
         let has_owner = matches!(object.kind(), ObjectKind::Table | ObjectKind::Schema);
@@ -240,7 +244,7 @@ impl PrivilegeService {
         let Ok(_permit) = self.core.name_queries.try_acquire() else {
             return (Vec::new(), vec![NO_OWNERS.to_owned()]);
         };
-        let servers = self.server_for_each_catalog().await;
+        let servers = self.for_caller(caller, &self.server_for_each_catalog().await);
         let answers = join_all(servers.iter().map(|it| it.owned_objects(user))).await;
         let (mut owned, mut warnings) = (Vec::new(), self.unreached_catalogs(&servers));
         for answer in answers {

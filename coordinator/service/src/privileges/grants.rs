@@ -17,7 +17,7 @@ use uuid::Uuid;
 
 use crate::caller::forbidden;
 use crate::privileges::rules::{AskedGrant, GrantIndex, Principals, Review, spellings_to_revoke};
-use crate::{Caller, ErrorCode, PrivilegeService, READER, Role, ServiceError};
+use crate::{Caller, ErrorCode, FieldError, PrivilegeService, READER, Role, ServiceError};
 
 /// The word for all privileges on an object.
 pub const ALL: &str = "ALL";
@@ -127,7 +127,7 @@ impl PrivilegeService {
         let object = object.transpose()?;
         let user = filter.user.map(|it| it.strip_prefix("user:").unwrap_or(it));
         self.core.catch_up(caller).await?;
-        let object = self.resolve_filter(object).await;
+        let object = self.resolve_filter(caller, object).await;
         if filter.missing {
             self.fetch_missing_privileges().await;
         }
@@ -160,7 +160,11 @@ impl PrivilegeService {
                     .filter(|_| !record.is_missing)
                     .and_then(|it| match is_left_to_ranger(registry, it) {
                         true => Some(format!("It does not count: {RANGER_DECIDES}")),
-                        false => principals.doubt(it),
+                        false => self
+                            .core
+                            .why_left_to_catalog(it)
+                            .map(|why| format!("It does not count: {why}"))
+                            .or_else(|| principals.doubt(it)),
                     }),
                 record: record.clone(),
             });
@@ -188,7 +192,7 @@ impl PrivilegeService {
                 "at least one privilege, and at least one user or group",
             ));
         };
-        let resolved = self.resolve(&first.grant).await;
+        let resolved = self.resolve(caller, &first.grant).await;
         // The look-up may have used up the time for reaching the leader.
         let caller = &self.core.with_new_deadline(caller);
         self.core.catch_up(caller).await?;
@@ -235,6 +239,15 @@ impl PrivilegeService {
         clients.collect()
     }
 
+    /// Makes clients of shared servers ask catalogs as the caller.
+    pub(super) fn for_caller(&self, caller: &Caller, servers: &[Client]) -> Vec<Client> {
+        let (user, access) = (caller.user().as_str(), self.statement_access(caller));
+        servers
+            .iter()
+            .map(|it| it.for_user(user, &access))
+            .collect()
+    }
+
     /// Compares a change with the present grants, users and groups, and commits it.
     async fn review_and_commit(
         &self,
@@ -243,6 +256,16 @@ impl PrivilegeService {
         change: GrantChange,
         object: Option<&CatalogObject>,
     ) -> Result<GrantOutcome, ServiceError> {
+        if change == GrantChange::Grant {
+            ServiceError::check_fields(asked.iter().find_map(|it| {
+                let reason = self.core.why_left_to_catalog(&it.grant)?;
+                Some(FieldError::new(
+                    "object",
+                    it.grant.object(),
+                    format!("an object of another catalog; {reason}"),
+                ))
+            }))?;
+        }
         self.core.catch_up(caller).await?;
         let principals = self.principals();
         let owners = owners_of(object);

@@ -9,4 +9,5 @@ pub(crate) mod ranger_poller;
 pub(crate) mod reassign_owned;
 pub(crate) mod refusals;
 pub(crate) mod rules;
+mod user_catalogs;
 mod views;

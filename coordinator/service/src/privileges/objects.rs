@@ -5,8 +5,8 @@ use libra_actors::spark::{CatalogObject, GrantMessage};
 use libra_proto::registry::Grant;
 use libra_proto::types::{DEFAULT_CATALOG_KEY, SESSION_CATALOG};
 
-use crate::PrivilegeService;
 use crate::privileges::rules::guess_name;
+use crate::{Caller, PrivilegeService};
 
 /// The result of a look-up.
 pub(crate) struct Resolved {
@@ -20,7 +20,7 @@ pub(crate) struct Resolved {
 
 impl PrivilegeService {
     /// Asks the shared Spark servers about the object of a grant, as [`Grant::parse`] has read it.
-    pub(crate) async fn resolve(&self, written: &Grant) -> Resolved {
+    pub(crate) async fn resolve(&self, caller: &Caller, written: &Grant) -> Resolved {
         let mut resolved = Resolved {
             object: written.clone(),
             in_catalog: None,
@@ -33,7 +33,8 @@ impl PrivilegeService {
         // In each session, `spark.config` overrides the server's own default.
         let configured = spark.conf.get(DEFAULT_CATALOG_KEY);
         let written = written.with_default_catalog(configured.map_or("", String::as_str));
-        let (clients, message) = (self.working_servers(), GrantMessage::from(&written));
+        let clients = self.for_caller(caller, &self.working_servers());
+        let message = GrantMessage::from(&written);
         let answers = join_all(clients.iter().map(|it| it.catalog_object(&message))).await;
         let are_silent =
             !self.core.options.servers.names().is_empty() && answers.iter().all(Result::is_err);
@@ -52,10 +53,14 @@ impl PrivilegeService {
     }
 
     /// The canonical name for the filter of a list. Spark is not asked about a full name in lower case.
-    pub(crate) async fn resolve_filter(&self, written: Option<Grant>) -> Option<Grant> {
+    pub(crate) async fn resolve_filter(
+        &self,
+        caller: &Caller,
+        written: Option<Grant>,
+    ) -> Option<Grant> {
         let written = written?;
         if written.lacks_catalog() || written != written.folded() {
-            return Some(self.resolve(&written).await.object);
+            return Some(self.resolve(caller, &written).await.object);
         }
         Some(written)
     }

@@ -32,12 +32,14 @@ impl PrivilegeService {
         let object = object.transpose()?;
         let user = user.map(|it| it.strip_prefix("user:").unwrap_or(it));
         self.core.catch_up(caller).await?;
-        let mut object = self.resolve_filter(object).await;
+        let mut object = self.resolve_filter(caller, object).await;
         let mut records = self.policies_on(object.as_ref());
         // Only Spark knows the owners.
         let owner = caller.sees_only().map(|it| it.as_str()).or(user);
         let (owners, mut warnings) = match (owner, &mut object) {
-            (Some(_), Some(table)) if table.name.len() > 2 => self.owners_or_warning(table).await,
+            (Some(_), Some(table)) if table.name.len() > 2 => {
+                self.owners_or_warning(caller, table).await
+            }
             (Some(owner), _) if !records.is_empty() => self.owned_or_warnings(caller, owner).await,
             _ => Default::default(),
         };

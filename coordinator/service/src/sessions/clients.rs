@@ -290,6 +290,7 @@ impl SessionService {
         match self.create_session_in(caller, group, new).await {
             Ok(session) => Ok(session.record),
             Err(error) if error.code == ErrorCode::SessionTaken => {
+                self.core.require_own_session(caller, &id)?;
                 self.touch_client_session(&id).await;
                 let found = self.client_session(&id);
                 let found = found.filter(|found| caller.owns(&found.user));

@@ -248,6 +248,10 @@ impl Planner<'_> {
                 allowed,
             );
         }
+        if let Some(reason) = self.service.core.why_left_to_catalog(written) {
+            let allowed = format!("an object of another catalog; {reason}");
+            self.mistake(format!("{path}.object"), &item.object, allowed);
+        }
         let mut grant = written.with_guessed_name(SESSION_CATALOG);
         if grant != grant.folded() {
             if let Some((name, warning)) = self.answers.objects.get(&item.object) {

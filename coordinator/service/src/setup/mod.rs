@@ -97,7 +97,7 @@ impl ClusterService {
                 has_checked_plugins = true;
             }
             if !plan.questions.is_empty() {
-                self.ask_spark(plan.questions, &mut answers).await;
+                self.ask_spark(caller, plan.questions, &mut answers).await;
                 continue;
             }
             if request.dry_run || plan.command.steps.is_empty() {
@@ -204,9 +204,14 @@ impl ClusterService {
     }
 
     /// Adds an answer for each question, also if no Spark server gives one.
-    async fn ask_spark(&self, questions: Questions, answers: &mut Answers) {
+    async fn ask_spark(&self, caller: &Caller, questions: Questions, answers: &mut Answers) {
         for objects in Vec::from_iter(questions.objects).chunks(CONCURRENT_LOOKUPS) {
-            let found = join_all(objects.iter().map(|(_, it)| self.privileges.resolve(it))).await;
+            let found = join_all(
+                objects
+                    .iter()
+                    .map(|(_, it)| self.privileges.resolve(caller, it)),
+            )
+            .await;
             for ((written, _), it) in objects.iter().zip(found) {
                 answers
                     .objects

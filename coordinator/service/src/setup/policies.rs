@@ -55,6 +55,7 @@ pub(super) fn export(registry: &Registry, warnings: &mut Vec<String>) -> Vec<Set
 pub(super) async fn bind(servers: &mut Vec<Client>, policy: &Policy) -> Option<PolicyBinding> {
     let (message, mut next) = (policy.clone().into(), 0);
     while let Some(server) = servers.get(next) {
+        let server = server.for_absent_user(&policy.author);
         match server.bind_policy(&message).await {
             Ok(Some(answer)) if answer == PolicyBinding::default() => next += 1,
             Ok(Some(answer)) => return Some(answer),

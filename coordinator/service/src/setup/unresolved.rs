@@ -7,6 +7,7 @@ use libra_actors::ports::RegistryPort as _;
 use libra_actors::spark::{Client, ClientOptions, PolicyBinding};
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{ChangeSetup, Policy, PolicyAction};
+use libra_proto::types::session_of_server;
 
 use super::policies::command;
 use crate::{BackgroundService, RaftRegistry};
@@ -39,20 +40,32 @@ pub async fn run(registry: RaftRegistry, service: BackgroundService, options: Cl
     }
 }
 
+/// A Spark server that binds policies.
+struct Server {
+    client: Client,
+    /// The user whose code can run there. `None` for a shared server.
+    owner: Option<String>,
+}
+
 fn server_of_pass(
     service: &BackgroundService,
     pass: usize,
     options: ClientOptions,
-) -> Option<Client> {
+) -> Option<Server> {
     let servers = &service.options().servers;
     let mut names = servers.with_exclusive();
     names.retain(|it| servers.is_up(it) != Some(false));
     let name = &names[pass.checked_rem(names.len())?];
-    Client::new(&*servers.of_session(name).ok()??, options).ok()
+    let owner = match session_of_server(name) {
+        Some(id) => Some(service.view(|it| Some(it.session(&id.parse().ok()?)?.user.clone()))?),
+        None => None,
+    };
+    let client = Client::new(&*servers.of_session(name).ok()??, options).ok()?;
+    Some(Server { client, owner })
 }
 
 /// After a failure, a later round tries again.
-async fn resolve(registry: &RaftRegistry, server: &Client, policies: Vec<Policy>) -> Option<()> {
+async fn resolve(registry: &RaftRegistry, server: &Server, policies: Vec<Policy>) -> Option<()> {
     let mut ready = Vec::new();
     for policy in policies {
         if answer_of(server, &policy).await? != PolicyBinding::default() {
@@ -65,7 +78,7 @@ async fn resolve(registry: &RaftRegistry, server: &Client, policies: Vec<Policy>
         registry.setup_hash()
     });
     // The answer depends on grants and groups, and an idle server can have an old state.
-    server.push(&*server.state()?).await.ok()?;
+    server.client.push(&*server.client.state()?).await.ok()?;
     let mut steps = Vec::new();
     for mut policy in ready {
         policy.bindings = answer_of(server, &policy).await?.bindings;
@@ -85,6 +98,11 @@ async fn resolve(registry: &RaftRegistry, server: &Client, policies: Vec<Policy>
 }
 
 /// `None` if the server does not answer.
-async fn answer_of(server: &Client, policy: &Policy) -> Option<PolicyBinding> {
-    server.bind_policy(&policy.clone().into()).await.ok()?
+async fn answer_of(server: &Server, policy: &Policy) -> Option<PolicyBinding> {
+    let client = match &server.owner {
+        // The owner must not get the author's ticket.
+        Some(owner) if *owner != policy.author => server.client.clone(),
+        _ => server.client.for_absent_user(&policy.author),
+    };
+    client.bind_policy(&policy.clone().into()).await.ok()?
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use libra_actors::spark::{AddressError, CallObserver, ServerAddress, Unusable};
 use libra_config::Config;
+use libra_identity::issuer::IssuerKeys;
 use libra_proto::registry::{Driver, Members, ServerRecord, ServerState};
 use libra_proto::types::{DEFAULT_GROUP, MAX_FAILED_STARTS, stored_group, suspended_server_name};
 use libra_raft::Handle;
@@ -17,6 +18,7 @@ use parking_lot::Mutex;
 
 use crate::ErrorCode;
 use crate::spark::plugin_state::PluginState;
+use crate::spark::tickets::TicketSigner;
 
 /// The id of each fixed server begins with this.
 const FIXED_PREFIX: &str = "sc://";
@@ -34,6 +36,7 @@ struct Inner {
     /// The servers in this node's configuration file, in the order of the file.
     own: Vec<ServerAddress>,
     admins: Members,
+    ticket_signer: Option<Arc<TicketSigner>>,
     observer: Option<Arc<dyn CallObserver>>,
     /// What the plug-ins must know, by server group.
     states: Mutex<BTreeMap<String, Arc<PluginState>>>,
@@ -119,8 +122,10 @@ impl ServerDirectory {
         own: Vec<ServerAddress>,
         config: &Config,
         observer: Option<Arc<dyn CallObserver>>,
+        issuer_keys: Option<Arc<IssuerKeys>>,
     ) -> Self {
         Self(Arc::new(Inner {
+            ticket_signer: TicketSigner::new(&raft, config, issuer_keys).map(Arc::new),
             raft,
             own,
             admins: config.security.admins.clone(),
@@ -262,8 +267,14 @@ impl ServerDirectory {
                 self.0.raft.clone(),
                 group,
                 self.0.admins.clone(),
+                self.0.ticket_signer.clone(),
             ))
         }))
+    }
+
+    /// `None` if no catalog has the user's identity.
+    pub(crate) fn ticket_signer(&self) -> Option<&TicketSigner> {
+        self.0.ticket_signer.as_deref()
     }
 
     /// Forgets the health of all other servers.

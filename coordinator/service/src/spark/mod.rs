@@ -12,3 +12,4 @@ pub(crate) mod plugin_state;
 pub(crate) mod scaling;
 pub(crate) mod server_commands;
 pub(crate) mod server_groups;
+pub(crate) mod tickets;

@@ -44,6 +44,9 @@ impl SessionService {
             Err(error) if error.code == ErrorCode::SessionNotFound => None,
             Err(error) => return Err(error),
         };
+        if let Some(id) = record.as_ref().and_then(|it| it.session_id.parse().ok()) {
+            self.core.require_own_session(caller, &id)?;
+        }
         let permit = timeout(QUERY_TIMEOUT, self.core.name_queries.acquire()).await;
         let Ok(Ok(_permit)) = permit else {
             return Err(no_answer());

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use libra_actors::spark::{
-    Client, ClientOptions, GrantMessage, Revision, SparkError, SparkErrorKind, SparkOperation,
+    Client, ClientOptions, GrantMessage, PushedState, SparkError, SparkErrorKind, SparkOperation,
 };
 use libra_proto::types::JobId;
 use libra_raft::registry::Registry;
@@ -112,8 +112,8 @@ struct Server {
     client: Client,
     /// The server returns only changes after this number; 0 = all operations.
     since: u64,
-    /// The revision of the state that this node has pushed.
-    pushed: Option<Revision>,
+    /// The state that this node has pushed.
+    pushed: Option<Arc<PushedState>>,
     busy_at: Instant,
     /// The server is not asked before this time.
     next_call_at: Instant,
@@ -123,10 +123,13 @@ impl Server {
     /// Pushes changed pools to Spark at once, so that the changes also apply to the tasks of running statements.
     async fn push_changes(&mut self) -> Result<(), SparkError> {
         if let Some(state) = self.client.state()
-            && self.pushed != Some(state.revision)
+            && self
+                .pushed
+                .as_ref()
+                .is_none_or(|it| !Arc::ptr_eq(it, &state))
         {
             self.client.push(&state).await?;
-            self.pushed = Some(state.revision);
+            self.pushed = Some(state);
         }
         Ok(())
     }

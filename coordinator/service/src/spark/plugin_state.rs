@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use libra_actors::spark::{
     GrantMessage, PoolSettings, PushedPool, PushedPrivileges, PushedRanger, PushedState,
-    PushedUser, Revision, StateSource,
+    PushedUser, Revision, Sender, StateSource,
 };
 use libra_proto::registry::{AuthorizationMode, Grant, Members, PoolRecord, Privilege};
 use libra_raft::Handle;
@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::privileges::rules::ranger;
+use crate::spark::tickets::TicketSigner;
 
 /// Reads the state from this node's copy of the registry.
 pub(crate) struct PluginState {
@@ -21,6 +22,7 @@ pub(crate) struct PluginState {
     group: String,
     /// The administrators of the configuration.
     admins: Members,
+    ticket_signer: Option<Arc<TicketSigner>>,
     last: Mutex<Last>,
 }
 
@@ -32,7 +34,12 @@ struct Last {
 }
 
 impl PluginState {
-    pub(crate) fn new(raft: Handle, group: &str, admins: Members) -> Self {
+    pub(crate) fn new(
+        raft: Handle,
+        group: &str,
+        admins: Members,
+        ticket_signer: Option<Arc<TicketSigner>>,
+    ) -> Self {
         let state = Arc::new(raft.view(|registry| state_of(registry, group, &admins)));
         let seen = state.revision;
         let last = Mutex::new(Last { seen, state });
@@ -40,6 +47,7 @@ impl PluginState {
             raft,
             group: group.to_owned(),
             admins,
+            ticket_signer,
             last,
         }
     }
@@ -61,7 +69,15 @@ impl StateSource for PluginState {
                 last.state = Arc::new(new);
             }
         }
+        let identity = self.ticket_signer.as_ref().map(|it| it.catalog_identity());
+        if identity != last.state.catalog_identity {
+            Arc::make_mut(&mut last.state).catalog_identity = identity;
+        }
         Arc::clone(&last.state)
+    }
+
+    fn ticket(&self, sender: Sender<'_>) -> Option<String> {
+        self.ticket_signer.as_ref()?.sign_request(sender)
     }
 }
 
@@ -109,6 +125,7 @@ fn state_of(registry: &Registry, group: &str, admins: &Members) -> PushedState {
     PushedState {
         revision: revision_of(registry),
         registry_id: registry.registry_id().map(str::to_owned),
+        catalog_identity: None,
         pools: pools.collect(),
         settings: registry
             .pools()

@@ -53,12 +53,10 @@ impl StatementService {
             let limits = &self.core.config().results;
             let max_rows = limits.max_rows.min(source.max_rows().unwrap_or(u64::MAX));
             // With `run-as: user`, a user's code controls the driver, and can make it report any result key.
-            let user = self
-                .core
-                .options
-                .token_source
-                .as_ref()
-                .map(|_| caller.user().as_str());
+            // The same holds for users' own servers while a catalog has `identity: user`.
+            let is_per_user =
+                self.core.options.token_source.is_some() || self.core.has_user_catalogs();
+            let user = is_per_user.then(|| caller.user().as_str());
             let context = json!([request.parameters, max_rows, limits.max_bytes, user]);
             cache.query = query_hash(&request.code, &context);
         } else {

@@ -116,6 +116,7 @@ impl StatementService {
             return Err(dead);
         }
         if let Ok(session) = submit.session_id.parse() {
+            self.core.require_own_session(caller, &session)?;
             self.sessions.wait_for_drain(caller, &session).await;
         }
         let creates = submit.create_if_missing.is_some();
@@ -413,7 +414,7 @@ impl StatementService {
             idempotency_body_hash: submission.body_hash,
             create_if_missing: create_if_missing.map(Box::new),
             source: submission.source.into(),
-            only_session_of: if is_client {
+            only_session_of: if is_client || self.core.has_user_catalogs() {
                 caller.user.to_string()
             } else {
                 caller.only_session_of(mode)

@@ -135,7 +135,14 @@ impl Recovery {
             Some((session.server.clone(), query))
         })?;
         let address = self.service.options().servers.of_session(&server).ok()??;
-        Some((Client::new(&address, self.options).ok()?, query))
+        let client = Client::new(&address, self.options).ok()?;
+        // If the catalog no longer lets this user in, the calls fail, and the outcome is unknown.
+        let user = &self.statement.user;
+        let client = match &self.statement.access {
+            Some(access) => client.for_user(user, access),
+            None => client.for_absent_user(user),
+        };
+        Some((client, query))
     }
 }
 

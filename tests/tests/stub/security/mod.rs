@@ -10,6 +10,7 @@ mod ranger;
 mod restarts;
 mod setup;
 mod thrift;
+mod tickets;
 mod users;
 
 use std::fs;

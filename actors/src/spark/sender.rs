@@ -1,0 +1,83 @@
+//! Tells Libra's plug-in for whom a request is made.
+//!
+//! **Invariant:** all tickets that reach a Spark server come from [`Client::sender_headers`]. A ticket lets its holder act as
+//! its user, so it must never go to a server that belongs to somebody else.
+
+use http::{HeaderMap, HeaderValue};
+use libra_proto::registry::StatementAccess;
+
+use super::client::Client;
+use super::error::SparkError;
+use super::session::USER_HEADER;
+
+/// The request header with the ticket that the plug-in trades for its user's tokens.
+pub(super) const TICKET_HEADER: &str = "libra-ticket";
+
+/// The user of a request.
+#[derive(Debug, Clone, Copy)]
+pub struct Sender<'a> {
+    /// Empty for the anonymous user. Then `current_user()` returns the user that Spark runs as.
+    pub user: &'a str,
+    pub access: &'a StatementAccess,
+    pub scope: TicketScope<'a>,
+}
+
+/// How long the ticket of a request is valid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TicketScope<'a> {
+    /// The request is Libra's own and reads no table, so it gets no ticket.
+    None,
+    /// For a few minutes.
+    Request,
+    /// While the statement with this operation id runs. Like `Request` if there is no such statement.
+    Operation(&'a str),
+}
+
+impl Client {
+    /// A client whose calls to the plug-in reach catalogs with `identity: user` as this user, for a few minutes. The server
+    /// must be shared, or the user's own.
+    #[must_use]
+    pub fn for_user(&self, user: &str, access: &StatementAccess) -> Self {
+        let scope = TicketScope::Request;
+        let headers = self.sender_headers(Sender {
+            user,
+            access,
+            scope,
+        });
+        self.with_call_headers(Some(headers).filter(|it| it.contains_key(TICKET_HEADER)))
+    }
+
+    /// Like [`Self::for_user`], with the groups that the user had when last seen.
+    #[must_use]
+    pub fn for_absent_user(&self, user: &str) -> Self {
+        match self.state().filter(|it| it.catalog_identity.is_some()) {
+            Some(state) => self.for_user(user, &state.access_of(user)),
+            None => self.clone(),
+        }
+    }
+
+    pub(super) fn sender_headers(&self, sender: Sender<'_>) -> HeaderMap {
+        let mut headers = HeaderMap::new();
+        // Names of users contain only letters, digits and a few signs, so each is a valid header value.
+        if let Ok(user) = HeaderValue::from_str(sender.user)
+            && !user.is_empty()
+        {
+            headers.insert(USER_HEADER, user);
+        }
+        headers.extend(self.state().map(|it| it.caller_header(sender.access)));
+        if let Some(Ok(mut ticket)) = self.address().ticket(sender).map(HeaderValue::try_from) {
+            ticket.set_sensitive(true);
+            headers.insert(TICKET_HEADER, ticket);
+        }
+        headers
+    }
+
+    /// Tells a server that may have just started which catalogs have the user's identity, if there are any. Otherwise it
+    /// could load them with its own.
+    pub(super) async fn push_catalog_identity(&self) -> Result<(), SparkError> {
+        match self.state().filter(|it| it.catalog_identity.is_some()) {
+            Some(state) => Box::pin(self.push(&state)).await,
+            None => Ok(()),
+        }
+    }
+}
