@@ -52,8 +52,8 @@ impl BatchService {
         self.may_change_file(caller, &name).await?;
         let checked_length = length.unwrap_or_default();
         self.check_upload(caller, &name, checked_length, Vec::new())?;
-        // A user's share applies only to stored files. An unfinished upload may take all the free space.
-        let arrived = self.core.holder(None).hold(Limit::UploadedBytes, 0)?;
+        let holder = self.core.holder(caller.identity());
+        let arrived = holder.hold(Limit::UploadedBytes, 0)?;
         let upload = self.core.results.batch_files().upload().await;
         let upload = upload.map_err(|error| unreadable(format!("`{name}`"), &error))?;
         Ok(NewFile {
