@@ -3,6 +3,7 @@ package org.libra.spark.compat.iceberg;
 import java.lang.invoke.MethodHandles;
 import java.time.Duration;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.function.BiConsumer;
 import java.util.function.Function;
@@ -195,6 +196,11 @@ public final class IcebergAuth {
     if (config instanceof HashMap) {
       config.put(HANDLE_PROPERTY, handle);
       config.put(TYPE_OPTION, MANAGER_CLASS);
+      // Iceberg 1.12 no longer reads the names that Nessie 0.99 sends. Nessie cannot renew a
+      // vended key either, so long statements depend on its signer.
+      for (String key : List.of("signer.uri", "signer.endpoint")) {
+        config.computeIfAbsent(key, it -> config.get("s3." + it));
+      }
     }
   }
 
