@@ -70,7 +70,8 @@ impl Client {
 
 impl SparkSession {
     /// Adds this node and the session's epoch to `client_type`, the field of each request that names the client. So
-    /// Spark's own records show which node has made a call for a session.
+    /// Spark's own records show which node has made a call for a session. The plug-in waits for staged files only in
+    /// such a call.
     pub fn with_owner(mut self, node: NodeId, epoch: Epoch) -> Self {
         let agent = self.client.client_type();
         self.client_type = format!("{agent} node/{} epoch/{}", node.0, epoch.0).into();
