@@ -41,6 +41,9 @@ import org.libra.spark.common.NeedsLake;
 /** Whose token a catalog with {@code identity: user} gets. Each test has its own users. */
 @NeedsLake
 class CatalogTokensTest {
+  private static final Answer SIGNED =
+      Answer.of(Map.of("uri", "http://store/file", "headers", Map.of()));
+
   private static RestCatalog catalog;
   private static ConnectServer server;
 
@@ -156,7 +159,7 @@ class CatalogTokensTest {
             "false");
     var all = List.of(ofService, ioProperties(ticket("hal~1")), ioProperties(ticket("ida~1")));
     catalog.requests.clear();
-    catalog.hook = request -> Answer.of(Map.of("uri", "http://store/file", "headers", Map.of()));
+    catalog.hook = request -> SIGNED;
     for (Map<String, String> properties : all) {
       sign(properties);
     }
@@ -180,6 +183,26 @@ class CatalogTokensTest {
     catalog.ticketHook = ticket -> null;
     load(ticket("kim~2"));
     assertEquals(List.of("kim~1", "kim~2"), catalog.tickets);
+  }
+
+  @Test
+  void aTokenThatTheCatalogRejectsIsNotUsedAgain() {
+    var client = server.client("lee");
+    assertFalse(client.sql("SHOW TABLES").startsWith("ERROR"));
+    catalog.hook = request -> catalog.tickets.size() == 1 ? Answer.error(401, "", "old key") : null;
+    client.sql("SHOW TABLES");
+    assertFalse(client.sql("SHOW TABLES").startsWith("ERROR"));
+    assertEquals(2, catalog.tickets.size());
+  }
+
+  @Test
+  void theEarlierNameOfTheSignersEndpointStillCounts() throws Exception {
+    catalog.tableConfig = new HashMap<>(catalog.tableConfig);
+    catalog.tableConfig.put("s3.signer.endpoint", "v1/s3sign");
+    var properties = ioProperties(ticket("max~1"));
+    catalog.hook = request -> SIGNED;
+    sign(properties);
+    assertTrue(catalog.requests.contains(new Request("max", "POST", "s3sign")));
   }
 
   @Test

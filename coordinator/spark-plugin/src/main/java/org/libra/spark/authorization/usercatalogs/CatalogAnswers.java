@@ -4,6 +4,7 @@ import java.util.Optional;
 import java.util.function.Supplier;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.libra.spark.catalog.CatalogRefusal;
+import org.libra.spark.catalog.identity.UserTokens;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.iceberg.RestRequests;
 import org.libra.spark.write.WriteAttempts;
@@ -20,6 +21,7 @@ final class CatalogAnswers {
     try {
       return bySpark.get();
     } catch (RuntimeException error) {
+      discardRejectedToken(catalog, error);
       throw asRefusal(catalog, error).orElse(error);
     }
   }
@@ -33,13 +35,22 @@ final class CatalogAnswers {
           try {
             return request.run();
           } catch (RuntimeException error) {
+            discardRejectedToken(name, error);
             Optional<RuntimeException> refusal = asRefusal(name, error);
-            if (refusal.isPresent() || RestRequests.isConflict(error)) {
+            if (refusal.isPresent()
+                || RestRequests.isConflict(error)
+                || RestRequests.isUnauthenticated(error)) {
               undo.run();
             }
             throw refusal.orElse(error);
           }
         });
+  }
+
+  private static void discardRejectedToken(String catalog, RuntimeException error) {
+    if (RestRequests.isUnauthenticated(error)) {
+      UserTokens.discard(catalog);
+    }
   }
 
   private static Optional<RuntimeException> asRefusal(String catalog, RuntimeException error) {

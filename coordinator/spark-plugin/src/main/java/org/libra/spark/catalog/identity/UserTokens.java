@@ -84,6 +84,14 @@ public final class UserTokens {
     return true;
   }
 
+  /** Forgets the token of this thread's user, for example because its key was withdrawn. */
+  public static void discard(String catalog) {
+    Ticket ticket = Ticket.current();
+    if (ticket != null) {
+      TOKENS.remove(TokenKey.of(catalog, ticket));
+    }
+  }
+
   private static void open(String catalog, Map<String, String> options) {
     if (!UserCatalogs.isUserCatalog(catalog)) {
       throw noToken(catalog, "libra.catalogs." + catalog + ".identity is not `user`");

@@ -73,6 +73,11 @@ public final class RestRequests {
     return Optional.empty();
   }
 
+  /** Returns whether a request had no token, or one that the catalog does not accept. */
+  public static boolean isUnauthenticated(Throwable error) {
+    return is(error, "NotAuthorizedException");
+  }
+
   /** Returns whether the catalog has rejected a commit, because another one was first. */
   public static boolean isConflict(Throwable error) {
     return is(error, "CommitFailedException");
