@@ -10,8 +10,7 @@ use thiserror::Error;
 use tonic::metadata::{Ascii, MetadataKey, MetadataValue};
 
 use super::observer::{CallObserver, Optional, OptionalObserver};
-use super::pushed_state::{PushedState, StateSource};
-use super::sender::Sender;
+use super::pushed_state::{PushedState, Sender, StateSource};
 
 const DEFAULT_PORT: u16 = 15002;
 const HTTPS_PORT: u16 = 443;

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use tonic::Status;
 
 use super::error::SparkError;
-use super::sender::{Sender, TicketScope};
+use super::pushed_state::{Sender, TicketScope};
 use super::session::SparkSession;
 
 impl SparkSession {

@@ -12,8 +12,7 @@ use libra_proto::types::{CacheRequest, JobId};
 use super::error::{SparkError, SparkErrorKind};
 use super::plugin_calls::CACHE_HEADER;
 use super::poison::{self, Poisoned};
-use super::pushed_state::json_header;
-use super::sender::{Sender, TicketScope};
+use super::pushed_state::{Sender, TicketScope, json_header};
 use super::session::{POOL_HEADER, STATEMENT_HEADER, SparkSession};
 use super::stream::{self, ResponseStream};
 

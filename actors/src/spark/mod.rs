@@ -61,9 +61,9 @@ pub use plugin_protocol::GrantAnswer;
 pub use poison::Poisoned;
 pub use pushed_state::{
     AUTHORIZATION_ON, CatalogIdentity, GrantMessage, OwnershipMessage, PolicyMessage, PoolSettings,
-    PushedPool, PushedPrivileges, PushedRanger, PushedState, PushedUser, Revision, StateSource,
+    PushedPool, PushedPrivileges, PushedRanger, PushedState, PushedUser, Revision, Sender,
+    StateSource, TicketScope,
 };
-pub use sender::{Sender, TicketScope};
 pub use session::{POOL_HEADER, SparkSession, USER_HEADER};
 pub use session_state::{Restored, unknown_changes};
 pub use stream::{Body, Response, ResponseStream};

@@ -24,9 +24,8 @@ use super::error::{SparkError, SparkErrorKind};
 use super::files::{FileExchange, WantedPart};
 use super::plugin_protocol::{Call, GrantAnswer, OperationKey};
 use super::pushed_state::{
-    GrantMessage, OwnershipMessage, PolicyMessage, PoolSettings, PushedState,
+    GrantMessage, OwnershipMessage, PolicyMessage, PoolSettings, PushedState, Sender,
 };
-use super::sender::Sender;
 
 /// Time limit for a look-up in the log of a table, or for a commit to it.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(120);

@@ -12,8 +12,6 @@ use libra_proto::registry::{
 use serde::{Deserialize, Serialize, Serializer};
 use tonic::metadata::BinaryMetadataValue;
 
-use super::sender::Sender;
-
 /// The position of a change in the registry. Later changes have higher revisions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Revision {
@@ -252,6 +250,26 @@ impl GrantMessage {
             to: self.to.clone(),
         })
     }
+}
+
+/// The user of a request.
+#[derive(Debug, Clone, Copy)]
+pub struct Sender<'a> {
+    /// Empty for the anonymous user. Then `current_user()` returns the user that Spark runs as.
+    pub user: &'a str,
+    pub access: &'a StatementAccess,
+    pub scope: TicketScope<'a>,
+}
+
+/// How long the ticket of a request is valid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TicketScope<'a> {
+    /// The request is Libra's own and reads no table, so it gets no ticket.
+    None,
+    /// For a few minutes.
+    Request,
+    /// While the statement with this operation id runs. Like `Request` if there is no such statement.
+    Operation(&'a str),
 }
 
 /// What the sender of a request may do, as the plug-in reads it.

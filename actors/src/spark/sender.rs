@@ -8,30 +8,11 @@ use libra_proto::registry::StatementAccess;
 
 use super::client::Client;
 use super::error::SparkError;
+use super::pushed_state::{Sender, TicketScope};
 use super::session::USER_HEADER;
 
 /// The request header with the ticket that the plug-in trades for its user's tokens.
 pub(super) const TICKET_HEADER: &str = "libra-ticket";
-
-/// The user of a request.
-#[derive(Debug, Clone, Copy)]
-pub struct Sender<'a> {
-    /// Empty for the anonymous user. Then `current_user()` returns the user that Spark runs as.
-    pub user: &'a str,
-    pub access: &'a StatementAccess,
-    pub scope: TicketScope<'a>,
-}
-
-/// How long the ticket of a request is valid.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TicketScope<'a> {
-    /// The request is Libra's own and reads no table, so it gets no ticket.
-    None,
-    /// For a few minutes.
-    Request,
-    /// While the statement with this operation id runs. Like `Request` if there is no such statement.
-    Operation(&'a str),
-}
 
 impl Client {
     /// A client whose calls to the plug-in reach catalogs with `identity: user` as this user, for a few minutes. The server

@@ -30,12 +30,12 @@ struct Site {
 }
 
 impl Site {
-    async fn start(settings: &[(&str, &str)]) -> Result<Self> {
+    async fn start(spark: Settings, settings: &[(&str, &str)]) -> Result<Self> {
         let stub = StubSpark::start(Settings {
             has_authorization: true,
             keeps_state: true,
             operations: Some(json!({"next": 1, "operations": {}})),
-            ..Settings::default()
+            ..spark
         })
         .await?;
         let directory = TempDir::new()?;
@@ -58,7 +58,7 @@ impl Site {
 
     async fn with_logins(mode: &str) -> Result<Self> {
         let more = [("libra.authorization", "on"), ("libra.session.mode", mode)];
-        Self::start(&[TOKENS, more].concat()).await
+        Self::start(Settings::default(), &[TOKENS, more].concat()).await
     }
 
     fn ticket(&self, call: &str) -> Result<String> {
@@ -196,7 +196,7 @@ async fn even_an_administrator_cannot_bypass_the_catalog() -> Result<()> {
     }
     for line in [
         r#"POST sessions {"conf": {"spark.sql.catalog.NAME.uri": "http://127.0.0.1:1"}}"#,
-        r#"PUT pools/p {"config": {"spark.sql.catalog.NAME": "a.Class"}}"#,
+        r#"PATCH pools/default {"config": {"spark.sql.catalog.NAME": "a.Class"}}"#,
         r#"POST privileges {"privilege": "SELECT", "object": "NAME.hr.pay", "to": "user:ann"}"#,
     ] {
         root.answers(&line.replace("NAME", "lake"), 400, "`identity: user`")
@@ -224,25 +224,30 @@ async fn even_an_administrator_cannot_bypass_the_catalog() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_that_would_use_its_own_identity_runs_no_statement() -> Result<()> {
-    let site = Site::start(&[]).await?;
+async fn a_server_without_the_plugin_runs_no_statement() -> Result<()> {
+    let site = Site::start(Settings::default(), &[]).await?;
     let client = Client::new(&site.node.api);
     run(&client, &query_in("default", "")).await?;
     assert_eq!(site.user_of("ExecutePlan").await?, "anonymous");
-    for (user, has_plugin, reason) in [
-        ("ann", false, "plug-in is not installed"),
-        ("bob", true, "catalogs with `identity: user`"),
-    ] {
-        site.stub
-            .configure(|it| (it.plug_in, it.has_previous_plugin) = (has_plugin, has_plugin));
-        let ended = run(
-            &client,
-            &query_in("default", &format!("x-libra-user:{user}")),
-        )
-        .await?;
-        assert_contains(&ended["error"].to_string(), &[reason]);
-    }
+    site.stub.configure(|it| it.plug_in = false);
+    let ended = run(&client, &query_in("default", "x-libra-user:ann")).await?;
+    assert_contains(&ended["error"].to_string(), &["plug-in is not installed"]);
     assert_eq!(site.stub.ledger(|it| it.count_of_code(QUERY)), 1);
-    site.stub.restart_driver();
-    until_logged(&site.node, "its plug-in does not support catalogs with").await
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_server_with_the_previous_plugin_is_not_used() -> Result<()> {
+    const REASON: &str = "its plug-in does not support catalogs with";
+    let previous = Settings {
+        has_previous_plugin: true,
+        ..Settings::default()
+    };
+    let site = Site::start(previous, &[]).await?;
+    until_logged(&site.node, REASON).await?;
+    let refused = Client::new(&site.node.api)
+        .send(&query_in("default", ""))
+        .await?;
+    assert_contains(&refused.text(), &[REASON]);
+    Ok(())
 }
