@@ -1,7 +1,7 @@
 package org.libra.spark.catalog.identity;
 
+import java.time.Duration;
 import java.util.concurrent.Executor;
-import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 import org.apache.commons.lang3.exception.ExceptionUtils;
@@ -57,7 +57,7 @@ public final class TokenRelay implements RpcEndpoint {
         Suppliers.memoize(() -> RpcUtils.makeDriverRef(NAME, env.conf(), env.rpcEnv()));
     // Remote signing needs a token for each request to the storage.
     var recent =
-        CacheBuilder.newBuilder().expireAfterWrite(1, TimeUnit.SECONDS).<String, char[]>build();
+        CacheBuilder.newBuilder().expireAfterWrite(Duration.ofSeconds(1)).<String, char[]>build();
     ClassTag<char[]> type = ClassTag.apply(char[].class);
     return handle -> {
       try {
