@@ -44,6 +44,13 @@ def may_read(who, name=""):
     return f"{may_write(who, name)} && op in ['READ_CONTENT_KEY', 'READ_ENTITY_VALUE']"
 
 
+def readable_with_all_keys(*tables):
+    """Settings for tables that have readers who may not write. The keys that Nessie 0.99 vends to such a reader cannot read the table."""
+    resources = [f"arn:aws:s3:::lake/{it.replace('.', '/')}_*" for it in tables]
+    statements = [json.dumps({"Effect": "Allow", "Action": "s3:GetObject", "Resource": it}) for it in resources]
+    return {f"nessie.catalog.service.s3.default-options.client-iam.statements[{number}]": it for number, it in enumerate(statements)}
+
+
 class Nessie:
     """Accepts the tokens of `issuer` for `audience`. Without an issuer, everybody may do everything. The issuer may start later.
 
@@ -58,9 +65,9 @@ class Nessie:
 
         (directory / "minio/data/lake").mkdir(parents=True, exist_ok=True)
         minio = [os.environ["LIBRA_TEST_MINIO"], "server", "data", "--certs-dir", "certs", "--address", f"127.0.0.1:{store_port}"]
-        self.minio = Process(
-            directory / "minio", minio, MINIO_ROOT_USER=ROOT_USER, MINIO_ROOT_PASSWORD=ROOT_PASSWORD, MINIO_BROWSER="off", MINIO_UPDATE="off"
-        ).start()
+        login = {"MINIO_ROOT_USER": ROOT_USER, "MINIO_ROOT_PASSWORD": ROOT_PASSWORD}
+        # Nessie refuses a key with less than an hour left. With MinIO's default of one hour, that happens now and then.
+        self.minio = Process(directory / "minio", minio, **login, MINIO_STS_DURATION="12h", MINIO_BROWSER="off", MINIO_UPDATE="off").start()
         jar = _jars("org.projectnessie.nessie:nessie-quarkus:0.99.0:jar:runner")
         java = [_java_21(), *QUICK_JVM, "-Xmx600m", f"-Djava.io.tmpdir={directory / 'nessie'}", "-jar", jar]
         self.process = Process(directory / "nessie", java, AWS_ACCESS_KEY_ID=ROOT_USER, AWS_SECRET_ACCESS_KEY=ROOT_PASSWORD)
@@ -114,7 +121,8 @@ class Nessie:
             catalog: "org.apache.iceberg.spark.SparkCatalog",
             f"{catalog}.type": "rest",
             f"{catalog}.uri": self.uri,
-            f"{catalog}.cache-enabled": "false",
+            # Nessie refuses with status 500, after which Iceberg would try five more times.
+            f"{catalog}.rest.client.max-retries": "1",
             f"{catalog}.view-endpoints-supported": "true",
             f"{catalog}.header.X-Iceberg-Access-Delegation": "vended-credentials",
         }

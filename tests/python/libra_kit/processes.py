@@ -48,10 +48,14 @@ def write_properties(file, settings):
 class Process:
     """A server that runs in `directory`, and ends with this script. It inherits no storage key and no setting of Libra."""
 
+    # The garbage collector must not close the pipe of a watchdog.
+    _all = []
+
     def __init__(self, directory, command, **variables):
         inherited = {key: value for key, value in os.environ.items() if not key.startswith(("AWS_", "LIBRA_", "PYTHONPATH"))}
         self.directory, self.command, self.variables = directory, command, inherited | variables
         self.log, self.child = directory / "output.log", None
+        self._all.append(self)
         directory.mkdir(parents=True, exist_ok=True)
 
     def start(self):

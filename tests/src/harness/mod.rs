@@ -24,6 +24,7 @@ mod emulator;
 mod jdbc;
 mod kdc;
 mod lake;
+mod lakehouse;
 mod libra;
 mod marker;
 mod metastore;
@@ -58,6 +59,7 @@ pub use emulator::{Cloud, Emulator, StoreSecret};
 pub use jdbc::HiveDriver;
 pub use kdc::Kdc;
 pub use lake::{Catalog, Lake, ObjectStore};
+pub use lakehouse::lakehouse_script;
 pub use libra::{
     ADMIN_TOKEN, Libra, LibraBuilder, ProcessOptions, Timings, built_binary, libra_binary,
 };
@@ -68,7 +70,7 @@ pub use ports::{free_port, free_ports};
 pub use process::{GroupProcess, Signal};
 pub use provider::IdentityProvider;
 pub use proxy::{Flow, Links};
-pub use pyspark::{lakehouse_script, pyspark, python_with_kit, run_users, tokens_of_users};
+pub use pyspark::{pyspark, python_with_kit, run_users, tokens_of_users};
 pub use secure_hadoop::{Drivers, SecureHadoop};
 pub(crate) use shared_spark::serve_sparks;
 pub use shared_spark::{BorrowedSpark, SharedSpark};

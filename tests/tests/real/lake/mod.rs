@@ -5,4 +5,5 @@ mod comet;
 mod dev;
 mod extensions;
 mod formats;
+mod identity;
 mod scenarios;

@@ -5,6 +5,7 @@
 //! has the raw measurements of every figure, and the load of the machine.
 
 pub mod apply;
+pub mod catalog_identity;
 pub mod cluster;
 mod dashboard;
 pub mod failover;

@@ -11,8 +11,8 @@ use clap::{Parser, Subcommand};
 use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
 use libra_whitebox::bench::{
-    apply, cluster, failover, insights, policies, python, reservations, result_cache, scale, start,
-    thrift, warehouse,
+    apply, catalog_identity, cluster, failover, insights, policies, python, reservations,
+    result_cache, scale, start, thrift, warehouse,
 };
 use tokio::runtime::Runtime;
 
@@ -38,6 +38,8 @@ enum Benchmark {
     Policies(policies::Options),
     /// A pandas UDF over 10 million rows, with and without the Python sandbox.
     Python(python::Options),
+    /// A small query in an Iceberg REST catalog, with the user's identity and with a service account.
+    CatalogIdentity(catalog_identity::Options),
     /// Slow queries before and after the advice of their profiles, and ten healthy queries.
     Insights(insights::Options),
     /// Hive's JDBC driver on Libra and on Spark's Thrift Server. Needs SPARK_HOME and Maven.
@@ -80,6 +82,7 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
         Benchmark::ResultCache(options) => result_cache::run(options).boxed_local(),
         Benchmark::Policies(options) => policies::run(options).boxed_local(),
         Benchmark::Python(options) => python::run(options).boxed_local(),
+        Benchmark::CatalogIdentity(options) => return catalog_identity::run(options),
         Benchmark::Insights(options) => insights::run(options).boxed_local(),
         Benchmark::Agents(options) => reservations::run_beside_agents(options).boxed_local(),
         Benchmark::Reservations(options) => reservations::run(options).boxed_local(),
