@@ -54,7 +54,7 @@ impl Site {
             ("old".to_owned(), CatalogLogin::default()),
         ]
         .into();
-        let node = TestNode::with(config).await;
+        let node = Box::pin(TestNode::with(config)).await;
         let mut enforced = settings(Mode::Shared);
         (enforced.authorization, enforced.user_share) = (AuthorizationMode::On.into(), 500);
         node.put_settings(enforced, 1).await;
