@@ -5,11 +5,10 @@ use std::fs;
 use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use libra_identity::issuer::create_missing_key_files;
 use libra_proto::spark::AnalyzePlanRequest;
 use libra_proto::spark::analyze_plan_request::{Analyze, SparkVersion};
 use libra_proto::spark::spark_connect_service_client::SparkConnectServiceClient;
-use libra_tests::harness::{Libra, until_some};
+use libra_tests::harness::{Certificates, Libra, until_some};
 use libra_tests::scene::TIME_LIMIT;
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
@@ -40,7 +39,9 @@ impl Site {
         .await?;
         let directory = TempDir::new()?;
         let [signing, ticket] = ["signing", "ticket"].map(|it| directory.path().join(it));
-        create_missing_key_files(&signing, &ticket)?;
+        // The key of a certificate is of the right kind.
+        fs::copy(Certificates::new(&[]).await?.file("node-1-key"), &signing)?;
+        fs::write(&ticket, "0123456789abcdef".repeat(4))?;
         let node = Libra::on(&stub.connection_string())
             .set("libra.catalogs.lake.identity", "user")
             .set("libra.issuer.url", "https://libra.example")
