@@ -93,6 +93,7 @@ final class HookOrder {
     List<Hook> hooks = new ArrayList<>(forUsers());
     if (SparkVersion.runtimeVersion().startsWith("4.1.")) {
       hooks.add(afterOptimization("TimeTravel", PrivilegeCheck::checkTimeTravelSubquery));
+      hooks.add(afterOptimization("ReloadKeptTables", ReloadKeptTables::checkTimeTravelSubquery));
     }
     hooks.addAll(forSharedTables());
     hooks.addAll(forFinalPlan());

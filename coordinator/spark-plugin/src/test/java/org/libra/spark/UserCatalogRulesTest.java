@@ -9,6 +9,8 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
 import java.io.InputStream;
+import java.lang.annotation.Retention;
+import java.lang.annotation.RetentionPolicy;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.util.HashMap;
@@ -27,6 +29,7 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.DisabledIfEnvironmentVariable;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -63,6 +66,10 @@ class UserCatalogRulesTest {
   private static Session bob;
   private static Client clientOfBob;
 
+  @Retention(RetentionPolicy.RUNTIME)
+  @DisabledIfEnvironmentVariable(named = "LIBRA_TEST_TIER", matches = "short")
+  private @interface NotInShortTier {}
+
   @BeforeAll
   static void start(@TempDir Path warehouse) throws Exception {
     catalog = new RestCatalog();
@@ -70,6 +77,8 @@ class UserCatalogRulesTest {
     Stream.of("lake", "late", "shared").forEach(it -> settings.putAll(catalog.settings(it)));
     settings.put("spark.sql.catalog.late.warehouse", "other");
     settings.put("spark.sql.catalog.shared.token", "token-of-admin");
+    // With this class in its settings, the catalog would count as embedded.
+    catalog.tableConfig = Map.of("io-impl", settings.remove("spark.sql.catalog.lake.io-impl"));
     connect = new ConnectServer(warehouse, settings);
     catalog.useIdentityOfUser("lake", "shared");
     server = connect.spark;
@@ -136,6 +145,7 @@ class UserCatalogRulesTest {
   }
 
   @Test
+  @NotInShortTier
   void aUserWhoMayNotListCanCreateChangeAndDropATable() {
     refuse("bob GET .*(namespaces|tables|views)");
     bob.run(
@@ -143,6 +153,28 @@ class UserCatalogRulesTest {
         "ALTER TABLE lake.hr.draft RENAME TO hr.done",
         "CALL lake.system.rewrite_data_files('hr.done')",
         "DROP TABLE lake.hr.done");
+  }
+
+  @Test
+  @NotInShortTier
+  void rowLevelWritesAndMaintenanceWorkOnASharedServerWithAnOlderDataFrame() {
+    bob.as(
+        () -> {
+          bob.spark()
+              .sql("SELECT * FROM lake.hr.pay VERSION AS OF 'first'")
+              .createOrReplaceTempView("old");
+          return null;
+        });
+    assertEquals(
+        "[1][4711]",
+        bob.run(
+            "CREATE TABLE lake.hr.work AS TABLE old",
+            "MERGE INTO lake.hr.work w USING old o ON w.id = o.id WHEN MATCHED THEN UPDATE SET id ="
+                + " 1",
+            "INSERT INTO lake.hr.work TABLE old",
+            "CALL lake.system.rewrite_data_files('hr.work', options => map('rewrite-all', 'true'))",
+            "CALL lake.system.rewrite_manifests('hr.work', true)",
+            "TABLE lake.hr.work"));
   }
 
   @Test
@@ -174,16 +206,21 @@ class UserCatalogRulesTest {
         "INSERT INTO lake.hr.pay VALUES (1)",
         "DELETE FROM lake.hr.pay",
         "TRUNCATE TABLE lake.hr.pay",
-        "REPLACE TABLE lake.hr.pay AS SELECT 1 AS id",
         "CREATE TABLE lake.hr.copy AS SELECT 1 AS id",
         "ALTER TABLE lake.hr.pay ADD COLUMN more INT"
       })
+  @NotInShortTier
   void aRefusedCommitIsDeniedAndHasWrittenNothing(String sql) {
     String ofNessie = "'UPDATE_ENTITY' is not allowed for role 'bob' on content 'hr.pay'";
     for (Answer refusal : List.of(FORBIDDEN, Answer.error(500, "AccessCheckException", ofNessie))) {
       answer("bob POST .*/tables/.*", refusal);
       assertEquals("none", changesOf(sql, true));
     }
+  }
+
+  @Test
+  void aRefusedReplacementHasWrittenNothingAlthoughItsRowsWereStaged() {
+    aRefusedCommitIsDeniedAndHasWrittenNothing("REPLACE TABLE lake.hr.pay AS SELECT 1 AS id");
   }
 
   @Test
@@ -197,6 +234,7 @@ class UserCatalogRulesTest {
   }
 
   @Test
+  @NotInShortTier
   void anotherErrorOrAnEarlierChangeLeavesTheOutcomeOpen() {
     answer("bob POST .*/pay", Answer.error(500, "RuntimeException", "broken"));
     assertEquals("in-commit", changesOf("INSERT INTO lake.hr.pay VALUES (1)", false));
@@ -225,6 +263,7 @@ class UserCatalogRulesTest {
   @ParameterizedTest
   @ValueSource(
       strings = {"pay", "pay VERSION AS OF 'first'", "pay.changes", "pay.snapshots", "one"})
+  @NotInShortTier
   void aRevokedPermissionCountsForAnOlderDataFrame(String source) {
     Dataset<Row> kept = bob.as(() -> bob.spark().sql("SELECT * FROM lake.hr." + source));
     Supplier<Integer> count = () -> bob.as(() -> kept.limit(5).collectAsList().size());
@@ -234,9 +273,15 @@ class UserCatalogRulesTest {
           return null;
         });
     assertEquals(1, count.get());
-    refuse("bob GET .*(tables/pay|views/one).*");
+    refuse("bob GET .*(pay|views/one).*");
     assertHas(BY_CATALOG, assertThrows(Exception.class, count::get));
     fails(bob, BY_CATALOG, "SELECT (SELECT count(*) FROM kept)");
+    if (source.startsWith("pay")) {
+      fails(
+          bob,
+          BY_CATALOG,
+          "SELECT * FROM lake.hr.other TIMESTAMP AS OF (SELECT timestamp(count(*)) FROM kept)");
+    }
     bob.run("DROP VIEW kept");
   }
 
@@ -311,10 +356,29 @@ class UserCatalogRulesTest {
         "on a shared server",
         assertThrows(
             Exception.class, () -> admin.as(() -> admin.spark().table("lake.hr.pay").persist())));
+    Runnable shareStream =
+        () ->
+            admin
+                .spark()
+                .readStream()
+                .format("iceberg")
+                .load("lake.hr.pay")
+                .createOrReplaceGlobalTempView("stream");
+    assertHas(
+        "on a shared server",
+        assertThrows(
+            Exception.class,
+            () ->
+                admin.as(
+                    () -> {
+                      shareStream.run();
+                      return null;
+                    })));
     assertTrue(admin.spark().sharedState().cacheManager().isEmpty());
   }
 
   @Test
+  @NotInShortTier
   void aTableInTheRewriteCacheOfIcebergIsDenied() throws Exception {
     Object table =
         Reflection.callGetterChain(
@@ -331,6 +395,7 @@ class UserCatalogRulesTest {
   }
 
   @Test
+  @NotInShortTier
   void anOwnServerCachesATableUntilItsPermissionIsRevoked() {
     DriverContext.setExclusive(true);
     assertHas(
@@ -384,6 +449,7 @@ class UserCatalogRulesTest {
   }
 
   @Test
+  @NotInShortTier
   void aPolicyReadsAsTheReaderAndNoticesAReplacedTable() {
     admin.run(
         "CREATE TABLE lake.hr.acl (id INT)",
@@ -398,6 +464,7 @@ class UserCatalogRulesTest {
   }
 
   @Test
+  @NotInShortTier
   void rangerOnlyMasksButRefusesWithoutItsPolicies() throws IOException {
     try (InputStream hive =
         getClass().getResourceAsStream("/service-defs/ranger-servicedef-hive.json")) {
@@ -428,6 +495,7 @@ class UserCatalogRulesTest {
   }
 
   @Test
+  @NotInShortTier
   void listsSkipWhatTheCatalogRefuses() {
     alice.run(
         "CREATE SCHEMA lake.fin",
@@ -443,7 +511,13 @@ class UserCatalogRulesTest {
         bob.as(
             () ->
                 Errors.orThrow(
-                    () -> bob.spark().catalog().listTables("lake.fin").collectAsList().size())));
+                    () ->
+                        bob.spark()
+                            .catalog()
+                            .listTables("lake.fin")
+                            .toDF()
+                            .collectAsList()
+                            .size())));
     refuse("bob .*");
     assertEquals("", bob.run(tables));
   }

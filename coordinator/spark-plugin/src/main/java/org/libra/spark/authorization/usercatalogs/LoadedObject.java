@@ -8,19 +8,27 @@ import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
+import org.apache.commons.lang3.StringUtils;
 import org.apache.spark.sql.catalyst.analysis.ResolvedTable;
 import org.apache.spark.sql.catalyst.plans.logical.CommandResult;
+import org.apache.spark.sql.catalyst.plans.logical.LeafNode;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.View;
+import org.apache.spark.sql.catalyst.streaming.StreamingRelationV2;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
+import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2ScanRelation;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.owners.IcebergViews;
 import org.libra.spark.authorization.owners.TableObjects;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.UserCatalogs;
+import org.libra.spark.common.Plans;
+import org.libra.spark.compat.CallStack;
+import org.libra.spark.compat.TableFormats;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -33,10 +41,39 @@ record LoadedObject(LogicalPlan node, CatalogPlugin catalog, Identifier name, Ob
    * Returns all that a plan reads or describes, also in subqueries and in the queries of commands.
    */
   static List<LoadedObject> allIn(LogicalPlan plan, SparkSession session) {
+    List<LoadedObject> found = new ArrayList<>();
+    nodesOf(plan).forEach(node -> of(node, session).ifPresent(found::add));
+    return found;
+  }
+
+  /**
+   * Returns such a catalog whose tables or views a plan has. Iceberg's data source also loads
+   * tables for which Spark names no catalog, or another one.
+   */
+  static Optional<String> anyCatalogIn(LogicalPlan plan, SparkSession session) {
+    return nodesOf(plan).stream()
+        .flatMap(
+            node ->
+                of(node, session).map(it -> it.catalog.name()).or(() -> sourceOf(node)).stream())
+        .findFirst();
+  }
+
+  private static Optional<String> sourceOf(LogicalPlan node) {
+    Table table =
+        node instanceof LeafNode && Plans.field(node, "table") instanceof Table it ? it : null;
+    return Optional.ofNullable(table)
+        .filter(TableFormats::isIcebergObject)
+        .map(it -> StringUtils.substringBefore(it.name(), "."))
+        .filter(UserCatalogs::isUserCatalog)
+        // Iceberg's procedures cache lists of files, which no query of a user can match.
+        .filter(it -> !CallStack.isInDeltaOrIceberg());
+  }
+
+  private static List<LogicalPlan> nodesOf(LogicalPlan plan) {
     if (UserCatalogs.names().isEmpty()) {
       return List.of();
     }
-    List<LoadedObject> found = new ArrayList<>();
+    List<LogicalPlan> found = new ArrayList<>();
     Set<Object> seen = Collections.newSetFromMap(new IdentityHashMap<>());
     Deque<Object> open = new ArrayDeque<>(List.of(plan));
     while (!open.isEmpty()) {
@@ -44,7 +81,7 @@ record LoadedObject(LogicalPlan node, CatalogPlugin catalog, Identifier name, Ob
       if (open.pop() instanceof LogicalPlan node
           && !(node instanceof CommandResult)
           && seen.add(node)) {
-        of(node, session).ifPresent(found::add);
+        found.add(node instanceof DataSourceV2ScanRelation scan ? scan.relation() : node);
         open.addAll(CollectionConverters.asJava(node.children()));
         open.addAll(CollectionConverters.asJava(node.innerChildren()));
         open.addAll(CollectionConverters.asJava(node.subqueries()));
@@ -56,6 +93,10 @@ record LoadedObject(LogicalPlan node, CatalogPlugin catalog, Identifier name, Ob
   static Optional<LoadedObject> of(Object node, SparkSession session) {
     LoadedObject object = null;
     if (node instanceof DataSourceV2Relation it
+        && it.catalog().isDefined()
+        && it.identifier().isDefined()) {
+      object = new LoadedObject(it, it.catalog().get(), it.identifier().get(), it.table());
+    } else if (node instanceof StreamingRelationV2 it
         && it.catalog().isDefined()
         && it.identifier().isDefined()) {
       object = new LoadedObject(it, it.catalog().get(), it.identifier().get(), it.table());

@@ -1,6 +1,6 @@
 package org.libra.spark.authorization.usercatalogs;
 
-import java.util.List;
+import java.util.Optional;
 import org.apache.spark.sql.catalyst.analysis.GlobalTempView$;
 import org.apache.spark.sql.catalyst.plans.logical.CacheTableAsSelect;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -22,7 +22,8 @@ import org.libra.spark.compat.CallStack;
 public record RefuseSharedPlans(SparkSession session) implements PlanRule {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    if (!Grants.current().separatesIdentities() || LoadedObject.allIn(plan, session).isEmpty()) {
+    if (!Grants.current().separatesIdentities()
+        || LoadedObject.anyCatalogIn(plan, session).isEmpty()) {
       return plan;
     }
     if (plan instanceof CacheTableAsSelect || CallStack.isAddingQueryToCache()) {
@@ -47,13 +48,13 @@ public record RefuseSharedPlans(SparkSession session) implements PlanRule {
   }
 
   private void refuse(LogicalPlan plan, String use, String alternative) {
-    List<LoadedObject> objects = LoadedObject.allIn(plan, session);
-    if (!objects.isEmpty()) {
+    Optional<String> catalog = LoadedObject.anyCatalogIn(plan, session);
+    if (catalog.isPresent()) {
       throw Errors.permissionDenied(
           ("A table or view of the catalog %s cannot be %s on a shared server, because other users"
-               + " would get its storage keys. Use %s, or a server group with sharing:"
-               + " server-per-user.")
-              .formatted(objects.get(0).catalog().name(), use, alternative));
+                  + " would get its storage keys. Use %s, or a server group with sharing:"
+                  + " server-per-user.")
+              .formatted(catalog.get(), use, alternative));
     }
   }
 }

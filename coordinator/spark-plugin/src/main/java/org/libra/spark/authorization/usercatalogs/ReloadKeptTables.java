@@ -41,6 +41,14 @@ public record ReloadKeptTables(SparkSession session) implements PlanRule {
     LoadedObject.allIn(plan, session).forEach(it -> noteLoad(it.answer()));
   }
 
+  /** Spark 4.1 runs the subquery of a TIMESTAMP AS OF without the rules before an execution. */
+  public static void checkTimeTravelSubquery(LogicalPlan plan, SparkSession session) {
+    if (LoadedObject.allIn(plan, session).stream().anyMatch(ReloadKeptTables::isKept)
+        && CallStack.isInTimeTravelSubquery()) {
+      new ReloadKeptTables(session).replacementsIn(plan);
+    }
+  }
+
   private static void noteLoad(Object answer) {
     LOADED_BY.computeIfAbsent(answer, it -> new WeakReference<>(RequestContext.ofThread()));
   }
@@ -50,6 +58,10 @@ public record ReloadKeptTables(SparkSession session) implements PlanRule {
     if (plan instanceof V2WriteCommand write) {
       LoadedObject.of(write.table(), session).ifPresent(this::use);
     }
+    return Plans.replaceLeaves(plan, replacementsIn(plan));
+  }
+
+  private Map<LogicalPlan, LogicalPlan> replacementsIn(LogicalPlan plan) {
     Map<LogicalPlan, LogicalPlan> replacements = new IdentityHashMap<>();
     Map<Object, Table> reloaded = new IdentityHashMap<>();
     for (LoadedObject object : LoadedObject.allIn(plan, session)) {
@@ -70,7 +82,7 @@ public record ReloadKeptTables(SparkSession session) implements PlanRule {
         throw Errors.throwUnchecked(new NoSuchTableException(object.name()));
       }
     }
-    return Plans.replaceLeaves(plan, replacements);
+    return replacements;
   }
 
   private void use(LoadedObject object) {
