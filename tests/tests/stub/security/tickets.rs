@@ -5,11 +5,10 @@ use std::fs;
 use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use libra_identity::issuer::create_missing_key_files;
 use libra_proto::spark::AnalyzePlanRequest;
 use libra_proto::spark::analyze_plan_request::{Analyze, SparkVersion};
 use libra_proto::spark::spark_connect_service_client::SparkConnectServiceClient;
-use libra_tests::harness::{Libra, until_some};
+use libra_tests::harness::{Certificates, Libra, until_some};
 use libra_tests::scene::TIME_LIMIT;
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
@@ -30,17 +29,19 @@ struct Site {
 }
 
 impl Site {
-    async fn start(settings: &[(&str, &str)]) -> Result<Self> {
+    async fn start(spark: Settings, settings: &[(&str, &str)]) -> Result<Self> {
         let stub = StubSpark::start(Settings {
             has_authorization: true,
             keeps_state: true,
             operations: Some(json!({"next": 1, "operations": {}})),
-            ..Settings::default()
+            ..spark
         })
         .await?;
         let directory = TempDir::new()?;
         let [signing, ticket] = ["signing", "ticket"].map(|it| directory.path().join(it));
-        create_missing_key_files(&signing, &ticket)?;
+        // The key of a certificate is of the right kind.
+        fs::copy(Certificates::new(&[]).await?.file("node-1-key"), &signing)?;
+        fs::write(&ticket, "0123456789abcdef".repeat(4))?;
         let node = Libra::on(&stub.connection_string())
             .set("libra.catalogs.lake.identity", "user")
             .set("libra.issuer.url", "https://libra.example")
@@ -58,7 +59,7 @@ impl Site {
 
     async fn with_logins(mode: &str) -> Result<Self> {
         let more = [("libra.authorization", "on"), ("libra.session.mode", mode)];
-        Self::start(&[TOKENS, more].concat()).await
+        Self::start(Settings::default(), &[TOKENS, more].concat()).await
     }
 
     fn ticket(&self, call: &str) -> Result<String> {
@@ -196,7 +197,7 @@ async fn even_an_administrator_cannot_bypass_the_catalog() -> Result<()> {
     }
     for line in [
         r#"POST sessions {"conf": {"spark.sql.catalog.NAME.uri": "http://127.0.0.1:1"}}"#,
-        r#"PUT pools/p {"config": {"spark.sql.catalog.NAME": "a.Class"}}"#,
+        r#"PATCH pools/default {"config": {"spark.sql.catalog.NAME": "a.Class"}}"#,
         r#"POST privileges {"privilege": "SELECT", "object": "NAME.hr.pay", "to": "user:ann"}"#,
     ] {
         root.answers(&line.replace("NAME", "lake"), 400, "`identity: user`")
@@ -224,25 +225,30 @@ async fn even_an_administrator_cannot_bypass_the_catalog() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_that_would_use_its_own_identity_runs_no_statement() -> Result<()> {
-    let site = Site::start(&[]).await?;
+async fn a_server_without_the_plugin_runs_no_statement() -> Result<()> {
+    let site = Site::start(Settings::default(), &[]).await?;
     let client = Client::new(&site.node.api);
     run(&client, &query_in("default", "")).await?;
     assert_eq!(site.user_of("ExecutePlan").await?, "anonymous");
-    for (user, has_plugin, reason) in [
-        ("ann", false, "plug-in is not installed"),
-        ("bob", true, "catalogs with `identity: user`"),
-    ] {
-        site.stub
-            .configure(|it| (it.plug_in, it.has_previous_plugin) = (has_plugin, has_plugin));
-        let ended = run(
-            &client,
-            &query_in("default", &format!("x-libra-user:{user}")),
-        )
-        .await?;
-        assert_contains(&ended["error"].to_string(), &[reason]);
-    }
+    site.stub.configure(|it| it.plug_in = false);
+    let ended = run(&client, &query_in("default", "x-libra-user:ann")).await?;
+    assert_contains(&ended["error"].to_string(), &["plug-in is not installed"]);
     assert_eq!(site.stub.ledger(|it| it.count_of_code(QUERY)), 1);
-    site.stub.restart_driver();
-    until_logged(&site.node, "its plug-in does not support catalogs with").await
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_server_with_the_previous_plugin_is_not_used() -> Result<()> {
+    const REASON: &str = "its plug-in does not support catalogs with";
+    let previous = Settings {
+        has_previous_plugin: true,
+        ..Settings::default()
+    };
+    let site = Site::start(previous, &[]).await?;
+    until_logged(&site.node, REASON).await?;
+    let refused = Client::new(&site.node.api)
+        .send(&query_in("default", ""))
+        .await?;
+    assert_contains(&refused.text(), &[REASON]);
+    Ok(())
 }
