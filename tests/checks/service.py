@@ -20,7 +20,7 @@ WITHOUT_CALLER = {
         accepts_tokens accepts_passwords has_sign_on begin_login audit_login audit_refusal next_session_matches""",
     "they tell about the node or the cluster, and about no user": """
         options config drained health cluster state_hash leader node_load applied_index now_ms has_pool
-        diagnostics_changes has_default_per_user refuse_if_dead""",
+        diagnostics_changes has_default_per_user refuse_if_dead issuer_url public_keys""",
     "they go on with a record that the port has read with a `Caller`": """
         until_ended until_readable waiter local_statement kept_profile replicas flight_addresses""",
     "they keep the records of a client's session or operation, which can outlast the client's call": """

@@ -275,6 +275,8 @@ fn finish(binder: &mut Binder, base: &Path) {
     }
     let files = [
         &mut config.audit.file,
+        &mut config.issuer.signing_keys,
+        &mut config.issuer.ticket_keys,
         &mut config.security.ldap.ca,
         &mut config.security.kerberos.keytab,
         &mut config.spark.allocation_file,

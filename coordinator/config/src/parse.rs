@@ -12,6 +12,14 @@ pub(super) const MAX_COUNT: u32 = 1_000_000_000;
 /// In minutes.
 pub(super) const TEN_YEARS: u64 = 5_256_000;
 
+/// Normalizes a path: lower case, without `-` and `_`.
+pub(super) fn normalized(path: &str) -> String {
+    path.chars()
+        .filter(|c| !matches!(c, '-' | '_'))
+        .flat_map(char::to_lowercase)
+        .collect()
+}
+
 /// Adapts a parser to a field that is `None` while its key is not set.
 pub(super) fn some<T>(
     parse: fn(&str) -> Result<T, Allowed>,

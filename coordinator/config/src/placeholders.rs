@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use super::relaxed::normalized;
+use super::parse::normalized;
 use super::yaml::Value;
 
 const PREFIX: &str = "${";

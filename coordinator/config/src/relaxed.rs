@@ -7,6 +7,7 @@ use libra_proto::renamed::CONFIG_KEYS;
 
 use super::declaration::Bind;
 use super::keys::{KEYS, Key, SPARK_CONFIG};
+use super::parse::normalized;
 
 /// Each key with its normalized path. A start looks up every key, so the paths are normalized only once.
 static NORMALIZED_KEYS: LazyLock<Vec<(String, &Key)>> =
@@ -66,14 +67,6 @@ fn spark_target(spark_key: &str) -> Target {
 /// The path without its first `depth` segments. `None` if nothing is left.
 fn below(path: &str, depth: usize) -> Option<&str> {
     path.splitn(depth + 1, '.').nth(depth)
-}
-
-/// Normalizes a path: lower case, without `-` and `_`.
-pub(super) fn normalized(path: &str) -> String {
-    path.chars()
-        .filter(|c| !matches!(c, '-' | '_'))
-        .flat_map(char::to_lowercase)
-        .collect()
 }
 
 /// Finds the key of an environment variable. The variable's name is `LIBRA_`, followed by the key's path in upper case

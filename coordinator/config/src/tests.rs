@@ -1,5 +1,6 @@
 //! Loads valid and invalid configurations.
 
+mod catalogs;
 mod loading;
 mod reference;
 mod refusals;

@@ -33,6 +33,8 @@ pub(super) fn contradictions(config: &Config) -> Vec<Contradiction> {
         proxy_users(config),
         login(config),
         ranger(config),
+        issuer(config),
+        token_exchanges(config),
         lineage(config),
         tls(config),
         missing_file(
@@ -166,6 +168,58 @@ fn hadoop(config: &Config) -> Option<Contradiction> {
     } else {
         missing_file(KEYTAB, hadoop.keytab.as_deref())
     }
+}
+
+fn issuer(config: &Config) -> Option<Contradiction> {
+    const URL: &str = "libra.issuer.url";
+    let issuer = &config.issuer;
+    if [&issuer.signing_keys, &issuer.ticket_keys]
+        .iter()
+        .any(|it| it.is_some() != issuer.url.is_some())
+    {
+        return contradiction(
+            &[URL, "libra.issuer.signing-keys", "libra.issuer.ticket-keys"],
+            "the issuer needs its URL and both key files; set all three, or none",
+        );
+    }
+    if issuer.url.as_deref() == Some(config.security.jwt.issuer.trim_end_matches('/')) {
+        return contradiction(
+            &[URL, "libra.security.jwt.issuer"],
+            "a catalog could log in to Libra with the tokens that it gets; allowed: two different issuers",
+        );
+    }
+    let catalog = config.user_catalogs().next()?;
+    if issuer.url.is_none() {
+        return contradiction(
+            &["libra.catalogs", URL],
+            format!(
+                "`{catalog}` has `identity: user`, which needs an issuer; set {URL}, signing-keys and ticket-keys"
+            ),
+        );
+    }
+    (!config.users_log_in() && !config.listens_on_loopback()).then_some(())?;
+    contradiction(
+        &["libra.catalogs", "libra.security.authentication"],
+        format!(
+            "without authentication, anybody could act as any user in `{catalog}`; set an authentication method"
+        ),
+    )
+}
+
+fn token_exchanges(config: &Config) -> Option<Contradiction> {
+    config.catalogs.iter().find_map(|(name, login)| {
+        let missing = match login.exchange.as_ref()? {
+            it if it.url.is_empty() => "url",
+            it if it.client_secret.is_some() && it.client_id.is_empty() => "client-id",
+            _ => return None,
+        };
+        contradiction(
+            &["libra.catalogs"],
+            format!(
+                "the token exchange is incomplete; set libra.catalogs.{name}.exchange.{missing}"
+            ),
+        )
+    })
 }
 
 fn groups(config: &Config) -> Option<Contradiction> {

@@ -5,10 +5,12 @@
 
 mod avoidable;
 mod facts;
+mod issuer_report;
 mod judge;
 mod setting_names;
 
 pub use avoidable::avoidable_limits;
 pub use facts::{Clock, Facts, NodeFacts, Reply};
+pub use issuer_report::{IssuerReport, TRIAL_USER, Trial};
 pub use judge::{Check, Finding, LOCAL_TOKEN_CHECK, Severity, judge};
 pub use setting_names::{SESSION_MODE, setting_name, settings_set_command};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use libra_config::Login;
+use libra_config::{Login, Secret};
 use reqwest::header::CONTENT_TYPE;
 use serde::Deserialize;
 use tokio::sync::Mutex;
@@ -13,7 +13,7 @@ const MAX_AGE: Duration = Duration::from_secs(300);
 /// If the identity provider did not return its URLs, it is asked again after this time.
 const MAX_FAILURE_AGE: Duration = Duration::from_secs(1);
 /// Timeout of a request to the identity provider.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The URLs of the identity provider, one for each kind of request.
 #[derive(Debug, Clone, Deserialize)]
@@ -29,10 +29,10 @@ struct TokenResponse {
     id_token: String,
 }
 
-/// Why a login has got no ID token.
+/// Why the provider has given no token.
 #[derive(Debug)]
 pub enum RedeemError {
-    /// The provider does not accept the code or the client.
+    /// The provider does not accept the grant or the client.
     Refused(String),
     /// The provider does not answer, or not with a token.
     Unavailable(String),
@@ -84,27 +84,19 @@ impl Discovery {
     ) -> Result<String, RedeemError> {
         use RedeemError::{Refused, Unavailable};
         let url = self.endpoints().await.map_err(Unavailable)?.token_endpoint;
-        let mut request = client(&url).map_err(Unavailable)?.post(&url);
-        let body = {
-            let mut form = form_urlencoded::Serializer::new(String::new());
-            form.append_pair("grant_type", "authorization_code")
-                .append_pair("code", code)
-                .append_pair("redirect_uri", redirect_uri)
-                .append_pair("code_verifier", verifier);
-            if login.client_secret.is_none() {
-                form.append_pair("client_id", &login.client_id);
-            }
-            form.finish()
-        };
-        if let Some(secret) = &login.client_secret {
-            // RFC 6749, 2.3.1: both values are form-encoded before they go into the header `Authorization`.
-            let [id, secret] = [&login.client_id, secret.reveal()]
-                .map(|text| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>());
-            request = request.basic_auth(id, Some(secret));
-        }
-        let request = request
-            .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
-            .body(body);
+        let request = client(&url).map_err(Unavailable)?.post(&url);
+        let fields = [
+            ("grant_type", "authorization_code"),
+            ("code", code),
+            ("redirect_uri", redirect_uri),
+            ("code_verifier", verifier),
+        ];
+        let request = token_request(
+            request,
+            &login.client_id,
+            login.client_secret.as_ref(),
+            &fields,
+        );
         let failed = |error: reqwest::Error| Unavailable(error.to_string());
         let response = request.send().await.map_err(failed)?;
         let (status, text) = (response.status(), response.text().await.map_err(failed)?);
@@ -128,6 +120,28 @@ impl Discovery {
         }
         Ok(endpoints)
     }
+}
+
+/// Adds the form and the client's credentials to a request for a token. Empty fields are left out.
+pub(crate) fn token_request(
+    mut request: reqwest::RequestBuilder,
+    client_id: &str,
+    client_secret: Option<&Secret>,
+    fields: &[(&str, &str)],
+) -> reqwest::RequestBuilder {
+    let mut form = form_urlencoded::Serializer::new(String::new());
+    form.extend_pairs(fields.iter().filter(|(_, value)| !value.is_empty()));
+    if let Some(secret) = client_secret {
+        // RFC 6749, 2.3.1: both values are form-encoded before they go into the header `Authorization`.
+        let [id, secret] = [client_id, secret.reveal()]
+            .map(|text| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>());
+        request = request.basic_auth(id, Some(secret));
+    } else if !client_id.is_empty() {
+        form.append_pair("client_id", client_id);
+    }
+    request
+        .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
+        .body(form.finish())
 }
 
 /// Returns an HTTP client for a request to `url`, which belongs to the identity provider.

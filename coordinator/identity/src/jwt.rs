@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Header, Validation, decode, decode_header};
 use libra_config::Jwt;
@@ -74,6 +76,18 @@ impl Provider {
             .chain([self.jwt.audience.as_str()])
             .collect();
         self.read(&self.claims(token, &audiences).await?)
+    }
+
+    /// Whether a token has the issuer and the audience of a login. Verifies nothing, so use it only to refuse.
+    pub fn is_addressed_to_libra(&self, token: &str) -> bool {
+        let payload = token.split('.').nth(1).unwrap_or_default();
+        let payload = BASE64_URL_SAFE_NO_PAD.decode(payload).unwrap_or_default();
+        let claims: Value = serde_json::from_slice(&payload).unwrap_or_default();
+        let has = |claim: &str, value: &str| match &claims[claim] {
+            Value::Array(values) => values.iter().any(|it| it == value),
+            one => one == value,
+        };
+        has("iss", &self.jwt.issuer) && has("aud", &self.jwt.audience)
     }
 
     /// Returns the claims of the ID token that the provider sends at the end of a login. `None` if the token is not
@@ -256,8 +270,6 @@ enum Refusal {
 mod tests {
     use std::fs;
 
-    use base64::Engine as _;
-    use base64::prelude::BASE64_URL_SAFE_NO_PAD;
     use jsonwebtoken::{Algorithm, EncodingKey, encode};
     use ring::rand::SystemRandom;
     use ring::signature::{Ed25519KeyPair, KeyPair as _};

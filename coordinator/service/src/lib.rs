@@ -5,7 +5,8 @@
 //!
 //! Each subject has a directory, with its background [`tasks`]: `statements`, `results`, `sessions`, `failover` (of
 //! sessions), `writes`, `pools`, `batches`, `spark` (servers and their groups), `cluster` (use cases of operators), `users`,
-//! `auth`, `privileges`, `setup` (export and apply), `lineage` and `audit`. All of them use `registry` and `error`.
+//! `auth`, `issuer` (of tokens for catalogs), `privileges`, `setup` (export and apply), `lineage` and `audit`.
+//! All of them use `registry` and `error`.
 //!
 //! Reads are linearizable unless the caller accepts stale data. A call that changes something returns once this node
 //! has applied the change. Every wait ends at the caller's deadline.
@@ -26,6 +27,7 @@ pub mod clock;
 mod cluster;
 mod error;
 mod failover;
+mod issuer;
 mod lineage;
 mod options;
 pub mod plugin;
@@ -155,6 +157,7 @@ pub struct Core {
 pub struct AuthService {
     core: Arc<Core>,
     provider: Provider,
+    issuer: Option<issuer::Issuer>,
     passwords: auth::passwords::Passwords,
     proxy_lookups: auth::proxy_users::Lookups,
     recent_uses: users::RecentUses,
@@ -333,6 +336,7 @@ impl BackgroundService {
         let auth = Arc::new(AuthService {
             core: core.clone(),
             provider: Provider::new(core.options.config.security.jwt.clone()),
+            issuer: issuer::Issuer::new(&core.options),
             passwords: auth::passwords::Passwords::new(core.options.config.security.ldap.clone()),
             proxy_lookups: auth::proxy_users::Lookups::default(),
             recent_uses: users::RecentUses::default(),

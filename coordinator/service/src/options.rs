@@ -7,6 +7,7 @@ use std::time::Duration;
 use libra_actors::session::Plugins;
 use libra_api::HadoopTokens;
 use libra_config::Config;
+use libra_identity::issuer::IssuerKeys;
 use libra_proto::types::NodeId;
 
 use crate::NodeIdentity;
@@ -28,6 +29,8 @@ pub struct ServiceOptions {
     pub process: ProcessInfo,
     /// `None` unless servers and batches run as their users.
     pub token_source: Option<Arc<dyn TokenSource>>,
+    /// `None` unless this node issues tokens for catalogs.
+    pub issuer_keys: Option<Arc<IssuerKeys>>,
 }
 
 /// Gets delegation tokens from Hadoop.
@@ -54,6 +57,7 @@ impl ServiceOptions {
             servers,
             watch: None,
             token_source: None,
+            issuer_keys: None,
             config: Arc::default(),
             leader_wait: Duration::from_secs(2),
             process: ProcessInfo {

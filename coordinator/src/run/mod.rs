@@ -60,6 +60,9 @@ pub enum RunError {
     /// The library or the keytab of Kerberos cannot be used.
     #[error("libra.security.kerberos")]
     Kerberos(#[from] libra_identity::kerberos::Error),
+    /// A key file of the issuer cannot be used.
+    #[error("{0}")]
+    IssuerKeys(String),
     /// A server of `spark.remote` cannot be used.
     #[error("spark.remote")]
     ServerAddress(#[from] AddressError),

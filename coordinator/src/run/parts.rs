@@ -8,6 +8,7 @@ use libra_actors::spark::{CallObserver, ClientOptions, ServerAddress};
 use libra_actors::supervisor::{Node as Actors, NodeOptions, RestartPolicy};
 use libra_admin::AdminService;
 use libra_config::Config;
+use libra_identity::issuer::IssuerKeys;
 use libra_identity::kerberos::Acceptor;
 use libra_launch::{Launcher, TokenIssuer};
 use libra_middleware::Middleware;
@@ -60,7 +61,8 @@ impl Parts {
     ) -> Result<(Self, DefaultConf), RunError> {
         let (node, raft) = (config.node.id, raft.handle());
         let spark = Arc::new(SparkMetrics::new()?);
-        let servers = server_directory(config, &raft, &spark)?;
+        let issuer_keys = IssuerKeys::load(&config.issuer).map_err(RunError::IssuerKeys)?;
+        let servers = server_directory(config, &raft, &spark, issuer_keys.clone())?;
         let live = LiveStatuses::default();
         let store_uuid = raft.status().store_uuid;
         let results = options::results(config, store_uuid.clone());
@@ -88,6 +90,7 @@ impl Parts {
         };
         let issuer = TokenIssuer::new(config);
         let mut options = options::service(config, servers, &leases, process);
+        options.issuer_keys = issuer_keys;
         if let Some(issuer) = &issuer {
             options.token_source = Some(Arc::new(issuer.clone()));
             probes.health.push(Arc::new(issuer.clone()));
@@ -221,6 +224,7 @@ fn server_directory(
     config: &Config,
     raft: &Handle,
     spark: &Arc<SparkMetrics>,
+    issuer_keys: Option<Arc<IssuerKeys>>,
 ) -> Result<ServerDirectory, RunError> {
     let remotes = config.spark.fixed_servers();
     let parsed = remotes.map(|(_, remote)| ServerAddress::parse(remote.reveal()));
@@ -231,5 +235,6 @@ fn server_directory(
         own,
         config,
         Some(observer),
+        issuer_keys,
     ))
 }

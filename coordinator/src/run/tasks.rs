@@ -60,6 +60,7 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
     tasks.spawn("leader-note", tasks::leader_note(registry()));
     tasks.spawn("first-token", tasks::first_token(service(), registry()));
     tasks.spawn("last-uses", service().record_uses());
+    tasks.spawn("catalog-issuer", service().watch_issuer());
     if let Some(probe) = &parts.kerberos {
         tasks.spawn("kerberos", probe.clone().run());
     }

@@ -9,6 +9,7 @@
 mod actuator;
 mod bad_input;
 mod batches;
+mod catalog_tokens;
 mod client;
 mod console;
 mod contract;

@@ -10,6 +10,7 @@ use libra_actors::ports::{ResultPart, ResultStorePort};
 use libra_actors::spark::ServerAddress;
 use libra_config::{Authentication, Config};
 use libra_coordinator::port_services;
+use libra_identity::issuer::IssuerKeys;
 use libra_proto::registry::{
     Applied, AuthorizationMode, Command, CreateSession, Finish, Incarnation, Mode, NodeRecord,
     OpenSession, PoolRecord, PutSettings, RaiseFeatureLevel, RegisterNode, ResetSession, Retire,
@@ -145,8 +146,10 @@ impl TestNode {
             .unwrap();
         let live = LiveStatuses::default();
         let own = vec![ServerAddress::parse(SERVER).unwrap()];
-        let servers = ServerDirectory::new(raft.handle(), own, &config, None);
+        let keys = IssuerKeys::load(&config.issuer).unwrap();
+        let servers = ServerDirectory::new(raft.handle(), own, &config, None, keys.clone());
         let mut service = ServiceOptions::new(NodeId(1), "libra", servers);
+        service.issuer_keys = keys;
         service.config = Arc::new(config);
         // This also limits each commit, whose sync can stall on a busy machine.
         service.leader_wait = Duration::from_secs(4);

@@ -238,7 +238,7 @@ pub struct Login {
 #[key(prefix = "libra.ranger")]
 pub struct Ranger {
     /// URL of Ranger Admin, such as `https://ranger:6182`, to authorize tables by its policies; unset = no Ranger.
-    #[key(one = some(ranger_url))]
+    #[key(one = some(base_url))]
     pub url: Option<String>,
     /// Name of the Hive service in Ranger; needed with `url`.
     #[key(one = text)]
@@ -264,14 +264,19 @@ impl Ranger {
     }
 }
 
-fn ranger_url(url: &str) -> Result<String, Allowed> {
+/// Parses a URL to which paths are appended.
+pub(super) fn base_url(url: &str) -> Result<String, Allowed> {
+    http_url(url.trim_end_matches('/'))
+}
+
+pub(super) fn http_url(url: &str) -> Result<String, Allowed> {
     let is_http = url.parse::<http::Uri>().is_ok_and(|uri| {
         uri.host().is_some_and(|it| !it.is_empty())
             && matches!(uri.scheme_str(), Some("http" | "https"))
     });
-    // The URL is in the registry and in events, so it must have no place for a secret.
+    // Such URLs are in the registry, in events and in logs, so they must have no place for a secret.
     (is_http && !url.contains(['@', '?', '#', ',']))
-        .then(|| url.trim_end_matches('/').to_owned())
+        .then(|| url.to_owned())
         .ok_or_else(|| {
             "one `http://host:port` or `https://host:port`, without a user or a query".to_owned()
         })

@@ -68,12 +68,20 @@ fn judge_catalogs(facts: &Facts, findings: &mut Findings) {
         }
     }
     for ((catalog, problem), servers) in servers_by_problem {
+        let cure = if problem.contains("token endpoint") {
+            "let Spark reach each coordinator's REST port at its libra.node.advertise-http, and trust its certificate"
+        } else {
+            "check the catalog's service, and its address and credentials in Spark's settings. Other catalogs keep working"
+        };
         findings.add(
             Check::Spark,
             Severity::Problem,
             None,
-            format!("{} cannot use the catalog {catalog}: {problem}", listed(servers)),
-            "check the catalog's service, and its address and credentials in Spark's settings. Other catalogs keep working",
+            format!(
+                "{} cannot use the catalog {catalog}: {problem}",
+                listed(servers)
+            ),
+            cure,
         );
     }
 }

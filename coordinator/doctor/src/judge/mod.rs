@@ -8,6 +8,7 @@ mod cluster;
 mod components;
 mod default_session;
 mod history;
+mod issuer;
 mod lineage;
 mod members;
 mod nodes;
@@ -68,6 +69,8 @@ pub enum Check {
     Lineage,
     /// Kerberos is off, or keytabs, clocks and the KDC are in order.
     Kerberos,
+    /// No catalog has `identity: user`, or the nodes have the same keys, and the catalogs accept their tokens.
+    Issuer,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -135,6 +138,7 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     members::judge(facts, &mut findings);
     policies::judge(facts, &mut findings);
     history::judge(facts, &mut findings);
+    issuer::judge(facts, &mut findings);
     lineage::judge(facts, &mut findings);
     let Findings(mut findings) = findings;
     findings.sort_by_key(|found| (std::cmp::Reverse(found.severity), found.check, found.node));

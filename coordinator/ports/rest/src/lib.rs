@@ -12,6 +12,7 @@ mod drivers;
 pub mod extract;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
+mod issuer;
 pub(crate) mod layers;
 mod mcp;
 pub mod metrics;

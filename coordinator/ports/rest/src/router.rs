@@ -13,7 +13,7 @@ use super::layers::{authenticate, compress, cors, limits, observe, pages, proble
 use super::metrics::Metrics;
 use super::problem::Problem;
 use super::routes::{self, events, log, profile, result, statements};
-use super::{Api, HttpOptions, actuator, drivers, mcp, openapi};
+use super::{Api, HttpOptions, actuator, drivers, issuer, mcp, openapi};
 use crate::{Services, console};
 
 /// Creates the routes of a node, with their own metrics.
@@ -34,6 +34,7 @@ pub(super) fn router_with(api: Api) -> Router {
         .merge(Router::from(actuator::routes()))
         .merge(openapi::routes())
         .merge(drivers::routes())
+        .merge(Router::from(issuer::routes()))
         .merge(mcp::routes())
         .merge(console::open_routes())
         .fallback(not_found)

@@ -53,6 +53,21 @@ impl Core {
         request: &str,
         error: &ServiceError,
     ) {
+        let user = identity.map(|it| it.user.as_str());
+        let proxy = identity.and_then(|it| it.proxy.as_ref());
+        let proxy = proxy.map_or("", |it| it.user.as_str());
+        self.audit_refusal_of(user, proxy, client, request, error);
+    }
+
+    /// As [`Self::audit_refusal`], for a user who is known by name only.
+    pub(crate) fn audit_refusal_of(
+        self: &Arc<Self>,
+        user: Option<&str>,
+        proxy: &str,
+        client: Option<SocketAddr>,
+        request: &str,
+        error: &ServiceError,
+    ) {
         let is_refusal = matches!(
             error.code,
             ErrorCode::Unauthenticated | ErrorCode::Forbidden | ErrorCode::UserDisabled
@@ -60,9 +75,7 @@ impl Core {
         if !(is_refusal || error.is_hidden) || self.options.config.audit.file.is_none() {
             return;
         }
-        let user = identity
-            .map(|identity| identity.user.as_str())
-            .or(error.disabled_user());
+        let user = user.or(error.disabled_user());
         let noted = self.refusals.lock().note(Sender::new(user, client));
         if noted.starts_period {
             let core = self.clone();
@@ -80,8 +93,6 @@ impl Core {
             ("outcome", json!(error.code.kind().name)),
         ];
         let (user, client) = (user.unwrap_or_default(), client.unwrap_or_default());
-        let proxy = identity.and_then(|it| it.proxy.as_ref());
-        let proxy = proxy.map_or("", |it| it.user.as_str());
         self.write_now(line("refusal", user, proxy, &client, more));
     }
 

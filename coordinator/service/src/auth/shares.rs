@@ -57,6 +57,18 @@ impl Core {
     }
 }
 
+impl Shares {
+    /// Returns a user as a holder, without an administrator's reserve.
+    pub(crate) fn holder(&self, config: Arc<Config>, user: Option<UserName>) -> Holder {
+        Holder {
+            shares: self.clone(),
+            config,
+            user,
+            is_admin: false,
+        }
+    }
+}
+
 impl Holder {
     /// Takes `amount` of a limit of this node, until the returned value is dropped.
     ///

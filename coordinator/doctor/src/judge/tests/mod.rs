@@ -1,6 +1,7 @@
 //! Tests each finding: changes one fact of a healthy cluster and expects exactly the findings for it.
 
 mod cluster;
+mod issuer;
 mod nodes;
 mod outside;
 mod server_groups;

@@ -1,4 +1,4 @@
-//! Tells clients which issuer has tokens for the endpoint (RFC 9728). Libra itself is no authorization server.
+//! Tells clients which issuer has tokens for the endpoint (RFC 9728). Libra itself issues no OAuth tokens for it.
 
 use axum::Json;
 use axum::extract::State;

@@ -22,7 +22,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_swagger_ui::{Config, SwaggerFile};
 
 use super::problem::{PROBLEM_JSON, Problem, ProblemBody};
-use super::{Api, actuator, routes};
+use super::{Api, actuator, issuer, routes};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -61,7 +61,7 @@ const RETRYABLE: [&str; 2] = ["429", "503"];
 fn full_document() -> openapi::OpenApi {
     let routes = OpenApiRouter::<Api>::with_openapi(Document::openapi());
     let routes = routes.merge(routes::routes()).merge(actuator::routes());
-    let mut document = routes.into_openapi();
+    let mut document = routes.merge(issuer::routes()).into_openapi();
     let bearer = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
     let components = document.components.get_or_insert_default();
     components.add_security_scheme("token", bearer);
@@ -95,6 +95,7 @@ fn complete(path: &str, method: &str, operation: &mut Operation) {
     let not_json = operation
         .request_body
         .as_ref()
+        .filter(|_| path.starts_with("/api/"))
         .map(|_| ("415", "The body is not JSON"));
     for (status, description) in COMMON_RESPONSES.into_iter().chain(too_long).chain(not_json) {
         responses

@@ -6,6 +6,7 @@ pub(crate) mod probes;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
+use libra_doctor::IssuerReport;
 use libra_proto::registry::{NodeRecord, NodeState};
 use serde_json::Value;
 
@@ -78,6 +79,10 @@ impl ClusterService {
             components.extend(probe.check().map(|it| (probe.name(), it)));
         }
         components.extend(self.core.audit_health().map(|it| ("audit", it)));
+        let issuer = self
+            .auth
+            .issuer_health(self.privileges.authorization_is_on());
+        components.extend(issuer.map(|it| (IssuerReport::COMPONENT, it)));
         Health { components }
     }
 

@@ -113,6 +113,10 @@ fn rest(world: &World) -> Vec<Row> {
         ("GET /mcp", "", "??+?++++?"),
         // Only nodes with an issuer have this document.
         ("GET /.well-known/oauth-protected-resource/mcp", "", "000000000"),
+        // Only nodes with `libra.issuer` have these. `coordinator/tests/rest/catalog_tokens.rs` has their rules.
+        ("GET /.well-known/openid-configuration", "", "000000000"),
+        ("GET /oauth/jwks", "", "000000000"),
+        ("POST /oauth/token", "", "000000000"),
 
         ("GET /api/v1/me", "", KNOWN),
         // It needs a Kerberos ticket.
