@@ -32,16 +32,21 @@ public final class ViewScope {
    * it gets.
    */
   public static List<Level> around(LogicalPlan plan) {
-    int depth = AnalysisContext.get().nestedViewDepth();
-    if (depth == 0) {
+    if (AnalysisContext.get().nestedViewDepth() == 0) {
       return List.of();
     }
     // The first plan in a new context is the parsed text. Its leaves know where they come from.
     Origin origin = plan.collectLeaves().last().origin();
     enter(
         origin.objectType().contains("VIEW") ? origin.objectName().getOrElse(() -> "") : "", null);
+    return current();
+  }
+
+  /** Returns the views that this thread is resolving, from the innermost one. */
+  public static List<Level> current() {
     List<Level> views = new ArrayList<>();
-    for (; levels().containsKey(depth); depth--) {
+    int depth = AnalysisContext.get().nestedViewDepth();
+    for (; depth > 0 && levels().containsKey(depth); depth--) {
       views.add(levels().get(depth));
     }
     return views;

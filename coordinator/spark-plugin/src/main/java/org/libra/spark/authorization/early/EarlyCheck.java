@@ -46,14 +46,21 @@ public record EarlyCheck(SparkSession session) implements PlanRule {
     Grants grants = Grants.current();
     Caller caller = Caller.current();
     List<ViewScope.Level> views = ViewScope.around(plan);
-    if (!grants.requiresPrivilegeCheck(caller)
-        || (caller.isAdmin() && !caller.hasReadOnlyToken())) {
+    if (!grants.requiresPrivilegeCheck(caller)) {
       return plan;
     }
     if (!views.isEmpty() && grants.hidesDataFrom(caller)) {
       RequestContext.disclosureOfThread().enterView(views.get(0).name());
     }
-    if (!grants.allows(RequiredPrivilege.toRunCode(caller))) {
+    boolean mayRunCode = grants.allows(RequiredPrivilege.toRunCode(caller));
+    if (mayRunCode && !views.isEmpty() && grants.protectsCatalogTokens()) {
+      // The reader's CODE must not count for the author of a view. This throws if it finds code.
+      new UnresolvedPlan(plan, userOf(views, grants), session);
+    }
+    if (caller.isAdmin() && !caller.hasReadOnlyToken()) {
+      return plan;
+    }
+    if (!mayRunCode) {
       checkSettings(plan, grants, caller);
       if (grants.isEnforcedFor(caller)) {
         keepUploadsFromPython();

@@ -33,7 +33,6 @@ import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.Privilege;
-import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.grants.HomeDirectories;
 import org.libra.spark.authorization.grants.RequiredPrivilege;
@@ -237,7 +236,7 @@ final class UnresolvedPlan {
       functions.add(function);
       if (FunctionArguments.builtInName(function).matches("(try_)?reflect|java_method")) {
         // The analysis initializes the class.
-        needs.need(Privilege.CODE, Securable.ALL_CODE, user);
+        needs.needCode(user);
       }
     }
     CollectionConverters.asJava(expression.children()).forEach(this::addFunctions);

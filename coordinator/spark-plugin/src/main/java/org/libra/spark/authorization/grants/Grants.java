@@ -184,7 +184,12 @@ public final class Grants {
    * could take them, so no grant of CODE counts. Administrators can act for each user anyway.
    */
   public boolean separatesIdentities() {
-    return mode == Mode.ON && !UserCatalogs.names().isEmpty() && !DriverContext.isExclusive();
+    return protectsCatalogTokens() && !DriverContext.isExclusive();
+  }
+
+  /** Returns whether users have catalog tokens, which the code of others must not reach. */
+  public boolean protectsCatalogTokens() {
+    return mode == Mode.ON && !UserCatalogs.names().isEmpty();
   }
 
   /** Returns Libra's own policies on a table, whomever they bind. */

@@ -9,9 +9,12 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
+import java.util.concurrent.Callable;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.analysis.NoSuchNamespaceException;
+import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
 import org.apache.spark.sql.catalyst.analysis.ResolvedTable;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
@@ -20,6 +23,7 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.TableSpec;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.ViewCatalog;
@@ -32,11 +36,13 @@ import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.owners.ObjectNames;
 import org.libra.spark.authorization.owners.TableObjects;
 import org.libra.spark.catalog.CatalogAdapter;
+import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.NameRules;
 import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.sources.Source;
 import org.libra.spark.catalog.sources.SourceAdapter;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import scala.Product;
 import scala.jdk.javaapi.CollectionConverters;
@@ -147,9 +153,7 @@ public final class CatalogRules {
     // A metastore refuses an ambiguous new name itself.
     if (adapter != CatalogAdapter.NONE
         && !adapter.names.ignoresCase
-        && !refusesName(object, caller)
-        // The user may be allowed to create, but not to list.
-        && adapter != CatalogAdapter.ICEBERG_USER) {
+        && !refusesName(object, caller)) {
       newNames.put(object, old);
     }
   }
@@ -181,8 +185,9 @@ public final class CatalogRules {
     boolean isHadoop =
         adapterOf(object) == CatalogAdapter.ICEBERG_HADOOP
             && !CatalogAdapter.extendsMetastore(Catalogs.get(object.name().get(0), session));
+    // A catalog that knows the user may let them create, but not list.
     List<Securable> spellings =
-        isHadoop && isTable && object.name().size() == 2
+        object.isInUserCatalog() || (isHadoop && isTable && object.name().size() == 2)
             ? List.of()
             : new ObjectNames(session).spellings(object);
     if (spellings.contains(object)) {
@@ -197,19 +202,52 @@ public final class CatalogRules {
     if (adapterOf(object).names != NameRules.NESTED) {
       return Optional.empty();
     }
-    CatalogPlugin catalog = Catalogs.get(object.name().get(0), session);
-    if (isTable
-        && ((SupportsNamespaces) catalog).namespaceExists(Catalogs.namespace(object.name()))) {
+    if (isTable && isSchema(object)) {
       return Optional.of("A schema has this name.");
     }
     for (Securable schema = isTable ? object.parent() : object;
         schema.name().size() > (isHadoop ? 1 : 2);
         schema = schema.parent()) {
-      if (((TableCatalog) catalog).tableExists(Catalogs.identifier(schema.name()))) {
+      if (isTable(schema)) {
         return Optional.of("A table has the name " + schema.fullName() + ".");
       }
     }
     return Optional.empty();
+  }
+
+  private boolean isSchema(Securable object) {
+    SupportsNamespaces catalog = (SupportsNamespaces) Catalogs.get(object.name().get(0), session);
+    String[] name = Catalogs.namespace(object.name());
+    return object.isInUserCatalog()
+        ? isShown(() -> catalog.loadNamespaceMetadata(name))
+        : catalog.namespaceExists(name);
+  }
+
+  private boolean isTable(Securable object) {
+    TableCatalog catalog = (TableCatalog) Catalogs.get(object.name().get(0), session);
+    Identifier name = Catalogs.identifier(object.name());
+    return object.isInUserCatalog()
+        ? isShown(() -> catalog.loadTable(name))
+        : catalog.tableExists(name);
+  }
+
+  /**
+   * Returns whether the catalog shows an object to the user. It may also refuse a name that does
+   * not exist. This takes a load, because the answer to HEAD has no body that tells a refusal from
+   * a failure.
+   */
+  private static boolean isShown(Callable<?> load) {
+    try {
+      load.call();
+      return true;
+    } catch (NoSuchNamespaceException | NoSuchTableException missing) {
+      return false;
+    } catch (Exception error) {
+      if (CatalogRefusal.in(error).isEmpty()) {
+        throw Errors.throwUnchecked(error);
+      }
+      return false;
+    }
   }
 
   /**

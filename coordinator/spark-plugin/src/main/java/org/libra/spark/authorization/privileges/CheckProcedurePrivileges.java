@@ -92,6 +92,10 @@ public record CheckProcedurePrivileges(SparkSession session) implements PlanRule
       needs.addTable(
           table, READ_PROCEDURES.contains(name) ? Privilege.SELECT : Privilege.OWN, caller);
     }
+    if (name.equals("remove_orphan_files") && catalog.isInUserCatalog()) {
+      // It commits nothing, so the catalog sees only a load. And it lists as Spark's own user.
+      needs.refuse("remove orphan files in a catalog with identity: user", caller);
+    }
     if (ANY_FILE_PROCEDURES.contains(name)
         || (name.equals("remove_orphan_files") && namesFiles(call))) {
       needs.needCode(caller);

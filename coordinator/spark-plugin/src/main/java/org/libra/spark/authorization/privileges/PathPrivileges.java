@@ -363,6 +363,7 @@ public final class PathPrivileges {
   }
 
   private void needEnvironment(String where, Caller caller) {
+    privileges.refuseCodeOfOthers(caller);
     Environment.missingToRead(where, caller)
         .forEach(it -> privileges.need(it.privilege(), it.object(), caller));
   }

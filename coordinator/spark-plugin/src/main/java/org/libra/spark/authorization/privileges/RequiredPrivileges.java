@@ -82,7 +82,6 @@ import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.TableEntries;
-import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.catalog.commands.CommandEffects;
 import org.libra.spark.catalog.commands.CommandEffects.Trait;
 import org.libra.spark.catalog.commands.CommandTable;
@@ -90,6 +89,7 @@ import org.libra.spark.catalog.commands.FileInsert;
 import org.libra.spark.catalog.sources.Source;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
+import org.libra.spark.common.ViewScope;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.MetricViewNodes;
 import org.libra.spark.compat.Reflection;
@@ -325,20 +325,36 @@ public final class RequiredPrivileges {
 
   /** Requires CODE, with the message of {@link RequiredPrivilege#missingWithoutCode}. */
   public void needCodeTo(String action, String risk, Caller caller) {
+    refuseCodeOfOthers(caller);
     needs.addAll(RequiredPrivilege.missingWithoutCode(caller, action, risk));
   }
 
-  void needCode(Caller caller) {
-    if (grants.mode == Grants.Mode.ON
-        && !UserCatalogs.names().isEmpty()
+  /** Requires CODE. */
+  public void needCode(Caller caller) {
+    refuseCodeOfOthers(caller);
+    need(Privilege.CODE, Securable.ALL_CODE, caller);
+  }
+
+  /** Throws if code is in a view whose author is unknown, or is another plain user. */
+  void refuseCodeOfOthers(Caller caller) {
+    if (grants.protectsCatalogTokens()
         && (isInViewOfUserCatalog
+            || isResolvingViewOfUserCatalog()
             || !(caller.isAdmin() || caller.name().equals(Caller.current().name())))) {
       throw Errors.permissionDenied(
           "A view that this statement reads has code, which could take the reader's catalog token."
               + " Run the view's query yourself, or use a function that the operator has"
               + " installed.");
     }
-    need(Privilege.CODE, Securable.ALL_CODE, caller);
+  }
+
+  /** During its analysis, the parts of a view are checked without a node for the view. */
+  private static boolean isResolvingViewOfUserCatalog() {
+    return ViewScope.current().stream()
+            .anyMatch(
+                it -> it.description() != null && IcebergViews.isInUserCatalog(it.description()))
+        // Delta reads the log of a table with code of its own.
+        && (!CallStack.isInDeltaOrIceberg() || CallStack.isInTimeTravelSubquery());
   }
 
   private boolean isAllowed(RequiredPrivilege need) {

@@ -10,6 +10,7 @@ import java.util.Optional;
 import java.util.Set;
 import org.apache.commons.lang3.StringUtils;
 import org.apache.spark.sql.catalyst.analysis.ResolvedTable;
+import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.CommandResult;
 import org.apache.spark.sql.catalyst.plans.logical.LeafNode;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -19,13 +20,18 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.Table;
+import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2ScanRelation;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.owners.IcebergViews;
+import org.libra.spark.authorization.owners.ObjectNames;
 import org.libra.spark.authorization.owners.TableObjects;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.UserCatalogs;
+import org.libra.spark.catalog.sources.Source;
+import org.libra.spark.catalog.sources.SourceAdapter;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.TableFormats;
@@ -54,11 +60,25 @@ record LoadedObject(LogicalPlan node, CatalogPlugin catalog, Identifier name, Ob
     return nodesOf(plan).stream()
         .flatMap(
             node ->
-                of(node, session).map(it -> it.catalog.name()).or(() -> sourceOf(node)).stream())
+                of(node, session)
+                    .map(it -> it.catalog.name())
+                    .or(() -> sourceOf(node, session))
+                    .stream())
         .findFirst();
   }
 
-  private static Optional<String> sourceOf(LogicalPlan node) {
+  private static Optional<String> sourceOf(LogicalPlan node, SparkSession session) {
+    if (node instanceof CreateTempViewUsing view
+        && Source.named(view.provider(), session).adapter() == SourceAdapter.ICEBERG) {
+      // The command loads its table only when it runs. A path without a slash is a name.
+      ParserInterface parser = session.sessionState().sqlParser();
+      return CollectionConverters.asJava(view.options()).entrySet().stream()
+          .filter(it -> it.getKey().equalsIgnoreCase("path") && !it.getValue().contains("/"))
+          .map(it -> Errors.orThrow(() -> parser.parseMultipartIdentifier(it.getValue())))
+          .map(it -> new ObjectNames(session).fullName(CollectionConverters.asJava(it)).get(0))
+          .filter(UserCatalogs::isUserCatalog)
+          .findFirst();
+    }
     Table table =
         node instanceof LeafNode && Plans.field(node, "table") instanceof Table it ? it : null;
     return Optional.ofNullable(table)

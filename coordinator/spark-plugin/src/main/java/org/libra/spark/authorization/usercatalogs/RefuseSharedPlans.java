@@ -8,6 +8,7 @@ import org.apache.spark.sql.catalyst.plans.logical.View;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.AlterViewAsCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
+import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.views.GlobalTempViews;
 import org.libra.spark.common.Errors;
@@ -40,6 +41,7 @@ public record RefuseSharedPlans(SparkSession session) implements PlanRule {
   private boolean isGlobalView(LogicalPlan node) {
     return (node instanceof CreateViewCommand create
             && create.viewType() == GlobalTempView$.MODULE$)
+        || (node instanceof CreateTempViewUsing using && using.global())
         || (node instanceof AlterViewAsCommand alter
             && GlobalTempViews.isGlobal(alter.name(), session))
         || (node instanceof View view

@@ -66,7 +66,8 @@ public final class UserTokens {
     }
     for (String catalog : settings.catalogs()) {
       String prefix = "spark.sql.catalog." + catalog + ".";
-      context.conf().set(prefix + IcebergAuth.TYPE_OPTION, IcebergAuth.MANAGER_CLASS);
+      // Another value stays, so that UserCatalogSettings refuses it.
+      context.conf().setIfMissing(prefix + IcebergAuth.TYPE_OPTION, IcebergAuth.MANAGER_CLASS);
       context.conf().setIfMissing(prefix + "cache-enabled", "false");
     }
     UserCatalogs.update(settings);

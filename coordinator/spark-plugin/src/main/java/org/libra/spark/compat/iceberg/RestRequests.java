@@ -1,5 +1,6 @@
 package org.libra.spark.compat.iceberg;
 
+import java.io.IOException;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
@@ -24,6 +25,11 @@ public final class RestRequests {
           "(?s)(?:Server error: AccessCheckException: |Service failed: 500: (?='[A-Z_]+' is not"
               + " allowed for role '))(.*)");
 
+  private static final int TOO_MANY_REQUESTS = 429;
+
+  /** Whether the thread's latest request is a change. */
+  private static final ThreadLocal<Boolean> IS_CHANGE = ThreadLocal.withInitial(() -> false);
+
   /** Surrounds each request. */
   public interface Observer {
     Object send(boolean isChange, ForwardingProxy.OriginalCall request) throws Throwable;
@@ -31,28 +37,79 @@ public final class RestRequests {
 
   private RestRequests() {}
 
-  /** Observes a catalog without a cache, and the tables that it loads from now on. */
+  /**
+   * Observes a catalog without a cache, and the tables that it loads from now on. These get their
+   * {@link TableFileIo}.
+   */
   public static void observe(CatalogPlugin catalog, Observer observer) {
     Object rest =
         Reflection.read(Reflection.callGetterChain(catalog, "icebergCatalog"), "sessionCatalog");
-    Reflection.write(rest, "client", observed(Reflection.read(rest, "client"), observer));
+    Object client = Reflection.read(rest, "client");
+    // Two threads of a session can get here.
+    if (ForwardingProxy.isProxy(client)) {
+      return;
+    }
+    sendChangesOnce(client);
+    Observer noting =
+        (isChange, request) -> {
+          IS_CHANGE.set(isChange);
+          return observer.send(isChange, request);
+        };
+    TableFileIo files =
+        new TableFileIo(catalog.name(), Reflection.callGetterChain(rest, "properties"));
+    Reflection.write(rest, "client", observed(client, noting, files));
   }
 
-  private static Object observed(Object client, Observer observer) {
+  /**
+   * Iceberg repeats some changes after a lost answer, and reports only the last answer. A refusal
+   * would then hide that the first attempt took effect.
+   */
+  private static void sendChangesOnce(Object client) {
+    Object step = Reflection.read(Reflection.read(client, "httpClient"), "execChain");
+    while (!Reflection.read(step, "handler").getClass().getName().endsWith("RequestRetryExec")) {
+      step = Reflection.read(step, "next");
+    }
+    Object retries = Reflection.read(step, "handler");
+    Object strategy =
+        ForwardingProxy.create(
+            Reflection.<Object>read(retries, "retryStrategy"),
+            (method, arguments, original) -> {
+              boolean mayHaveChanged =
+                  IS_CHANGE.get()
+                      && method.getName().equals("retryRequest")
+                      && (arguments[1] instanceof IOException
+                          || !Reflection.callGetterChain(arguments[0], "getCode")
+                              .equals(TOO_MANY_REQUESTS));
+              return mayHaveChanged ? Boolean.FALSE : original.run();
+            });
+    Reflection.write(retries, "retryStrategy", strategy);
+  }
+
+  private static Object observed(Object client, Observer observer, TableFileIo files) {
     return ForwardingProxy.create(
         client,
         (method, arguments, original) ->
             switch (method.getName()) {
-              case "withAuthSession" -> observed(original.run(), observer);
-              case "get", "head" -> observer.send(false, original);
-              case "post" -> observer.send(isChange(arguments[1]), original);
+              case "withAuthSession" -> observed(original.run(), observer, files);
+              case "get", "head" -> files.choose(observer.send(false, original));
+              case "post" -> {
+                Object answer = observer.send(isChange(arguments[1]), original);
+                // A table keeps its FileIO after a commit.
+                yield typeOf(arguments[1]).equals("UpdateTableRequest")
+                    ? answer
+                    : files.choose(answer);
+              }
               case "delete" -> observer.send(true, original);
               default -> original.run();
             });
   }
 
+  static String typeOf(Object body) {
+    return body == null ? "" : body.getClass().getSimpleName().replace("Immutable", "");
+  }
+
   private static boolean isChange(Object body) {
-    String type = body == null ? "" : body.getClass().getSimpleName().replace("Immutable", "");
+    String type = typeOf(body);
     return type.equals("CreateTableRequest")
         ? !Reflection.<Boolean>callGetterChain(body, "stageCreate")
         : !READS.contains(type);

@@ -60,7 +60,6 @@ public final class CatalogGuarantees {
     // A Hadoop catalog cannot rename tables.
     if (adapter.isIceberg()
         && adapter != CatalogAdapter.ICEBERG_HADOOP
-        && adapter != CatalogAdapter.ICEBERG_USER
         && Grants.current().mode == Grants.Mode.ON
         && !server.get(unique, "").equalsIgnoreCase("true")) {
       limit(
