@@ -17,6 +17,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
 import org.apache.commons.lang3.reflect.MethodUtils;
@@ -74,13 +75,15 @@ class UserCatalogRulesTest {
   static void start(@TempDir Path warehouse) throws Exception {
     catalog = new RestCatalog();
     Map<String, String> settings = new HashMap<>();
-    Stream.of("lake", "late", "shared").forEach(it -> settings.putAll(catalog.settings(it)));
+    Stream.of("lake", "late", "shared", "basic")
+        .forEach(it -> settings.putAll(catalog.settings(it)));
     settings.put("spark.sql.catalog.late.warehouse", "other");
     settings.put("spark.sql.catalog.shared.token", "token-of-admin");
+    settings.put("spark.sql.catalog.basic.rest.auth.type", "basic");
     // With this class in its settings, the catalog would count as embedded.
     catalog.tableConfig = Map.of("io-impl", settings.remove("spark.sql.catalog.lake.io-impl"));
     connect = new ConnectServer(warehouse, settings);
-    catalog.useIdentityOfUser("lake", "shared");
+    catalog.useIdentityOfUser("lake", "shared", "basic");
     server = connect.spark;
     admin = server.session("admin");
     alice = server.session("alice");
@@ -343,6 +346,66 @@ class UserCatalogRulesTest {
   }
 
   @Test
+  void codeThatOnlyTheAnalysisOfAViewSeesIsRefusedAlsoForAdministrators() {
+    server.grant("CODE", "", "alice");
+    DriverContext.setExclusive(true);
+    String query =
+        "SELECT * FROM lake.hr.pay TIMESTAMP AS OF"
+            + " (SELECT reflect('java.lang.Math', 'abs', 2999))";
+    alice.run(
+        "CREATE VIEW lake.hr.early AS " + query,
+        "CREATE VIEW early AS " + query,
+        "CREATE VIEW lake.hr.xml AS SELECT schema_of_xml('<a/>', map(lower('A'), 'b')) AS s");
+    fails(admin, "has code", "TABLE lake.hr.early", "TABLE early", "TABLE lake.hr.xml");
+    fails(alice, "has code", "TABLE lake.hr.early");
+    assertEquals("[1]", admin.run("TABLE lake.hr.one"));
+  }
+
+  @Test
+  void noTableReachesFilesThroughHadoop(@TempDir Path directory) {
+    admin.run("CREATE TABLE lake.hr.local (id INT) LOCATION 'file:" + directory + "'");
+    Map<String, String> inMemory = catalog.tableConfig;
+    try {
+      for (Map<String, String> config :
+          List.of(
+              Map.<String, String>of(),
+              Map.of("io-impl", "org.apache.iceberg.hadoop.HadoopFileIO"))) {
+        catalog.tableConfig = config;
+        fails(bob, "no storage key protects", "TABLE lake.hr.local");
+        Object table = tableIn(bob.as(() -> bob.spark().table("lake.hr.pay").logicalPlan()));
+        assertHas("S3FileIO", Reflection.callGetterChain(table, "table", "io").getClass());
+      }
+      catalog.tableConfig = Map.of("scan-planning-mode", "server");
+      fails(bob, "Set the option io-impl", "TABLE lake.hr.pay");
+    } finally {
+      catalog.tableConfig = inMemory;
+    }
+  }
+
+  @Test
+  void aTableAndASchemaThatTheUserSeesCannotShareAName() {
+    bob.run("CREATE SCHEMA lake.hr.nested");
+    fails(bob, "A schema has this name", "CREATE TABLE lake.hr.nested (id INT)");
+    fails(bob, "A table has the name", "CREATE SCHEMA lake.hr.pay");
+    refuse("bob GET namespaces/hr.free");
+    bob.run("CREATE TABLE lake.hr.free (id INT)", "DROP SCHEMA lake.hr.nested");
+  }
+
+  @Test
+  void onlyAdministratorsRemoveOrphanFiles() {
+    fails(alice, "may not remove orphan files", "CALL lake.system.remove_orphan_files('hr.pay')");
+  }
+
+  @Test
+  void aChangeWhoseAnswerIsLostIsNotRepeatedAndLeavesTheOutcomeOpen() {
+    var answers =
+        new ConcurrentLinkedQueue<>(List.of(Answer.error(504, "Timeout", "lost"), FORBIDDEN));
+    catalog.hook = it -> it.method().equals("DELETE") ? answers.poll() : null;
+    assertNotEquals("none", changesOf("DROP TABLE lake.hr.pay", false));
+    assertEquals(FORBIDDEN, answers.peek());
+  }
+
+  @Test
   void aSharedServerKeepsNoPlanForAllSessions() {
     alice.run("CREATE GLOBAL TEMP VIEW plain AS SELECT 1 AS id");
     fails(
@@ -351,6 +414,7 @@ class UserCatalogRulesTest {
         "CACHE TABLE lake.hr.pay",
         "CACHE LAZY TABLE c AS SELECT (SELECT max(id) FROM lake.hr.pay)",
         "CREATE GLOBAL TEMP VIEW g AS TABLE lake.hr.pay",
+        "CREATE GLOBAL TEMP VIEW g USING iceberg OPTIONS (path 'lake.hr.pay')",
         "ALTER VIEW global_temp.plain AS TABLE lake.hr.pay");
     assertHas(
         "on a shared server",
@@ -530,6 +594,7 @@ class UserCatalogRulesTest {
         "remove spark.sql.catalog.shared.token",
         "TABLE shared.hr.pay",
         "SHOW SCHEMAS IN shared");
+    fails(bob, "remove spark.sql.catalog.basic.rest.auth.type", "TABLE basic.hr.pay");
     String redirect = "SET spark.sql.catalog.lake.uri=" + catalog.url() + "/v1";
     fails(bob, ServerWithAuthorization.DENIED, redirect);
     Session own = server.session("admin");
