@@ -13,6 +13,7 @@ import socket
 import subprocess
 import sys
 import urllib.request
+from pathlib import Path
 from urllib.parse import urlencode
 from xml.etree import ElementTree
 
@@ -45,7 +46,8 @@ class Azurite(Emulator):
     def start(self):
         options = f"--blobHost 127.0.0.1 --blobPort {self.port} --inMemoryPersistence --disableTelemetry --silent --loose --skipApiVersionCheck"
         accounts = {"AZURITE_ACCOUNTS": f"{self.ACCOUNT}:{self.secret['value']}"}
-        return subprocess.Popen([os.environ["LIBRA_TEST_AZURITE"], *options.split()], env=os.environ | accounts)
+        node = ["node", "--require", Path(__file__).with_name("azurite_order.js")]
+        return subprocess.Popen([*node, os.environ["LIBRA_TEST_AZURITE"], *options.split()], env=os.environ | accounts)
 
     def settings(self):
         return {

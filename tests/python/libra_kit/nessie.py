@@ -129,7 +129,7 @@ class Nessie:
 
     def accesses(self):
         """Nessie's own access log, as (user, method, path, status). The user of a request without a valid token is `-`."""
-        return re.findall(r"access: (\S+) (\S+) (\S+) (\d+)", self.process.log.read_text())
+        return re.findall(r"access: (\S+) (\S+) ([^?\s]+)\S* (\d+)", self.process.log.read_text())
 
 
 def main():

@@ -64,9 +64,9 @@ class Process:
         with self.log.open("ab") as log:
             self._offset = log.tell()
             self.child = subprocess.Popen(
-                self.command, cwd=self.directory, env=self.variables, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
+                self.command, cwd=self.directory, env=self.variables, stdin=subprocess.DEVNULL, stdout=log, stderr=log, process_group=0
             )
-        self._watchdog = subprocess.Popen(["bash", "-c", _WATCHDOG, str(self.child.pid)], stdin=subprocess.PIPE, start_new_session=True)
+        self._watchdog = subprocess.Popen(["bash", "-c", _WATCHDOG, str(self.child.pid)], stdin=subprocess.PIPE, process_group=0)
         return self
 
     def kill(self):

@@ -93,6 +93,7 @@ def places(world):
             with contextlib.suppress(HttpError):
                 yield admin.page(f"/api/v1/statements/{it['jobId']}{part}")
 
+    of_batches = [admin.page(f"/api/v1/batches/{it['batchId']}/log") for it in admin.call("GET", "batches")["batches"]]
     ui = Rest(world.servers[0].ui)
     [application] = ui.call("GET", "applications")
     world.cluster.admin(f"backup {world.directory}/backup")
@@ -107,7 +108,7 @@ def places(world):
         "Spark's UI": [ui.call("GET", f"applications/{application['id']}/{it}") for it in ("environment", "jobs", "sql?length=9999")],
         "logs of coordinators": files(world, "node-*/output.log"),
         "audit logs": files(world, "node-*/audit.log"),
-        "logs of drivers": [*files(world, "server-*/output.log"), *(admin.page(f"/api/v1/batches/{it['batchId']}/log") for it in admin.call("GET", "batches")["batches"])],
+        "logs of drivers": [*files(world, "server-*/output.log"), *of_batches],
         "logs of executors": files(world, "*/home/work/**/std*"),
         "event logs and checkpoints": files(world, "events/**/*", "homes/**/*", "shared/**/*"),
         "backup": files(world, "backup"),

@@ -15,7 +15,7 @@ from libra_kit.lakehouse import ADMIN_TOKEN, Cluster, SparkServer, spark_setting
 from libra_kit.nessie import Nessie, may_write
 
 DIRECTORY, TURNS = Path(sys.argv[1]), int(sys.argv[2])
-WARM_UP_TURNS = 50
+WARM_UP_TURNS = 30
 
 clusters = {side: Cluster(DIRECTORY / side, 1) for side in ("user", "service")}
 issuer = clusters["user"]
