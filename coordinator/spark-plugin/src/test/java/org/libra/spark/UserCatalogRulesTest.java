@@ -346,6 +346,31 @@ class UserCatalogRulesTest {
   }
 
   @Test
+  void aPermanentClassFunctionCountsAsCode() {
+    server.grant("CODE", "", "alice");
+    alice.run("CREATE FUNCTION fn() RETURN 1", "CREATE VIEW calls AS SELECT fn() AS n");
+    admin.run("DROP FUNCTION fn", "CREATE FUNCTION in_jar AS 'a.B' USING JAR '/missing.jar'");
+    DriverContext.setExclusive(true);
+    alice.run(
+        "CREATE FUNCTION fn AS 'java.lang.Object'",
+        "CREATE TEMPORARY FUNCTION temp_fn AS 'java.lang.Object'");
+    // Spark's own error for this class shows that Libra has allowed the call.
+    String allowed = "No handler";
+    fails(alice, allowed, "SELECT fn()");
+    DriverContext.setExclusive(false);
+    fails(alice, allowed, "SELECT temp_fn()");
+    fails(admin, allowed, "SELECT fn()");
+    fails(
+        alice,
+        "sharing: server-per-user",
+        "SELECT fn()",
+        "SELECT IDENTIFIER('f' || 'n')()",
+        "SELECT 1 LATERAL VIEW fn() t",
+        "SELECT in_jar()");
+    fails(admin, "has code", "TABLE calls");
+  }
+
+  @Test
   void codeThatOnlyTheAnalysisOfAViewSeesIsRefusedAlsoForAdministrators() {
     server.grant("CODE", "", "alice");
     DriverContext.setExclusive(true);

@@ -19,6 +19,8 @@ import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.artifact.ArtifactManager;
 import org.apache.spark.sql.catalyst.QualifiedTableName;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
+import org.apache.spark.sql.catalyst.catalog.FunctionExpressionBuilder;
+import org.apache.spark.sql.catalyst.catalog.FunctionResourceLoader;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.catalog.VariableDefinition;
 import org.apache.spark.sql.catalyst.expressions.Literal;
@@ -87,6 +89,23 @@ public final class PrivateMembers {
     } catch (ReflectiveOperationException error) {
       throw Reflection.unknownVersion(ArtifactManager.class, error);
     }
+  }
+
+  /** Returns what loads the jars and files of a session's functions. */
+  public static FunctionResourceLoader functionLoader(SessionCatalog catalog) {
+    return Reflection.read(catalog, "functionResourceLoader");
+  }
+
+  /** Returns what makes an expression from the class of a function. */
+  public static FunctionExpressionBuilder functionBuilder(SessionCatalog catalog) {
+    return Reflection.read(catalog, "functionExpressionBuilder");
+  }
+
+  /** Replaces {@link #functionLoader} and {@link #functionBuilder}. */
+  public static void setFunctionLoaderAndBuilder(
+      SessionCatalog catalog, FunctionResourceLoader loader, FunctionExpressionBuilder builder) {
+    Reflection.write(catalog, "functionExpressionBuilder", builder);
+    Reflection.write(catalog, "functionResourceLoader", loader);
   }
 
   /** Returns the entries of Spark's cache. */

@@ -1,6 +1,7 @@
 package org.libra.spark.compat;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNotNull;
 
 import java.util.List;
 import org.apache.hadoop.conf.Configuration;
@@ -24,5 +25,12 @@ class PrivateMembersTest {
       wasCached = catalog.getCachedTable(name) != null;
       assertEquals(isEnabled, wasCached);
     }
+  }
+
+  @Test
+  void aCatalogHasALoaderAndABuilderForFunctions() {
+    var catalog = new SessionCatalog(new InMemoryCatalog(new SparkConf(), new Configuration()));
+    assertNotNull(PrivateMembers.functionLoader(catalog));
+    assertNotNull(PrivateMembers.functionBuilder(catalog));
   }
 }

@@ -26,6 +26,7 @@ import org.libra.spark.authorization.owners.PresentOwners;
 import org.libra.spark.authorization.owners.StatementLookups;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
 import org.libra.spark.authorization.privileges.RequestGrants;
+import org.libra.spark.authorization.privileges.RequiredPrivileges;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.ViewScope;
@@ -46,6 +47,9 @@ public record EarlyCheck(SparkSession session) implements PlanRule {
     Grants grants = Grants.current();
     Caller caller = Caller.current();
     List<ViewScope.Level> views = ViewScope.around(plan);
+    if (grants.protectsCatalogTokens()) {
+      ClassFunctionGuard.install(session.sessionState().catalog(), this::checkClassFunction);
+    }
     if (!grants.requiresPrivilegeCheck(caller)) {
       return plan;
     }
@@ -80,6 +84,20 @@ public record EarlyCheck(SparkSession session) implements PlanRule {
       PrivilegeCheck.refuse(missing, grants, caller);
     }
     return plan;
+  }
+
+  /** A user may have stored the function from a server of their own, where their CODE counts. */
+  private void checkClassFunction() {
+    Grants grants = Grants.current();
+    Caller caller = Caller.current();
+    if (grants.protectsCatalogTokens() && grants.requiresPrivilegeCheck(caller)) {
+      RequiredPrivileges needs = new RequiredPrivileges(session, grants);
+      needs.needCode(userOf(ViewScope.current(), grants));
+      List<RequiredPrivilege> missing = needs.missingPrivileges();
+      if (!missing.isEmpty()) {
+        PrivilegeCheck.refuse(missing, grants, caller);
+      }
+    }
   }
 
   /** Returns the owner of the innermost view that has one; otherwise the caller. */
