@@ -181,3 +181,5 @@ def code_on_an_exclusive_server_has_only_its_users_permissions(world):
         denied(erin, PAY, pool="own")
     finally:
         erin.call("DELETE", f"sessions/{created['sessionId']}")
+        # The server belongs to this session.
+        world.admin.call("DELETE", "sessions/default.own@erin")

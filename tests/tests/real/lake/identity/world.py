@@ -92,6 +92,8 @@ class World:
             "spark.fence-command": fence,
             "spark.launch.master": "local-cluster[1,2,1024]",
             "spark.launch.spark-home": private_spark_home(self.directory / "launched/home"),
+            # A launched server outlives its coordinators, but must not outlive the test for long.
+            "spark.launch.orphan-timeout-minutes": 1,
             "spark.launch.jar": PLUGIN,
             "spark.launch.config": json.dumps(of_spark),
         }
