@@ -59,9 +59,10 @@ def concurrent_users_keep_their_identities_on_the_executors(world):
         user.sql(f"CREATE TABLE {table} AS SELECT id FROM range(0, 8, 1, 8)")
         equal(column(user, f"TABLE {table}"), list(range(8)))
 
+    start = len(world.nessie.accesses())
     with ThreadPoolExecutor() as threads:
         list(threads.map(work, ("alice", "bob", "dora"), ("hr", "sales", "notes")))
-    signed = [(who, status) for who, _, path, status in world.nessie.accesses() if "s3" in path and "sign" in path]
+    signed = [(who, status) for who, _, path, status in world.nessie.accesses()[start:] if "s3" in path and "sign" in path]
     equal(set(signed), {("alice", "200"), ("bob", "200"), ("dora", "200")})
 
 
