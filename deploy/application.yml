@@ -228,6 +228,19 @@ libra:
     # password:
     # Interval at which Libra polls Ranger for changed policies.
     poll-seconds: 30
+  # Whom each Iceberg REST catalog sees, service or user: {lake: {identity: user}}; see
+  # docs/catalog-tokens.md.
+  catalogs: {}
+  issuer:
+    # URL at which catalogs reach the REST port, and the claim `iss` of their tokens; unset = no issuer.
+    # url:
+    # PEM file with the private P-256 keys for tokens; the first one signs; a changed file needs no restart.
+    # signing-keys:
+    # File with the random keys for Spark's tickets, one per line; the first one signs; a changed file needs
+    # no restart.
+    # ticket-keys:
+    # Lifetime of a token for a catalog.
+    token-seconds: 300
   tls:
     # Certificate of this node (PEM file); unset = no TLS.
     # certificate:
