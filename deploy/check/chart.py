@@ -38,6 +38,10 @@ REFUSED = [
     ('metastore={"enabled": true}', "metastore.warehouse"),
     ('metastore={"enabled": true, "warehouse": {"url": "s3a://a/b", "claim": "c"}}', "either"),
     ('metastore={"warehouse": {"url": "/tables"}}', "url"),
+    ('catalog={"identity": "user"}', "catalog.url"),
+    ('catalog={"url": "http://c", "identity": "user"}', "issuerSecret"),
+    ('catalog={"url": "http://c", "identity": "user", "issuerSecret": "k", "credentialSecret": "c"}', "no service account"),
+    ('catalog={"url": "http://c", "credentialSecret": "c"}', "launch.enabled"),
     ('launch={"pythonSandbox": true}', "launch.enabled"),
     ('launch={"serverGroups": {"bi": {"max": 2}}}', "launch.enabled"),
     ('launch={"enabled": true, "serverGroups": {"default": {"max": 2}}}', "spark.remote"),
@@ -133,6 +137,34 @@ def check_python_sandbox(values, config):
     wanted = yaml.safe_load(values.read_text()).get("launch", {}).get("pythonSandbox", False)
     found = 'spark.libra.python.sandbox: "true"' in config["data"]["application.yml"]
     expect(found == wanted, f"launch.pythonSandbox is {wanted}, but the servers get {found}")
+
+
+def check_rest_catalog(values, objects, pods, config):
+    """Spark uses the catalog. Only drivers get its credential, and only coordinators the issuer's keys."""
+    values = yaml.safe_load(values.read_text())
+    if not (catalog := values.get("catalog")):
+        return
+    read = yaml.safe_load(config["data"]["application.yml"])
+    settings, of_drivers = read["spark"]["config"], read["spark"]["launch"]["config"]
+    name = settings["spark.sql.defaultCatalog"]
+    for key, value in {"uri": catalog["url"], **catalog.get("config", {})}.items():
+        expect(settings[f"spark.sql.catalog.{name}.{key}"] == value, f"Spark gets {settings}")
+    secrets = {key: value for key, value in of_drivers.items() if "secret" in key}
+    if secret := catalog.get("credentialSecret"):
+        variable = settings[f"spark.sql.catalog.{name}.credential"].removeprefix("${env:").removesuffix("}")
+        expect(secrets == {f"spark.kubernetes.driver.secretKeyRef.{variable}": f"{secret}:credential"}, f"Spark gets {secrets}")
+        return
+    expect(not secrets and read["libra"]["catalogs"][name]["identity"] == "user", "Spark has no identity of its own")
+    expect(read["libra"]["authorization"] == "on", "without authorization, the issuer gives no token")
+    pod = pods["spec"]["template"]["spec"]
+    [volume] = [it["name"] for it in pod["volumes"] if it.get("secret", {}).get("secretName") == catalog["issuerSecret"]]
+    [directory] = [it["mountPath"] for it in pod["containers"][0]["volumeMounts"] if it["name"] == volume]
+    for key in ("signing-keys", "ticket-keys"):
+        expect(read["libra"]["issuer"][key] == f"{directory}/{key}", f"the coordinators find {key}")
+    [policy] = of_kind(objects, "NetworkPolicy")
+    allowed = [peer for rule in policy["spec"]["ingress"] if rule["ports"][0]["port"] == "http" for peer in rule["from"]]
+    spark = [{"podSelector": {"matchLabels": {"spark-role": "driver"}}}]
+    expect(all(peer in allowed for peer in spark + values["networkPolicy"]["issuerFrom"]), f"only {allowed} reach the issuer")
 
 
 def check_objects(objects):
@@ -259,6 +291,7 @@ def main():
         check_metastore(coordinators, metastore, config)
         check_server_groups(values, config)
         check_python_sandbox(values, config)
+        check_rest_catalog(values, coordinators, pods, config)
         check_configuration(pods, config, work / values.stem, libra)
     check_refusals(chart)
 

@@ -46,6 +46,8 @@ TEMPLATE = """
 apiVersion: v1
 kind: Pod
 spec:
+  securityContext:
+    seccompProfile: {type: RuntimeDefault}
   containers:
     - name: spark
       env:
@@ -108,7 +110,8 @@ def create_volume(claim, mode):
     return directory
 
 
-def install():
+def create_namespace(claim):
+    """Creates it with the volumes of the coordinators, and with one claim that pods can share."""
     DIRECTORY.mkdir()
     run("kubectl", "create", "namespace", "libra")
     run("kubectl", "config", "set-context", "--current", "--namespace", "libra")
@@ -116,9 +119,13 @@ def install():
         directory = create_volume(f"data-libra-{node}", "ReadWriteOnce")
         for role in ("driver", "executor"):
             (directory / f"{role}.yaml").write_text(TEMPLATE.replace("ROLE", role))
+    create_volume(claim, "ReadWriteMany")
+    create("PersistentVolumeClaim", claim, {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}})
+
+
+def install():
+    create_namespace("tables")
     create_volume("data-libra-metastore-0", "ReadWriteOnce")
-    create_volume("tables", "ReadWriteMany")
-    create("PersistentVolumeClaim", "tables", {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}})
     run("helm", "install", "libra", str(CHART), "--wait", "--values", "-", text=json.dumps(VALUES))
 
 

@@ -20,8 +20,14 @@
 #   --build-arg PYSPARK_VERSION=4.2.1 --build-arg 'LAKE=delta s3a'
 #   --build-arg PYSPARK_VERSION=4.1.4 --build-arg 'LAKE=iceberg s3a'
 #
+# `abfs` and `gs` are the connectors for Azure Storage and Google Cloud Storage. An image can have all three.
+#
 # Give Iceberg a metastore that runs by itself. With that of compose.yaml or of the chart, set
 # spark.hadoop.iceberg.engine.hive.lock-enabled=false, as `libra dev` does.
+#
+# With an Iceberg REST catalog as the only catalog, and no metastore (deploy/docs/rest-catalog.md):
+#
+#   --build-arg PYSPARK_VERSION=4.1.4 --build-arg LAKE=iceberg-rest
 #
 # With Comet, alone or beside those parts (deploy/docs/comet.md):
 #

@@ -25,6 +25,8 @@ TRAINING_SETTINGS = {
     "spark.master": "local[2]",
     "spark.connect.grpc.binding.address": "127.0.0.1",
     "spark.connect.grpc.binding.port": "0",
+    # Otherwise a response ends after two minutes, and on a busy machine the next statement would start too early.
+    "spark.connect.execute.reattachable.senderMaxStreamDuration": "0",
     "spark.scheduler.mode": "FAIR",
     "spark.sql.catalogImplementation": "hive",
     "spark.ui.port": "0",

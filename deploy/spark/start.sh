@@ -39,8 +39,8 @@ java)
     options=(--master "local[$((cores + 1))]")
     grep -qs '^spark\.default\.parallelism' "$defaults" || options+=(--conf "spark.default.parallelism=$cores")
   fi
-  # The catalog is not in spark-defaults.conf, because servers that Libra launches read that file too.
-  exec "$SPARK_HOME/bin/spark-submit" --class org.apache.spark.sql.connect.service.SparkConnectServer \
-    --conf spark.sql.catalogImplementation=hive "${options[@]}" "$@"
+  # The embedded metastore is not in spark-defaults.conf, because servers that Libra launches read that file too.
+  grep -qs '^spark\.sql\.catalogImplementation' "$defaults" || options+=(--conf spark.sql.catalogImplementation=hive)
+  exec "$SPARK_HOME/bin/spark-submit" --class org.apache.spark.sql.connect.service.SparkConnectServer "${options[@]}" "$@"
   ;;
 esac

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use libra_proto::admin::TaskReaper;
 use libra_proto::registry::Incarnation;
 use libra_proto::secrets;
+use libra_proto::types::{DEFAULT_CATALOG_KEY, SESSION_CATALOG};
 use parking_lot::Mutex;
 
 use crate::spark::{Client, SparkError, SparkErrorKind};
@@ -35,7 +36,8 @@ pub struct Plugin {
     /// Whether two concurrent INSERTs into one table can lose rows.
     pub loses_concurrent_writes: bool,
     /// Address of the Hive metastore with the server's tables. Empty = the server has a catalog of its own.
-    pub metastore: String,
+    /// `None` = it needs no metastore, because its default catalog is another one, such as an Iceberg REST catalog.
+    pub metastore: Option<String>,
     /// Whether Spark ends tasks that ignore a cancellation.
     pub task_reaper: TaskReaper,
 }
@@ -147,6 +149,7 @@ impl DefaultConf {
             KEPT_FILE_LISTS,
             COMMIT_PROTOCOL,
             METASTORE,
+            DEFAULT_CATALOG_KEY,
             MASTER,
             REAPER_ENABLED,
             REAPER_TIMEOUT,
@@ -210,10 +213,12 @@ impl DefaultConf {
 /// settings, and none of the problems that the plug-in prevents.
 fn plugin_of(settings: &BTreeMap<String, String>) -> Plugin {
     let keeps_lists = !["", "0"].contains(&setting(settings, KEPT_FILE_LISTS));
+    let metastore = setting(settings, METASTORE);
+    let needs_metastore = ["", SESSION_CATALOG].contains(&setting(settings, DEFAULT_CATALOG_KEY));
     Plugin {
         is_loaded: has_interceptor(settings),
         reads_stale_files: keeps_lists && !has_interceptor(settings),
-        metastore: setting(settings, METASTORE).to_owned(),
+        metastore: (needs_metastore || !metastore.is_empty()).then(|| metastore.to_owned()),
         loses_concurrent_writes: setting(settings, COMMIT_PROTOCOL).ends_with(UNSAFE_PROTOCOL),
         task_reaper: task_reaper(settings),
     }
@@ -264,6 +269,19 @@ fn setting<'a>(settings: &'a BTreeMap<String, String>, key: &str) -> &'a str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_server_with_another_default_catalog_needs_no_metastore() {
+        for (catalog, metastore, expected) in [
+            (SESSION_CATALOG, "", Some("")),
+            ("lake", "", None),
+            ("lake", "thrift://h:1", Some("thrift://h:1")),
+        ] {
+            let settings = [(DEFAULT_CATALOG_KEY, catalog), (METASTORE, metastore)];
+            let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned()));
+            assert_eq!(plugin_of(&settings.into()).metastore.as_deref(), expected);
+        }
+    }
 
     #[test]
     fn task_pools_need_the_interceptor_and_fair_mode() {

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use crate::catalog::SHARED_DIRECTORY_KEY;
 use crate::programs::Pyspark;
 use crate::settings::Settings;
 
@@ -14,6 +15,13 @@ pub(crate) type Variables = Vec<(&'static str, String)>;
 pub(crate) fn variables(pyspark: &Pyspark, settings: &Settings, mut conf: Value) -> Variables {
     let (key, homes) = settings.home_directory();
     conf[key] = homes.into();
+    if let Some((key, shared)) = settings
+        .catalog
+        .iter()
+        .find(|it| it.0 == SHARED_DIRECTORY_KEY)
+    {
+        conf[key] = shared.as_str().into();
+    }
     let mut variables = vec![
         (
             "LIBRA_SPARK_LAUNCH_SPARK_HOME",

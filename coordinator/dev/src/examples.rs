@@ -83,7 +83,7 @@ pub(crate) fn prepare(
     if options.elastic && !options.no_tables {
         say("the first statement starts a Spark server");
     }
-    if options.isolated {
+    if options.isolated && options.catalog.is_none() {
         let users = USERS.join(" and ");
         say(&format!("starting the Spark servers of {users}"));
         std::thread::scope(|scope| {
@@ -99,6 +99,15 @@ pub(crate) fn prepare(
             let create = format!("CREATE TABLE IF NOT EXISTS {table} USING {format} AS {rows}");
             sql.run(session, &create)?;
         }
+    }
+    // The catalog may start later: some need the issuer first. With the user's identity, it may also refuse this user.
+    if options.catalog.is_some()
+        && !settings.has_user_catalog
+        && let Err(error) = sql.run_once(session, "SHOW SCHEMAS")
+    {
+        say(&format!(
+            "warning: the catalog does not list its schemas: {error}"
+        ));
     }
     if !stop.is_requested() {
         let login = login.map_or_else(String::new, |login| login.commands(&first.url));
@@ -126,22 +135,27 @@ impl Sql<'_> {
     fn run(&self, session: &str, code: &str) -> Result<()> {
         let deadline = Instant::now() + STATEMENT_TIMEOUT;
         loop {
-            let mut command = Command::new(self.libra);
-            command
-                .args(["sql", "--url", self.url, "--session", session, "-e", code])
-                .stdin(Stdio::null());
-            if let Some(login) = self.login {
-                command.env("LIBRA_TOKEN", &login.token);
-            }
-            let output = command.output()?;
-            if output.status.success() || self.stop.is_requested() {
-                return Ok(());
-            }
-            if Instant::now() >= deadline {
-                bail!("{}", String::from_utf8_lossy(&output.stderr).trim());
+            let result = self.run_once(session, code);
+            if result.is_ok() || Instant::now() >= deadline {
+                return result;
             }
             std::thread::park_timeout(POLL_INTERVAL * 5);
         }
+    }
+
+    fn run_once(&self, session: &str, code: &str) -> Result<()> {
+        let mut command = Command::new(self.libra);
+        command
+            .args(["sql", "--url", self.url, "--session", session, "-e", code])
+            .stdin(Stdio::null());
+        if let Some(login) = self.login {
+            command.env("LIBRA_TOKEN", &login.token);
+        }
+        let output = command.output()?;
+        if output.status.success() || self.stop.is_requested() {
+            return Ok(());
+        }
+        bail!("{}", String::from_utf8_lossy(&output.stderr).trim())
     }
 }
 
@@ -210,6 +224,18 @@ fn commands(
         options.spark_version(),
         pyspark(nodes.first().map_or(0, |node| node.connect), table)
     );
+    if options.catalog.is_some() {
+        let _ = writeln!(
+            text,
+            "\n# List the catalog's schemas\n{libra} sql --url {url} --session {session} -e 'SHOW SCHEMAS'"
+        );
+    }
+    if settings.has_user_catalog {
+        let _ = writeln!(
+            text,
+            "\n# The issuer that the catalog must trust\ncurl -s {url}/.well-known/openid-configuration"
+        );
+    }
     if options.table_format.is_some() && !options.no_tables {
         let _ = writeln!(
             text,

@@ -6,7 +6,8 @@
 //! commands to paste. When Spark or the metastore ends, [`server`] starts it again.
 //!
 //! [`lake`] adds a table format, an object store and Comet to Spark, if the options ask for them. [`class_archive`] makes
-//! later starts faster. [`programs`] has the commands that start Spark's servers, also for tests.
+//! later starts faster. [`programs`] has the commands that start Spark's servers, also for tests. [`catalog`]
+//! replaces the metastore with an Iceberg REST catalog.
 //!
 //! `cargo dev` runs the program `libra-dev`, which builds `libra`, installs pyspark at the same time, and then runs
 //! `libra dev`.
@@ -14,6 +15,7 @@
 //! **Invariant:** every process runs under a [`watchdog`] that ends it when this process ends, however that happens,
 //! and all these processes listen only on 127.0.0.1.
 
+mod catalog;
 mod class_archive;
 mod drivers;
 mod examples;
@@ -30,6 +32,7 @@ mod server;
 mod settings;
 mod spark;
 mod standalone;
+mod store;
 mod watchdog;
 
 use std::ffi::OsString;
@@ -45,6 +48,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
+pub use catalog::CreateKeys;
 use class_archive::MissingArchive;
 use metastore::Metastore;
 use nodes::Nodes;
@@ -63,8 +67,10 @@ const PREVIOUS_RUN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs `libra dev` until a signal arrives, or until all coordinators have ended. The first argument is the
 /// name of the program.
-pub fn main(arguments: Vec<OsString>) -> ExitCode {
-    start(arguments, |options, stop, _| run(options, stop))
+pub fn main(arguments: Vec<OsString>, create_keys: CreateKeys) -> ExitCode {
+    start(arguments, |options, stop, _| {
+        run(options, create_keys, stop)
+    })
 }
 
 /// Runs `cargo dev`: builds `libra`, and then runs `libra dev` with the same arguments.
@@ -130,9 +136,9 @@ fn install(options: &Options, stop: &Stop) -> Result<Pyspark> {
     Ok(pyspark)
 }
 
-fn run(options: &Options, stop: &Stop) -> Result<()> {
+fn run(options: &Options, create_keys: CreateKeys, stop: &Stop) -> Result<()> {
     if options.spark_remote.is_some() {
-        return start_all(None, options, stop);
+        return start_all(None, options, create_keys, stop);
     }
     let (pyspark, cache) = (install(options, stop)?, install::cache_directory()?);
     if options.install_only {
@@ -142,12 +148,17 @@ fn run(options: &Options, stop: &Stop) -> Result<()> {
     // Spark starts meanwhile.
     std::thread::scope(|scope| {
         scope.spawn(|| install::packages(&cache, options.spark_version(), stop));
-        start_all(Some(pyspark), options, stop)
+        start_all(Some(pyspark), options, create_keys, stop)
     })
 }
 
 /// Starts Spark and the coordinators, and waits for their end. `pyspark` is `None` if another Spark is used.
-fn start_all(mut pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Result<()> {
+fn start_all(
+    mut pyspark: Option<Pyspark>,
+    options: &Options,
+    create_keys: CreateKeys,
+    stop: &Stop,
+) -> Result<()> {
     let plugin = pyspark.as_ref().and_then(spark::build_plugin);
     stop.check()?;
     let libra = std::env::current_exe().context("cannot determine the path of this program")?;
@@ -157,6 +168,7 @@ fn start_all(mut pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Re
         "--elastic needs the session mode SHARED, but the mode is ISOLATED"
     );
     let _lock = lock(&settings.data_dir, stop)?;
+    settings.prepare_catalog(options, create_keys)?;
     let archive = pyspark
         .as_mut()
         .zip(plugin.as_deref())

@@ -14,7 +14,7 @@ use crate::options::Options;
 use crate::ports::Ports;
 use crate::settings::{Settings, add_configuration};
 use crate::watchdog::{self, Watched, describe};
-use crate::{lock_file, say};
+use crate::{catalog, lock_file, say};
 
 /// How long a coordinator may take to hand off its sessions and stop.
 const STOP_GRACE: Duration = Duration::from_secs(15);
@@ -72,6 +72,12 @@ impl Nodes {
                 command.arg("--default=libra.tables.writers=cluster");
             } else if settings.has_own_catalog {
                 command.arg("--default=libra.tables.writers=plugin");
+            }
+            if let Some(first) = ports.first().filter(|_| settings.has_user_catalog) {
+                command.args(catalog::issuer_defaults(
+                    data,
+                    port(first, "libra.node.http"),
+                ));
             }
             let mut set = |key: &str, value: String| {
                 command.arg("--set").arg(format!("{key}={value}"));

@@ -7,6 +7,8 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result, bail, ensure};
 use lexopt::{Arg, Parser, ValueExt as _};
 
+use crate::store::{Store, warehouse};
+
 /// The text of `libra dev --help`.
 pub const HELP: &str = "\
 Runs real Spark and Libra on this machine. Ctrl-C ends everything.
@@ -21,10 +23,17 @@ Options:
       --isolated             ISOLATED mode, with one Spark server per session in a small cluster
       --elastic              No fixed Spark server: Libra starts up to three as load grows, and stops idle ones
       --table-format <NAME>  Format of new tables: delta or iceberg. Selects a compatible Spark [default: Parquet files]
-      --warehouse <URL>      Keeps the tables in an object store: s3a://bucket/path. Reads AWS_ENDPOINT_URL, AWS_REGION,
-                             and AWS_ACCESS_KEY_ID with AWS_SECRET_ACCESS_KEY, or AWS_PROFILE
+      --warehouse <URL>      Keeps the tables in an object store. Its credentials come from the environment:
+                             s3a://bucket/path: AWS_ENDPOINT_URL, AWS_REGION, and AWS_ACCESS_KEY_ID with
+                               AWS_SECRET_ACCESS_KEY, or AWS_PROFILE
+                             abfss://container@account.dfs.core.windows.net/path: AZURE_STORAGE_KEY
+                             gs://bucket/path: GOOGLE_APPLICATION_CREDENTIALS, or the login of gcloud
+      --catalog <URL>        Uses this Iceberg REST catalog, named `lake`, instead of a metastore. The catalog vends the
+                             storage keys. Selects Spark 4.1, and creates no example tables
+      --catalog-credential <FILE>  File with CLIENT_ID:CLIENT_SECRET of a service account of that catalog
+      --catalog-identity <WHO>     Whom that catalog sees: service, or each user [default: service]
       --comet                Runs queries in Apache DataFusion Comet, a native engine. Selects Spark 4.1; needs Linux
-      --jar-repository <URL> Maven repository for the jars of the three options above [default: Maven Central]
+      --jar-repository <URL> Maven repository for the jars of the options above [default: Maven Central]
       --config <FILE>        Configuration file [default: ./application.yml, if it exists]
       --set <KEY=VALUE>      Sets one key of the configuration; can be repeated
       --data-dir <DIRECTORY>    Directory for the registry, results and Spark's files [default: ./data]
@@ -35,6 +44,8 @@ Options:
   -h, --help                 Prints this help
 ";
 
+/// The name of the catalog of `--catalog` in SQL.
+pub(crate) const CATALOG: &str = "lake";
 /// Maximum number of coordinators. More would be of no use on one machine.
 const MAX_NODES: u8 = 9;
 
@@ -50,8 +61,12 @@ pub(crate) struct Options {
     /// Whether the coordinators launch shared servers with the load, instead of using a fixed one.
     pub(crate) elastic: bool,
     pub(crate) table_format: Option<TableFormat>,
-    /// `s3a://bucket/path`, without a slash at its end.
+    /// A URL such as `s3a://bucket/path`, without a slash at its end.
     pub(crate) warehouse: Option<String>,
+    /// The URL of an Iceberg REST catalog.
+    pub(crate) catalog: Option<String>,
+    /// An absolute path.
+    pub(crate) catalog_credential: Option<PathBuf>,
     pub(crate) comet: bool,
     pub(crate) jar_repository: Option<String>,
     pub(crate) config: Option<PathBuf>,
@@ -64,6 +79,11 @@ impl Options {
     /// Whether Spark needs more than pyspark has.
     pub(crate) fn adds_jars(&self) -> bool {
         self.table_format.is_some() || self.warehouse.is_some() || self.comet
+    }
+
+    /// The object store of the warehouse.
+    pub(crate) fn store(&self) -> Option<Store> {
+        Store::of(self.warehouse.as_ref()?)
     }
 
     /// The newest PySpark version that supports the selected table format and Comet.
@@ -110,12 +130,14 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
         elastic: false,
         table_format: None,
         warehouse: None,
+        catalog: None,
+        catalog_credential: None,
         comet: false,
         jar_repository: None,
         config: None,
         set: Vec::new(),
     };
-    let mut own_settings = Vec::new();
+    let (mut own_settings, mut identity) = (Vec::new(), None);
     let mut parser = Parser::from_iter(arguments);
     while let Some(argument) = parser.next()? {
         match argument {
@@ -145,6 +167,12 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
             Arg::Long("warehouse") => {
                 options.warehouse = Some(warehouse(&parser.value()?.string()?)?)
             }
+            Arg::Long("catalog") => options.catalog = Some(parser.value()?.string()?),
+            Arg::Long("catalog-credential") => {
+                let file = std::path::absolute(parser.value()?).context("--catalog-credential")?;
+                options.catalog_credential = Some(file);
+            }
+            Arg::Long("catalog-identity") => identity = Some(parser.value()?.string()?),
             Arg::Long("jar-repository") => {
                 options.jar_repository = Some(repository(parser.value()?.string()?)?)
             }
@@ -166,6 +194,7 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
             other => return Err(other.unexpected().into()),
         }
     }
+    use_catalog(&mut options, identity.as_deref())?;
     ensure!(
         !options.isolated || options.spark_remote.is_none(),
         "--isolated starts a Spark server for each session: leave out --spark-remote"
@@ -183,6 +212,55 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
         check_elastic(&options)?;
     }
     Ok(Parsed::Run(Box::new(options)))
+}
+
+/// Checks the options of `--catalog`, and sets those that it implies.
+fn use_catalog(options: &mut Options, identity: Option<&str>) -> Result<()> {
+    let has_credential = options.catalog_credential.is_some();
+    let Some(url) = &options.catalog else {
+        ensure!(
+            identity.is_none() && !has_credential,
+            "--catalog-credential and --catalog-identity need --catalog"
+        );
+        return Ok(());
+    };
+    ensure!(
+        !url.contains('@'),
+        "--catalog: the URL must not contain credentials; use --catalog-credential"
+    );
+    ensure!(
+        matches!(url.split_once("://"), Some(("https" | "http", rest)) if !rest.is_empty()),
+        "--catalog {url}: expected the https:// or http:// URL of an Iceberg REST catalog"
+    );
+    ensure!(
+        options.warehouse.is_none(),
+        "--catalog decides where tables are: leave out --warehouse. To select one of its warehouses, \
+         use --set spark.config.spark.sql.catalog.{CATALOG}.warehouse=NAME"
+    );
+    ensure!(
+        options.table_format != Some(TableFormat::Delta),
+        "--catalog has only Iceberg tables: leave out --table-format"
+    );
+    ensure!(
+        options.spark_remote.is_none(),
+        "--catalog cannot configure a remote Spark server: leave out --spark-remote"
+    );
+    if let Some(identity) = identity {
+        ensure!(
+            ["service", "user"].contains(&identity),
+            "--catalog-identity {identity}: expected service or user"
+        );
+        ensure!(
+            identity == "service" || !has_credential,
+            "--catalog-identity user has no service account: leave out --catalog-credential"
+        );
+        let setting = format!("libra.catalogs.{CATALOG}.identity={identity}");
+        options.set.push(setting.into());
+    }
+    options.table_format = Some(TableFormat::Iceberg);
+    // Other people use that catalog too.
+    options.no_tables = true;
+    Ok(())
 }
 
 fn check_elastic(options: &Options) -> Result<()> {
@@ -203,27 +281,6 @@ fn table_format(name: &str) -> Result<TableFormat> {
     let mut all = [TableFormat::Delta, TableFormat::Iceberg].into_iter();
     all.find(|format| format.name().eq_ignore_ascii_case(name))
         .with_context(|| format!("--table-format {name}: expected delta or iceberg"))
-}
-
-fn warehouse(url: &str) -> Result<String> {
-    // This message leaves out the value, because it has a secret.
-    ensure!(
-        !url.contains('@'),
-        "--warehouse: the URL must not contain credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
-    );
-    let directory = url.trim_end_matches('/');
-    let path = directory.strip_prefix("s3a://").unwrap_or_default();
-    ensure!(
-        path.contains('/') && path.split('/').all(|name| !["", ".", ".."].contains(&name)),
-        "--warehouse {url}: expected s3a://bucket/path"
-    );
-    // Hadoop takes some other characters for patterns, and Spark and Hive escape them differently.
-    ensure!(
-        path.chars()
-            .all(|c| c.is_ascii_alphanumeric() || "/._-=".contains(c)),
-        "--warehouse {url}: the bucket and path may contain only a-z, A-Z, 0-9 and ._-="
-    );
-    Ok(directory.to_owned())
 }
 
 fn repository(url: String) -> Result<String> {
@@ -288,6 +345,24 @@ pub(crate) mod tests {
     }
 
     #[test]
+    fn options_that_contradict_a_catalog_are_rejected() {
+        for (arguments, message) in [
+            ("--catalog=thrift://c", "expected the https://"),
+            ("--catalog=http://a:b@c", "must not contain credentials"),
+            ("--warehouse=s3a://b/t", "leave out --warehouse"),
+            ("--table-format=delta", "leave out --table-format"),
+            ("--spark-remote=sc://x", "leave out --spark-remote"),
+            ("--catalog-identity=ann", "expected service or user"),
+            ("--catalog-identity=user", "leave out --catalog-credential"),
+        ] {
+            let all = ["--catalog=http://c", "--catalog-credential=f", arguments];
+            let error = parsed(&all).unwrap_err().to_string();
+            assert!(error.contains(message), "{error}");
+        }
+        assert!(parsed(&["--catalog-identity=user"]).is_err());
+    }
+
+    #[test]
     fn an_invalid_option_is_rejected_with_a_specific_message() {
         for (arguments, message) in [
             (&["--nodes", "0"][..], "--nodes 0: allowed: 1 to 9"),
@@ -305,10 +380,6 @@ pub(crate) mod tests {
                 "--table-format hudi: expected delta or iceberg",
             ),
             (
-                &["--warehouse", "s3://b/t"],
-                "--warehouse s3://b/t: expected s3a://bucket/path",
-            ),
-            (
                 &["--warehouse", "s3a:///t"],
                 "--warehouse s3a:///t: expected s3a://bucket/path",
             ),
@@ -322,7 +393,7 @@ pub(crate) mod tests {
             ),
             (
                 &["--warehouse", "s3a://id:secret@b/t"],
-                "--warehouse: the URL must not contain credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+                "--warehouse: the URL must not contain credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE",
             ),
             (
                 &["--jar-repository", "/m2"],

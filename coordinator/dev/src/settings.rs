@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 
+use crate::catalog::{self, CreateKeys, SHARED_DIRECTORY_KEY};
 use crate::options::Options;
 use crate::say;
 
@@ -36,10 +37,12 @@ pub(crate) struct Settings {
     /// Value of `spark.scheduler.mode`: `FAIR` or `FIFO`.
     pub(crate) scheduler_mode: &'static str,
     /// The Spark settings for the shared catalog: from `spark.catalog` in Libra's configuration, or from
-    /// [`Settings::use_catalog`]. Empty without a shared catalog.
+    /// [`Settings::use_catalog`] or `--catalog`. Empty without a shared catalog.
     pub(crate) catalog: Vec<(String, String)>,
     /// Whether `libra dev` runs the metastore itself.
     pub(crate) has_own_catalog: bool,
+    /// Whether a catalog has `identity: user`.
+    pub(crate) has_user_catalog: bool,
     /// Key and value of each setting in `spark.config`.
     pub(crate) conf: Vec<(String, String)>,
 }
@@ -70,6 +73,8 @@ impl Settings {
                 "spark.launch.config.spark.sql.catalogImplementation=hive",
             ]);
         }
+        // `identity: user` needs an issuer, whose port and directory are not known yet.
+        command.args(catalog::issuer_defaults(Path::new("/"), 1));
         add_configuration(&mut command, options);
         let output = command
             .stdin(Stdio::null())
@@ -103,6 +108,32 @@ impl Settings {
         let given = self.conf.iter().find(|(key, _)| key == KEY);
         let local = || format!("file:{}", self.data_dir.join("home").display());
         (KEY, given.map_or_else(local, |(_, value)| value.clone()))
+    }
+
+    /// Checks the credential, creates missing keys, and gives Spark a local directory for the uploads of sessions.
+    pub(crate) fn prepare_catalog(
+        &mut self,
+        options: &Options,
+        create_keys: CreateKeys,
+    ) -> Result<()> {
+        if let Some(file) = &options.catalog_credential {
+            catalog::check_credential(file)
+                .with_context(|| format!("--catalog-credential {}", file.display()))?;
+        }
+        let data = &self.data_dir;
+        if self.has_user_catalog {
+            let [signing, ticket] = catalog::key_files(data);
+            create_keys(&signing, &ticket)
+                .with_context(|| format!("cannot write the issuer's keys to {}", data.display()))?;
+        }
+        if options.catalog.is_some() {
+            let given = self.conf.iter().find(|it| it.0 == SHARED_DIRECTORY_KEY);
+            let local = format!("file:{}", data.join("shared").display());
+            let local = (SHARED_DIRECTORY_KEY.to_owned(), local);
+            // From now on `has_catalog` is true, so no metastore starts.
+            self.catalog.push(given.cloned().unwrap_or(local));
+        }
+        Ok(())
     }
 
     /// Lets Spark use a metastore at this address, with its tables in this directory.
@@ -139,6 +170,7 @@ impl Settings {
             },
             catalog: map("catalog")?,
             has_own_catalog: false,
+            has_user_catalog: json["hasUserCatalog"].as_bool()?,
             conf: map("conf")?,
         })
     }
@@ -153,6 +185,7 @@ pub(crate) fn add_configuration(command: &mut Command, options: &Options) {
         // Spark 4.3 then runs a query of one small file without a shuffle.
         command.arg("--default=spark.config.spark.sql.optimizer.singleTaskExecution.enabled=true");
     }
+    command.args(catalog::defaults(options));
     if let Some(file) = &options.config {
         command.arg("--config").arg(file);
     }

@@ -171,6 +171,7 @@ mod tests {
     fn with(conf: &[(&str, &str)]) -> Settings {
         Settings {
             has_own_catalog: false,
+            has_user_catalog: false,
             ports: BTreeMap::new(),
             data_dir: "/data".into(),
             is_isolated: false,

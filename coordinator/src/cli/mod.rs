@@ -45,7 +45,7 @@ pub fn main(arguments: ArgsOs) -> ExitCode {
     };
     if let Command::Dev { mut options } = cli.command {
         options.insert(0, "libra dev".into());
-        return libra_dev::main(options);
+        return libra_dev::main(options, libra_identity::issuer::create_missing_key_files);
     }
     // Chooses the crypto provider for all TLS connections. An error means that a provider is installed already.
     let _ = rustls::crypto::ring::default_provider().install_default();

@@ -169,6 +169,7 @@ fn print_dev_settings(config: &Config) -> io::Result<()> {
         "isIsolated": config.session.mode == Mode::Isolated,
         "isFifo": config.spark.scheduler_mode == SchedulingMode::Fifo,
         "catalog": config.spark.catalog.conf(),
+        "hasUserCatalog": config.user_catalogs().next().is_some(),
         "conf": config.spark.conf,
     });
     writeln!(io::stdout(), "{settings}")

@@ -52,10 +52,29 @@ launch:
   pythonSandbox: false
   # Groups of Spark servers that come and go with the load, by name, with the keys of `spark.server-groups`.
   # The group `default` takes the place of `spark.remote`. Shared servers need a shared catalog,
-  # such as `metastore`. They keep the uploads of sessions in its warehouse.
+  # such as `metastore` or `catalog`. They keep the uploads of sessions in the warehouse.
   # ci/elastic-values.yaml is a whole example.
   #   default: {min: 0, max: 3, idle-minutes: 10, slots: 10, config: {spark.executor.instances: 4}}
   serverGroups: {}
+  # A PersistentVolumeClaim with the access mode ReadWriteMany for the uploads and keys of sessions, instead of the
+  # warehouse. With `catalog` there is no warehouse, so server groups need it. The user 10002 must be able to write there.
+  sharedDirectoryClaim: ""
+
+# An Iceberg REST catalog as Spark's default catalog (deploy/docs/rest-catalog.md). It needs no metastore and no storage
+# key. Build the images with `iceberg-rest` in LAKE. ci/rest-user-values.yaml is a whole example.
+catalog:
+  # Such as https://nessie.example/iceberg. Empty: no such catalog.
+  url: ""
+  # Its name in SQL.
+  name: lake
+  # Whom the catalog sees: `service` or `user`.
+  identity: service
+  # For `service`: a Secret whose key `credential` is CLIENT_ID:CLIENT_SECRET. The drivers of `launch` get it.
+  credentialSecret: ""
+  # For `user`: a Secret with the keys `signing-keys` and `ticket-keys`. Only the coordinators mount it.
+  issuerSecret: ""
+  # More properties of Iceberg, such as {warehouse: sales, oauth2-server-uri: "https://login.example/token"}.
+  config: {}
 
 # A Hive metastore: the catalog of tables that all Spark servers share (deploy/docs/catalog.md).
 # The chart starts none if `config.spark.catalog.metastore` names another one.
@@ -65,7 +84,7 @@ metastore:
   # Directory of the tables. The metastore, drivers and executors all write there, so it cannot be a disk of
   # one node, and there is no default. One of these two is needed.
   warehouse:
-    # An object store, such as s3a://bucket/tables. `launch.image` must be built with `s3a` in LAKE.
+    # An object store, such as s3a://bucket/tables. `launch.image` must be built with `s3a`, `abfs` or `gs` in LAKE.
     url: ""
     # A PersistentVolumeClaim of this namespace with the access mode ReadWriteMany.
     claim: ""
@@ -74,6 +93,8 @@ metastore:
   config: {}
   # Environment of the container, such as AWS_ACCESS_KEY_ID from a Secret.
   extraEnv: []
+  # Secrets to mount, each with its directory, such as {lake: /etc/lake} for a key file of Google Cloud.
+  secretMounts: {}
   # Volume of its database, of the class `persistence.storageClass`.
   size: 1Gi
   resources:
@@ -159,6 +180,9 @@ networkPolicy:
   grpcFrom: []
   # Peers that may reach REST; empty: all.
   httpFrom: []
+  # With `httpFrom` and `catalog.issuerSecret`: more peers that fetch keys or tokens from REST. Name the catalog, and the
+  # drivers of `spark.remote`. Those of `launch` are let in already.
+  issuerFrom: []
   # Peers that may reach the metastore, beside the drivers of `launch`: the Spark servers of `spark.remote`.
   metastoreFrom: []
 

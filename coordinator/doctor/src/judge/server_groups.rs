@@ -91,8 +91,8 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                     "the servers of the server group {name} do not report the same catalog, so sessions do not move \
                      from a busy server to an idle one"
                 ),
-                "start all of them with the same metastore, and with the plug-in of this Libra release \
-                 (deploy/docs/catalog.md)",
+                "start all of them with the same metastore or REST catalog, the same spark.libra.sharedDirectory or \
+                 warehouse, and the plug-in of this Libra release (deploy/docs/catalog.md)",
             );
         }
         if group.lacks_shared_directory {

@@ -69,7 +69,7 @@ fn catalogs(
             "a table created on one Spark server is not visible on the others: {}",
             described.collect::<Vec<_>>().join(", ")
         ),
-        "start all of them with the same spark.hadoop.hive.metastore.uris (deploy/docs/catalog.md)",
+        "start all of them with the same spark.hadoop.hive.metastore.uris, or the same REST catalog (deploy/docs/catalog.md)",
     );
 }
 

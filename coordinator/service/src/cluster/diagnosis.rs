@@ -190,7 +190,7 @@ impl ClusterService {
                     .as_ref()
                     .map_or(TaskReaper::Unspecified, |it| it.task_reaper)
                     .into(),
-                metastore: plugin.map(|it| it.metastore),
+                metastore: plugin.and_then(|it| it.metastore),
                 ..self.core.view(|registry| registry_facts(registry, &name))
             }
         };

@@ -97,7 +97,7 @@ pub fn move_blockers(
     {
         add(
             "its uploads and secrets".to_owned(),
-            "they may be lost when this server stops; set spark.catalog.warehouse to shared storage",
+            "they may be lost when this server stops; set spark.catalog.warehouse or spark.libra.sharedDirectory to shared storage",
         );
     }
     reasons

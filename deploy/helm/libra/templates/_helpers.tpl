@@ -77,6 +77,36 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- .Values.metastore.warehouse.url | default "/warehouse" -}}
 {{- end -}}
 
+{{/* The part of application.yml that `catalog` stands for. */}}
+{{- define "libra.catalogConfig" -}}
+{{- with .Values.catalog -}}
+{{- if .url -}}
+{{- $prefix := printf "spark.sql.catalog.%s" .name -}}
+{{- $properties := dict "type" "rest" "uri" .url "default-namespace" "default" "header.X-Iceberg-Access-Delegation" "vended-credentials" -}}
+{{- if .credentialSecret -}}
+{{- $_ := set $properties "credential" "${env:CATALOG_CREDENTIAL}" -}}
+{{- end -}}
+spark:
+  config:
+    spark.sql.defaultCatalog: {{ quote .name }}
+    {{ $prefix }}: org.apache.iceberg.spark.SparkCatalog
+    {{- range $key, $value := mergeOverwrite $properties (.config | default dict) }}
+    {{ printf "%s.%s" $prefix $key | quote }}: {{ toJson $value }}
+    {{- end }}
+{{- if eq .identity "user" }}
+libra:
+  authorization: "on"
+  catalogs:
+    {{ quote .name }}: {identity: user}
+  issuer:
+    url: {{ include "libra.scheme" $ }}://{{ include "libra.fullname" $ }}.{{ $.Release.Namespace }}.svc.{{ $.Values.clusterDomain }}:{{ $.Values.service.port }}
+    signing-keys: /etc/libra-issuer/signing-keys
+    ticket-keys: /etc/libra-issuer/ticket-keys
+{{- end }}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
 {{/* application.yml: the values' `config`, and over it what is the chart's. */}}
 {{- define "libra.config" -}}
 {{- $root := . -}}
@@ -105,6 +135,14 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- $_ := set $submit (printf "%s.mount.path" $volume) (include "libra.warehouse" $root) -}}
 {{- end -}}
 {{- end -}}
+{{- with .Values.launch.sharedDirectoryClaim -}}
+{{- $_ := set $submit "spark.kubernetes.driver.volumes.persistentVolumeClaim.shared.options.claimName" . -}}
+{{- $_ := set $submit "spark.kubernetes.driver.volumes.persistentVolumeClaim.shared.mount.path" "/shared" -}}
+{{- $_ := set $submit "spark.libra.sharedDirectory" "file:/shared" -}}
+{{- end -}}
+{{- with .Values.catalog.credentialSecret -}}
+{{- $_ := set $submit "spark.kubernetes.driver.secretKeyRef.CATALOG_CREDENTIAL" (printf "%s:credential" .) -}}
+{{- end -}}
 {{- if .Values.launch.pythonSandbox -}}
 {{- $_ := set $submit "spark.libra.python.sandbox" "true" -}}
 {{- end -}}
@@ -125,5 +163,5 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- $_ := set $libraDefaults "tables" (dict "writers" "plugin") -}}
 {{- end -}}
 {{- end -}}
-{{- toYaml (mergeOverwrite (dict "libra" $libraDefaults "spark" $defaults) $config (dict "libra" (dict "cluster" $cluster)) (dict "spark" $spark)) -}}
+{{- toYaml (mergeOverwrite (dict "libra" $libraDefaults "spark" $defaults) (include "libra.catalogConfig" . | fromYaml) $config (dict "libra" (dict "cluster" $cluster)) (dict "spark" $spark)) -}}
 {{- end -}}

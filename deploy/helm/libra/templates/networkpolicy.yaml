@@ -26,6 +26,13 @@ spec:
             matchLabels: {spark-role: driver}
         {{- end }}
       {{- end }}
+    {{- with .Values.networkPolicy.issuerFrom }}
+    # Public keys and tokens. Executors get theirs from their driver.
+    - ports:
+        - {protocol: TCP, port: http}
+      from:
+        {{- toYaml . | nindent 8 }}
+    {{- end }}
     - ports:
         - {protocol: TCP, port: grpc}
       from:

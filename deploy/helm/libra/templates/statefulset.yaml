@@ -109,8 +109,8 @@ spec:
                 secretKeyRef:
                   name: {{ include "libra.bootstrapTokenSecret" . }}
                   key: token
-            {{- if .Values.launch.enabled }}
-            # Drivers report to it.
+            {{- if or .Values.launch.enabled .Values.catalog.issuerSecret }}
+            # Drivers report to it, and Spark fetches tokens there.
             - name: LIBRA_NODE_ADVERTISE_HTTP
               value: {{ include "libra.fullname" . }}-$(LIBRA_NODE_ID).{{ include "libra.domain" . }}:8080
             {{- end }}
@@ -188,6 +188,9 @@ spec:
             {{- if .Values.kerberos.secret }}
             - {name: kerberos, mountPath: /etc/libra-kerberos, readOnly: true}
             {{- end }}
+            {{- if .Values.catalog.issuerSecret }}
+            - {name: issuer, mountPath: /etc/libra-issuer, readOnly: true}
+            {{- end }}
       volumes:
         - name: config
           configMap:
@@ -204,6 +207,12 @@ spec:
         {{- end }}
         {{- with .Values.kerberos.secret }}
         - name: kerberos
+          secret:
+            secretName: {{ . }}
+            defaultMode: 0440
+        {{- end }}
+        {{- with .Values.catalog.issuerSecret }}
+        - name: issuer
           secret:
             secretName: {{ . }}
             defaultMode: 0440

@@ -44,9 +44,11 @@ class CatalogIdTest {
           other   | spark.libra.sharedDirectory=/sessions
           other   | spark.sql.catalog.lake.uri=http://lake
           other   | spark.sql.defaultCatalog=lake
-          other   | spark.sql.defaultCatalog=lake spark.sql.catalogImplementation=in-memory
+          other   | spark.sql.defaultCatalog=lake hive.metastore.uris= fs.defaultFS=hdfs://cluster
+          other   | spark.sql.defaultCatalog=l hive.metastore.uris= spark.libra.sharedDirectory=/s
           other   | hive.metastore.uris= javax.jdo.option.ConnectionURL=jdbc:postgresql://db/hive
           other   | hive.metastore.uris= javax.jdo.option.ConnectionURL=jdbc:derby://db/hive
+          machine | spark.sql.defaultCatalog=lake spark.sql.catalogImplementation=in-memory
           machine | hive.metastore.uris=thrift://localhost:9083
           machine | spark.sql.warehouse.dir=spark-warehouse
           private | spark.sql.catalogImplementation=in-memory
