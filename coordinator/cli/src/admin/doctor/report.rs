@@ -189,6 +189,7 @@ limits    ok
 policies  ok
 lineage   ok
 kerberos  ok
+issuer    ok
 
 problem  node 3: its disk is full
 →        do this
