@@ -1,5 +1,5 @@
-// Makes Azurite list blobs and prefixes in one order by name, as Azure does. Otherwise plain Spark reads each
-// partition twice: findings/azurite-spark-reads-partitions-twice.sh.
+// Makes Azurite list blobs and prefixes in one order by name, as Azure does. Azurite lists all prefixes first. Hadoop's
+// connector removes only duplicates that are neighbours, so it would list each directory twice.
 const program = require("fs").realpathSync(process.argv[1]);
 const xml = require(require("path").join(program, "../generated/utils/xml.js"));
 const stringify = xml.stringifyXML;

@@ -52,6 +52,8 @@ class Azurite(Emulator):
     def settings(self):
         return {
             "fs.abfss.impl": self.file_system,
+            # Delta writes its checksums with this. The default one ignores the class above, and tries TLS.
+            "spark.sql.streaming.checkpointFileManagerClass": "org.apache.spark.sql.execution.streaming.checkpointing.FileSystemBasedCheckpointFileManager",
             "fs.azure.always.use.https": "false",
             "fs.azure.abfs.endpoint": f"127.0.0.1:{self.port}",
             "fs.azure.account.hns.enabled": "false",
