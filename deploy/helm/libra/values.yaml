@@ -56,12 +56,13 @@ launch:
   # ci/elastic-values.yaml is a whole example.
   #   default: {min: 0, max: 3, idle-minutes: 10, slots: 10, config: {spark.executor.instances: 4}}
   serverGroups: {}
-  # A PersistentVolumeClaim with the access mode ReadWriteMany for the uploads and keys of sessions, instead of the
-  # warehouse. With `catalog` there is no warehouse, so server groups need it. The user 10002 must be able to write there.
+  # A PersistentVolumeClaim with the access mode ReadWriteMany for the uploads and keys of sessions, instead
+  # of the warehouse. With `catalog` there is no warehouse, so server groups need it. The user 10002 must be
+  # able to write there.
   sharedDirectoryClaim: ""
 
-# An Iceberg REST catalog as Spark's default catalog (deploy/docs/rest-catalog.md). It needs no metastore and no storage
-# key. Build the images with `iceberg-rest` in LAKE. ci/rest-user-values.yaml is a whole example.
+# An Iceberg REST catalog as Spark's default catalog (deploy/docs/rest-catalog.md). It needs no metastore and
+# no storage key. Build the images with `iceberg-rest` in LAKE. ci/rest-user-values.yaml is a whole example.
 catalog:
   # Such as https://nessie.example/iceberg. Empty: no such catalog.
   url: ""
@@ -84,7 +85,8 @@ metastore:
   # Directory of the tables. The metastore, drivers and executors all write there, so it cannot be a disk of
   # one node, and there is no default. One of these two is needed.
   warehouse:
-    # An object store, such as s3a://bucket/tables. `launch.image` must be built with `s3a`, `abfs` or `gs` in LAKE.
+    # An object store, such as s3a://bucket/tables. `launch.image` must be built with `s3a`, `abfs` or `gs` in
+    # LAKE.
     url: ""
     # A PersistentVolumeClaim of this namespace with the access mode ReadWriteMany.
     claim: ""
@@ -180,8 +182,8 @@ networkPolicy:
   grpcFrom: []
   # Peers that may reach REST; empty: all.
   httpFrom: []
-  # With `httpFrom` and `catalog.issuerSecret`: more peers that fetch keys or tokens from REST. Name the catalog, and the
-  # drivers of `spark.remote`. Those of `launch` are let in already.
+  # With `httpFrom` and `catalog.issuerSecret`: more peers that fetch keys or tokens from REST. Name the
+  # catalog, and the drivers of `spark.remote`. Those of `launch` are let in already.
   issuerFrom: []
   # Peers that may reach the metastore, beside the drivers of `launch`: the Spark servers of `spark.remote`.
   metastoreFrom: []

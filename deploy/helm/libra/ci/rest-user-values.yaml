@@ -1,4 +1,5 @@
-# An Iceberg REST catalog is the only catalog, and sees each user. deploy/docs/rest-catalog.md builds the images and the Secret.
+# An Iceberg REST catalog is the only catalog, and sees each user. deploy/docs/rest-catalog.md builds the
+# images and the Secret.
 image:
   tag: iceberg-rest
 launch:
