@@ -8,12 +8,13 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use libra_proto::spark::AnalyzePlanRequest;
 use libra_proto::spark::analyze_plan_request::{Analyze, SparkVersion};
 use libra_proto::spark::spark_connect_service_client::SparkConnectServiceClient;
-use libra_tests::harness::{Certificates, Libra, until_some};
+use libra_tests::harness::{Libra, until_some};
 use libra_tests::scene::TIME_LIMIT;
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use tokio::process::Command;
 
 use super::{BOOTSTRAP, TOKENS, token};
 use crate::support::{Admin, Client, assert_contains, execute_request, until_logged};
@@ -39,8 +40,12 @@ impl Site {
         .await?;
         let directory = TempDir::new()?;
         let [signing, ticket] = ["signing", "ticket"].map(|it| directory.path().join(it));
-        // The key of a certificate is of the right kind.
-        fs::copy(Certificates::new(&[]).await?.file("node-1-key"), &signing)?;
+        let key = Command::new("openssl")
+            .args("genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256".split(' '))
+            .output()
+            .await?;
+        ensure!(key.status.success(), "openssl: {}", key.status);
+        fs::write(&signing, key.stdout)?;
         fs::write(&ticket, "0123456789abcdef".repeat(4))?;
         let node = Libra::on(&stub.connection_string())
             .set("libra.catalogs.lake.identity", "user")
