@@ -16,7 +16,7 @@ use super::pushed_state::{Sender, TicketScope, json_header};
 use super::session::{POOL_HEADER, STATEMENT_HEADER, SparkSession};
 use super::stream::{self, ResponseStream};
 
-/// How the plug-in says that a request cannot use a catalog with `identity: user`.
+/// The plug-in's error text for a request that cannot use a catalog with `identity: user`.
 const NO_TOKEN: &str = "Libra has no token";
 
 impl SparkSession {

@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 /// The user in the tokens with which nodes try a catalog. It needs no permission there.
 pub const TRIAL_USER: &str = "libra-doctor";
 
-/// What a node knows about itself as the issuer of tokens for catalogs.
+/// The state of one node's token issuer, as the node reports it to the doctor.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct IssuerReport {
