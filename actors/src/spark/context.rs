@@ -74,7 +74,7 @@ impl Client {
         }
         // A plug-in for another Spark may fail only when it opens a session.
         let open = Open::empty(self.address().user_id(), PROBE_SESSION);
-        let opened = match self.push_catalog_identity().await {
+        let opened = match self.push_catalog_identity(limit).await {
             Err(error) if error.kind == SparkErrorKind::Unimplemented => {
                 let feature = PluginFeature::CatalogIdentity.name();
                 return Ok(Some(Unusable {

@@ -48,14 +48,14 @@ impl Client {
         spark_session_id: &str,
         conf: &BTreeMap<String, String>,
     ) -> Result<Incarnation, SparkError> {
+        let limit = self.options().open_timeout;
         // A new session copies the settings of the catalogs. On the previous plug-in, its statements fail with the reason.
-        if let Err(error) = self.push_catalog_identity().await
+        if let Err(error) = self.push_catalog_identity(limit).await
             && error.kind != SparkErrorKind::Unimplemented
         {
             return Err(error);
         }
-        let first = self.fetch_version(spark_session_id, self.options().open_timeout);
-        let first = first.await;
+        let first = self.fetch_version(spark_session_id, limit).await;
         let first =
             first.map_err(|status| SparkError::of(&self.at_server("AnalyzePlan"), &status))?;
         let version = match first.result {

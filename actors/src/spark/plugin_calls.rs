@@ -459,14 +459,18 @@ impl Client {
     /// # Errors
     /// When Spark gives no answer in time. Without the state, the plug-in refuses all statements.
     pub async fn push(&self, state: &PushedState) -> Result<(), SparkError> {
-        self.push_to_plugin(state).await.map(drop)
+        self.push_to_plugin(state, CALL_LIMIT).await.map(drop)
     }
 
     /// False if Spark has no plug-in.
-    async fn push_to_plugin(&self, state: &PushedState) -> Result<bool, SparkError> {
+    pub(super) async fn push_to_plugin(
+        &self,
+        state: &PushedState,
+        limit: Duration,
+    ) -> Result<bool, SparkError> {
         let limit = match state.privileges.ranger {
-            Some(_) => RANGER_PUSH_LIMIT,
-            None => CALL_LIMIT,
+            Some(_) => limit.max(RANGER_PUSH_LIMIT),
+            None => limit,
         };
         let revision = self
             .call_plugin::<String>(Call::PushState(state), limit)
@@ -528,7 +532,12 @@ impl Client {
         let Some(state) = self.state().filter(|state| state.needs_plugin(access)) else {
             return Ok(());
         };
-        if self.has_plugin_for(&state) || self.push_to_plugin(&state).await.map_err(not_pushed)? {
+        if self.has_plugin_for(&state)
+            || self
+                .push_to_plugin(&state, CALL_LIMIT)
+                .await
+                .map_err(not_pushed)?
+        {
             return Ok(());
         }
         let what = self.at_server(match state.catalog_identity {

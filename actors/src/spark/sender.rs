@@ -3,6 +3,8 @@
 //! **Invariant:** all tickets that reach a Spark server come from [`Client::sender_headers`]. A ticket lets its holder act as
 //! its user, so it must never go to a server that belongs to somebody else.
 
+use std::time::Duration;
+
 use http::{HeaderMap, HeaderValue};
 use libra_proto::registry::StatementAccess;
 
@@ -54,10 +56,10 @@ impl Client {
     }
 
     /// Tells a server that may have just started which catalogs have the user's identity, if there are any. Otherwise it
-    /// could load them with its own.
-    pub(super) async fn push_catalog_identity(&self) -> Result<(), SparkError> {
+    /// could load them with its own. `limit` must allow for the slow first call of a new JVM.
+    pub(super) async fn push_catalog_identity(&self, limit: Duration) -> Result<(), SparkError> {
         match self.state().filter(|it| it.catalog_identity.is_some()) {
-            Some(state) => Box::pin(self.push(&state)).await,
+            Some(state) => Box::pin(self.push_to_plugin(&state, limit)).await.map(drop),
             None => Ok(()),
         }
     }

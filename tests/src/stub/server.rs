@@ -5,10 +5,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::{Body, Bytes};
+use axum::routing::post;
 use libra_proto::spark::spark_connect_service_server::SparkConnectServiceServer;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tonic::Status;
+use tonic::service::Routes;
 use tonic::transport::Server;
 
 use super::engine::{Execution, Ledger, Settings};
@@ -65,9 +69,14 @@ impl StubSpark {
         let (process, current) = watch::channel(None);
         let service = SparkConnectServiceServer::new(Service::new(shared.clone(), current))
             .max_decoding_message_size(MAX_REQUEST_BYTES);
+        // The stub stores no uploads. But like Spark, it reads an upload before it answers.
+        let routes = Routes::new(service).into_axum_router().route(
+            "/spark.connect.SparkConnectService/AddArtifacts",
+            post(|_: Bytes| async { Status::unimplemented("").into_http::<Body>() }),
+        );
         let server = Server::builder()
             .max_concurrent_streams(None)
-            .add_service(service)
+            .add_routes(routes.into())
             .serve_with_incoming(incoming);
         let serving = tokio::spawn(async move {
             if let Err(error) = server.await {

@@ -647,7 +647,13 @@ class UserCatalogRulesTest {
     answer(".*", Answer.error(401, "NotAuthorizedException", "no"));
     assertEquals("", UserCatalogChecks.probe("lake", conf));
     assertHas("shared.token", UserCatalogChecks.probe("shared", conf));
+    var hadoop = admin.spark().sparkContext().hadoopConfiguration();
+    hadoop.set("fs.azure.account.key", "${env.LIBRA_TEST_UNSET:-key}");
+    String withKey = UserCatalogChecks.guarantees(conf, Map.of()).toString();
+    hadoop.set("fs.azure.account.key", "${env.LIBRA_TEST_UNSET:-}");
     String reports = UserCatalogChecks.guarantees(conf, Map.of()).toString();
+    hadoop.unset("fs.azure.account.key");
+    assertHas("of its own (spark.hadoop.fs.azure.account.key)", withKey);
     assertHas("lake decides for each user, state=holds", reports);
     assertHas("shared decides for each user, state=off", reports);
     assertHas(

@@ -141,12 +141,14 @@ public final class UserCatalogChecks {
   private static Set<String> storageLogins(SparkConf server, Map<String, String> environment) {
     Map<String, String> all = new TreeMap<>(environment);
     Stream.of(server.getAll()).forEach(it -> all.put(it._1(), it._2()));
+    // Unlike the iterator, getValByRegex fills in variables, which may be empty.
     OptionConverters.toJava(SparkContext$.MODULE$.getActive())
         .ifPresent(
             context ->
                 context
                     .hadoopConfiguration()
-                    .forEach(it -> all.put("spark.hadoop." + it.getKey(), it.getValue())));
+                    .getValByRegex("^" + STORAGE_LOGIN.pattern())
+                    .forEach((key, value) -> all.put("spark.hadoop." + key, value)));
     all.entrySet()
         .removeIf(it -> it.getValue().isBlank() || !STORAGE_LOGIN.matcher(it.getKey()).matches());
     Set<String> logins = new TreeSet<>(all.keySet());
