@@ -55,6 +55,9 @@ pub(crate) fn prepare(
 ) -> Result<Pyspark> {
     let data = settings.data_dir.clone();
     let has_own_metastore = !settings.has_catalog();
+    if !has_own_metastore {
+        check_other_catalog(&data, options)?;
+    }
     let is_new = has_own_metastore && check_data_directory(&data, &describe(options))?;
     if !options.adds_jars() {
         return Ok(pyspark);
@@ -202,6 +205,18 @@ fn check_data_directory(data: &Path, wanted: &str) -> Result<bool> {
         text(wanted)
     );
     Ok(false)
+}
+
+/// Refuses to move several nodes from their own metastore to a catalog that others write too. Unlike a single node, they keep
+/// `tables.writers` of their first start, and would serve stale results.
+fn check_other_catalog(data: &Path, options: &Options) -> Result<()> {
+    ensure!(
+        options.nodes.get() == 1 || !data.join("catalog").exists(),
+        "the data directory {} was made with its own metastore, but this start uses another catalog with --nodes. Select \
+         another directory with --data-dir",
+        data.display()
+    );
+    Ok(())
 }
 
 /// Makes `home` a Spark like `original`, but with directories `jars` and `conf` of its own.
@@ -358,6 +373,16 @@ mod tests {
         assert_eq!(fs::read_dir(&cache).unwrap().count(), 0);
         fs::rename(jar, cache.join(jar.file_name().unwrap())).unwrap();
         assert_eq!(error(), missing);
+    }
+
+    #[test]
+    fn several_nodes_cannot_move_from_their_own_metastore_to_another_catalog() {
+        let directory = TempDir::new().unwrap();
+        let check = |nodes| check_other_catalog(directory.path(), &parsed(&[nodes]).unwrap());
+        assert!(check("--nodes=3").is_ok());
+        fs::create_dir(directory.path().join("catalog")).unwrap();
+        assert!(check("--nodes=1").is_ok());
+        assert!(check("--nodes=3").is_err());
     }
 
     #[test]
