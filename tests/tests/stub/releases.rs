@@ -2,12 +2,15 @@
 //!
 //! `tests/releases/VERSION.tar.gz` contains the files that [`record`] wrote for that release. `tests/run lint` compares its `.proto`
 //! files. With `LIBRA_TEST_RENEW=1`, the test adds the archive of this version, unless it exists.
+//! `1.0.0-level-1.tar.gz` has the data and the backup of an earlier build of 1.0.0, with feature level 1.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
+use libra_proto::types::FEATURE_LEVEL;
 use libra_tests::harness::{
     ADMIN_TOKEN, Libra, LibraBuilder, ProcessOptions, create_token, libra, until,
 };
@@ -16,8 +19,11 @@ use libra_tests::stub::process::StubProcess;
 use serde_json::{Value, json};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
 
-use crate::security::policies::{ask, filter, stub_with_authorization, submit};
+use crate::security::policies::{
+    answer_to, ask, filter, privileges_of_next_statement, stub_with_authorization, submit,
+};
 use crate::support::{Admin, Client};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
@@ -36,16 +42,63 @@ const READS: [&str; 8] = [
 const VOLATILE: [&str; 5] = ["rows", "links", "running", "queued", "next"];
 /// A result in a file. A backup does not have it.
 const RESULT: &str = "statements/job-3/result?limit=3&offset=2000";
+/// The key in `answers.json` for what only the plug-in sees: the bindings of policies, and the owners that Libra stores.
+const PUSHED: &str = "pushed";
+
+/// Commands whose effects are in the snapshot.
+const COMMANDS: &str = "$ privileges grant SELECT hr.pay --to alice
+    $ privileges grant PYTHON --to alice
+    $ privileges grant PATH s3a://Data/in --to alice
+    $ pools set kept --weight 7
+    $ pools pause kept
+    $ pools set sales --config team.day=monday --locked team.day,team.fixed.* --max-core-seconds-per-day 3600";
+/// A file for `libra admin apply`. Its change is only in the log.
+const SETUP: &str = "
+groups:
+  marketing: [ann, ben]
+pools:
+  marketing:
+    groups: [marketing]
+    defaultForGroups: [marketing]
+    maxCoreSecondsPerDay: 360000
+    config:
+      spark.sql.session.timeZone: Europe/Berlin
+    locked: [spark.sql.session.timeZone]
+grants:
+  - privileges: [PYTHON]
+    to: [group:marketing]
+";
 
 /// Spark's address is in the data, so it must always be the same. The harness gives out no port below 20,000.
 const SPARK: &str = "127.0.0.1:19002";
 
 /// Forwards the connections at [`SPARK`] to a stub.
-async fn forward(listener: TcpListener, stub: String) -> Result<()> {
+async fn forward(listener: Arc<TcpListener>, stub: String) -> Result<()> {
     loop {
         let (mut node, _) = listener.accept().await?;
         let mut spark = TcpStream::connect(&stub).await?;
         tokio::spawn(async move { copy_bidirectional(&mut node, &mut spark).await });
+    }
+}
+
+/// A stub that answers at [`SPARK`] until it is dropped. Each node needs a new one: a stub ignores a state that is older than its own.
+struct Spark {
+    stub: Arc<StubProcess>,
+    _forwarding: JoinSet<Result<()>>,
+}
+
+impl Spark {
+    async fn start(listener: &Arc<TcpListener>) -> Result<Self> {
+        let stub = stub_with_authorization().await?;
+        // The archived sessions are of another Spark. With this, they are restored.
+        stub.configure(json!({"keeps_state": true})).await?;
+        let address = stub.connection_string().replace("sc://", "");
+        let mut forwarding = JoinSet::new();
+        forwarding.spawn(forward(Arc::clone(listener), address));
+        Ok(Self {
+            stub,
+            _forwarding: forwarding,
+        })
     }
 }
 
@@ -67,7 +120,9 @@ fn node_in(home: &Path) -> LibraBuilder {
 }
 
 /// Fills `directory` with the data, the backup and the interfaces of this build, and with the answers that it gave.
-async fn record(directory: &Path, stub: &StubProcess) -> Result<()> {
+async fn record(directory: &Path, listener: &Arc<TcpListener>) -> Result<()> {
+    let spark = Spark::start(listener).await?;
+    let stub = &spark.stub;
     let mut node = node_in(directory).start().await?;
     let token = create_token(&node, ADMIN_TOKEN, "alice --group analysts", None).await?;
     let (alice, root) = (
@@ -77,8 +132,11 @@ async fn record(directory: &Path, stub: &StubProcess) -> Result<()> {
     let admin = Admin::with_token(&node, ADMIN_TOKEN);
     submit(&alice, "hang").await?;
     ensure!(ask(stub, "policy", "CREATE", filter()).await?["error"] == "");
+    let owner =
+        json!({"kind": "TABLE", "name": ["c", "hr", "Pay"], "owner": "alice", "objectId": "7"});
+    ensure!(answer_to(stub, "owner", "ownership", owner.clone()).await?["error"] == "");
     alice.json("POST statements/job-1/cancel").await?;
-    admin.script("$ privileges grant SELECT hr.pay --to alice $ pools set kept --weight 7 $ pools pause kept").await?;
+    admin.script(COMMANDS).await?;
     for directive in ["rows=1", "rows=3000", "error=DIVIDE_BY_ZERO"] {
         let body = json!({"code": format!("/* stub: {directive} */ SELECT 1"), "tags": ["kept"]});
         alice
@@ -87,6 +145,11 @@ async fn record(directory: &Path, stub: &StubProcess) -> Result<()> {
     }
     // What follows is only in the log.
     admin.script("$ snapshot").await?;
+    let setup = tempfile::NamedTempFile::with_suffix(".yml")?;
+    fs::write(&setup, SETUP)?;
+    admin
+        .script(&format!("$ apply -f {}", setup.path().display()))
+        .await?;
     alice.json(WRITE).await?;
     alice
         .json(r#"POST sessions/default/statements {"code": "SELECT 5", "pool": "kept"}"#)
@@ -102,6 +165,7 @@ async fn record(directory: &Path, stub: &StubProcess) -> Result<()> {
     for path in READS {
         answers[path] = without(&root.get(path).await?, &VOLATILE);
     }
+    answers[PUSHED] = json!({"policies": [filter()], "owners": [owner]});
     fs::write(directory.join("answers.json"), format!("{answers:#}"))?;
     fs::write(
         directory.join("openapi.json"),
@@ -123,14 +187,54 @@ async fn record(directory: &Path, stub: &StubProcess) -> Result<()> {
 }
 
 /// Checks this build against what [`record`] has put into `directory`.
-async fn check(directory: &Path) -> Result<()> {
-    let read = |name| {
-        anyhow::Ok(serde_json::from_slice::<Value>(&fs::read(
-            directory.join(name),
-        )?)?)
-    };
-    let (answers, empty) = (read("answers.json")?, tempfile::tempdir()?);
-    let restored = node_in(empty.path()).start().await?;
+async fn check(directory: &Path, listener: &Arc<TcpListener>) -> Result<()> {
+    let answers = read_json(&directory.join("answers.json"))?;
+    check_backup(directory, &answers, listener)
+        .await
+        .context("the backup")?;
+    check_upgrade(directory, &answers, listener).await
+}
+
+fn read_json(file: &Path) -> Result<Value> {
+    Ok(serde_json::from_slice(&fs::read(file)?)?)
+}
+
+/// Checks that the node gives the recorded answers, and has reached the feature level of this build.
+async fn check_answers(node: &Libra, answers: &Value) -> Result<()> {
+    let root = Client::with_token(&node.api, ADMIN_TOKEN);
+    for path in READS {
+        let compare = async || contains(&root.get(path).await?, &answers[path], path);
+        // The history gets the statements of the registry a moment after the start.
+        let _ = until(path, TIME_LIMIT, || async { Ok(compare().await.is_ok()) }).await;
+        compare().await?;
+    }
+    let alice = Client::with_token(&node.api, answers["token"].as_str().context("no token")?);
+    ensure!(
+        alice.json(WRITE).await?["jobId"] == "job-5",
+        "the write has run again"
+    );
+    Admin::with_token(node, ADMIN_TOKEN)
+        .until_prints("status", &format!("feature level {FEATURE_LEVEL}"))
+        .await
+}
+
+/// Checks what the node sends to the plug-in. Call it last: its statement displaces a recorded result.
+async fn check_pushed_state(node: &Libra, spark: &Spark, answers: &Value) -> Result<()> {
+    let root = Client::with_token(&node.api, ADMIN_TOKEN);
+    let pushed = privileges_of_next_statement(&spark.stub, &root).await?;
+    // The oldest archive lacks this key, but has the policy.
+    let of_oldest = json!({"policies": [{"name": "eu"}]});
+    contains(&pushed, answers.get(PUSHED).unwrap_or(&of_oldest), PUSHED)
+}
+
+/// Restores the backup into a new node.
+async fn check_backup(
+    directory: &Path,
+    answers: &Value,
+    listener: &Arc<TcpListener>,
+) -> Result<()> {
+    let (spark, empty) = (Spark::start(listener).await?, tempfile::tempdir()?);
+    let mut restored = node_in(empty.path()).start().await?;
     let restore = format!(
         "$ restore {} --yes",
         directory.join("libra.backup").display()
@@ -138,21 +242,21 @@ async fn check(directory: &Path) -> Result<()> {
     Admin::with_token(&restored, ADMIN_TOKEN)
         .until_script(&restore)
         .await?;
-    let upgraded = node_in(directory).start().await?;
-    for node in [&restored, &upgraded] {
-        let root = Client::with_token(&node.api, ADMIN_TOKEN);
-        for path in READS {
-            let compare = async || contains(&root.get(path).await?, &answers[path], path);
-            // The history gets the statements of the registry a moment after the start.
-            let _ = until(path, TIME_LIMIT, || async { Ok(compare().await.is_ok()) }).await;
-            compare().await?;
-        }
-        let alice = Client::with_token(&node.api, answers["token"].as_str().context("no token")?);
-        ensure!(
-            alice.json(WRITE).await?["jobId"] == "job-5",
-            "the write has run again"
-        );
-    }
+    check_answers(&restored, answers).await?;
+    check_pushed_state(&restored, &spark, answers).await?;
+    restored.stop().await?;
+    Ok(())
+}
+
+/// Starts a node on the data directory, and compares its interfaces with the recorded ones.
+async fn check_upgrade(
+    directory: &Path,
+    answers: &Value,
+    listener: &Arc<TcpListener>,
+) -> Result<()> {
+    let spark = Spark::start(listener).await?;
+    let mut upgraded = node_in(directory).start().await?;
+    check_answers(&upgraded, answers).await?;
     let root = Client::with_token(&upgraded.api, ADMIN_TOKEN);
     contains(&root.get(RESULT).await?, &answers[RESULT], RESULT)?;
     Admin::with_token(&upgraded, ADMIN_TOKEN)
@@ -165,8 +269,11 @@ async fn check(directory: &Path) -> Result<()> {
             .ended("job-6", TIME_LIMIT)
             .await?,
     )?;
+    check_pushed_state(&upgraded, &spark, answers).await?;
 
-    keeps_api(&root.get("/api-docs").await?, &read("openapi.json")?)?;
+    let recorded = read_json(&directory.join("openapi.json"))?;
+    keeps_api(&root.get("/api-docs").await?, &recorded)?;
+    upgraded.stop().await?;
     let file = directory.join("application.yml").display().to_string();
     libra(&["serve", "--check", "--config", &file])
         .await?
@@ -293,12 +400,9 @@ fn the_api_check_rejects_only_breaking_changes() {
 /// Also records this build, so that the next release can.
 #[tokio::test]
 async fn this_build_is_compatible_with_every_archived_release() -> Result<()> {
-    let (stub, directory) = (stub_with_authorization().await?, tempfile::tempdir()?);
-    // The archived sessions are of another Spark. With this, they are restored.
-    stub.configure(json!({"keeps_state": true})).await?;
-    let address = stub.connection_string().replace("sc://", "");
-    tokio::spawn(forward(TcpListener::bind(SPARK).await?, address));
-    record(directory.path(), &stub).await?;
+    let listener = Arc::new(TcpListener::bind(SPARK).await?);
+    let directory = tempfile::tempdir()?;
+    record(directory.path(), &listener).await?;
     let archives = Path::new(ROOT).join("tests/releases");
     let archive = archives.join(concat!(env!("CARGO_PKG_VERSION"), ".tar.gz"));
     if std::env::var_os("LIBRA_TEST_RENEW").is_some() && !archive.exists() {
@@ -324,7 +428,7 @@ async fn this_build_is_compatible_with_every_archived_release() -> Result<()> {
             .arg("-xf")
             .arg(&archive)
             .current_dir(&directory))?;
-        check(directory.path())
+        check(directory.path(), &listener)
             .await
             .context(archive.display().to_string())?;
     }

@@ -46,7 +46,7 @@ async fn until_statement(
 }
 
 /// The privileges that Spark has once it has run another statement of this client.
-pub(super) async fn privileges_of_next_statement(
+pub(crate) async fn privileges_of_next_statement(
     stub: &StubProcess,
     client: &Client,
 ) -> Result<Value> {
@@ -74,7 +74,13 @@ pub(crate) async fn ask(
     answer_to(stub, id, "policy", change).await
 }
 
-async fn answer_to(stub: &StubProcess, id: &str, field: &str, change: Value) -> Result<Value> {
+/// Hands out a request that has `change` in this field, and returns Libra's answer.
+pub(crate) async fn answer_to(
+    stub: &StubProcess,
+    id: &str,
+    field: &str,
+    change: Value,
+) -> Result<Value> {
     let request = json!({
         "id": id, "user": "alice", "revoke": false, "grants": [], "users": [], "all": false,
         "object": {"exists": true, "owners": [], "name": []}, field: change,
