@@ -48,6 +48,8 @@ EXPECTED_OUTPUT = {
     TEAMS: "***@example.org",
 }
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
+# Its script needs the operator's own machines and commands. `libra-chaos upgrade` runs it.
+UPGRADE_SECTION = re.compile(r"^## Rolling upgrade\n.*?(?=^## |\Z)", re.M | re.S)
 WITH_LOGIN = " --set libra.security.authentication=token"
 READY_WITHIN = 300
 # On a busy machine, installing Airflow or running its example can take five minutes.
@@ -216,7 +218,7 @@ def select(names):
 
 def blocks_of(page):
     """The blocks to run, each as language and text. A page without any is an error: its commands have moved."""
-    blocks = BLOCK.findall((ROOT / page).read_text(encoding="utf-8"))
+    blocks = BLOCK.findall(UPGRADE_SECTION.sub("", (ROOT / page).read_text(encoding="utf-8")))
     languages = ("bash", "yaml" if page == TEAMS else "python")
     return [block for block in blocks if block[0] in languages] or sys.exit(f"{page} has no commands")
 

@@ -231,6 +231,7 @@ stage_stub() {
     need_kerberos
     need_promtool
   fi
+  if is_due ' security::kerberos::long_'; then need_faketime; fi
   if is_due ' chaos::long_'; then need_chaos_tools; fi
   run_tests 6
 }

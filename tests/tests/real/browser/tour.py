@@ -84,7 +84,7 @@ def start_work(tour):
         tour.libra("submit", "--url", tour.node, "--detach", program)
     tour.open("/batches")
     batch = tour.page.get_by_role("link", name="forecast.py").get_attribute("href")
-    return pages | {"plan": pages["statement-of-dbt"] + "/profile", "batch": batch}
+    return pages | {"plan": pages["statement-of-dbt"] + "/profile", "log": pages["statement-of-dbt"] + "/log", "batch": batch}
 
 
 def visit_all(tour, pages):
