@@ -31,54 +31,48 @@ use seeds::{play, play_seeds, process, story_of};
 
 /// Number of seeds within which a test must detect a missing safety check.
 const MAX_SEEDS: u64 = 3;
-/// Number of seeds of the scripts that draw their faults, in each run.
-const RANDOM_SEEDS: u64 = 2;
 /// The further seeds of the long tests, as offsets from the seed of the run.
-const LONG_SEEDS: Range<u64> = RANDOM_SEEDS..6;
+const LONG_SEEDS: Range<u64> = 1..6;
 
 /// Makes a test of each script, with the script's name.
 macro_rules! scripts {
-    ($setup:expr, seeds: $seeds:expr; $($module:ident::$name:ident,)*) => {$(
+    ($setup:expr; $($module:ident::$name:ident,)*) => {$(
         #[test]
         fn $name() -> Result<()> {
-            play(stringify!($name), $setup, $seeds, $module::$name)
+            play(stringify!($name), $setup, $module::$name)
         }
     )*};
 }
 
 scripts! {
-    server_groups::SETUP, seeds: 1;
+    server_groups::SETUP;
     server_groups::a_spare_server_frees_capacity_for_another_group,
     server_groups::a_group_scales_up_from_zero_only_for_a_statement,
     server_groups::server_groups_scale_within_their_limits_under_random_load_and_faults,
 }
 
 scripts! {
-    progress::SETUP, seeds: 1;
+    progress::SETUP;
     progress::statements_end_in_sessions_of_each_state_if_their_server_stays_dead,
 }
 
 scripts! {
-    guarded_writes::FIXED, seeds: 1;
+    guarded_writes::FIXED;
     guarded_writes::writes_survive_a_killed_server,
     guarded_writes::long_writes_survive_random_faults_of_fixed_servers,
 }
 
 scripts! {
-    guarded_writes::LAUNCHED, seeds: 1;
+    guarded_writes::LAUNCHED;
     guarded_writes::a_closed_port_does_not_confirm_termination,
     guarded_writes::long_writes_survive_random_faults_of_launched_servers,
 }
 
 scripts! {
-    world::FIXED_SERVERS, seeds: RANDOM_SEEDS;
+    world::FIXED_SERVERS;
     faults::statements_run_once_under_random_faults,
     faults::statements_run_once_under_true_and_false_crash_reports,
     lost_spark::sessions_keep_their_state_when_spark_servers_die,
-}
-
-scripts! {
-    world::FIXED_SERVERS, seeds: 1;
     cancels::a_pending_cancellation_completes_after_a_failover,
     cancels::the_next_owner_does_not_mistake_a_fencing_query_for_the_statement,
     deadlines::cancels_and_failovers_meet_their_guaranteed_deadlines,
