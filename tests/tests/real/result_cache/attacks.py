@@ -159,11 +159,15 @@ def the_miss_reason_names_differing_hints_and_settings():
     assert hit["cache"]["hit"] and "missReason" not in hit["cache"], hit
     # The value becomes `${later}`. Hadoop replaces that when it reads the setting.
     run("SET dollar = $", "bob")
-    run("SET parquet.filter.stats.enabled = ${dollar}{later}", "bob")
+    set_reference = "SET parquet.filter.stats.enabled = ${dollar}{later}"
+    assert "needs the privilege CODE" in ended(submit(set_reference, "bob"))["error"]["message"]
+    run("GRANT CODE TO bob")
+    run(set_reference, "bob")
     for value in ("true", "false"):
         run(f"SET later = {value}", "bob")
         is_new(sql, [[8]], "bob")
     run("RESET", "bob")
+    run("REVOKE CODE FROM bob")
 
 
 def nondeterministic_queries_are_not_cached():
