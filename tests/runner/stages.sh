@@ -105,7 +105,7 @@ run_tests() {
 run_on_spark() {
   local variables options=()
   need_clients
-  if is_due ' (browser|kerberos)::'; then need_browser; fi
+  if is_due ' (browser|catalog::dead_writer|kerberos)::'; then need_browser; fi
   if is_due ' (thrift|lake::identity)::'; then need_ldap; fi
   if is_due '[ :](long_|run_as::)'; then
     need_kerberos

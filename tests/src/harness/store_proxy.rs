@@ -14,6 +14,8 @@ use tokio::time::timeout;
 
 const METHODS: [&str; 5] = ["GET /", "HEAD /", "PUT /", "POST /", "DELETE /"];
 const EXPECT: &[u8] = b"Expect: 100-continue\r\n";
+/// Each Spark server sends this to the catalog every 15 s. It is neither recorded nor held: the store would never be idle.
+const HEALTH_CHECK: &[u8] = b"GET /v1/namespaces?pageToken= ";
 const REQUEST_WITHIN: Duration = Duration::from_secs(180);
 
 type Filter = Box<dyn FnMut(&str) -> bool + Send>;
@@ -191,6 +193,9 @@ fn is_complete(request: &[u8]) -> bool {
 /// Records the request that begins with these bytes, if one does. Returns who wants to hold it.
 fn record(bytes: &[u8], state: &Mutex<State>) -> Option<Holder> {
     METHODS.iter().find(|it| bytes.starts_with(it.as_bytes()))?;
+    if bytes.starts_with(HEALTH_CHECK) {
+        return None;
+    }
     let text = String::from_utf8_lossy(bytes);
     let request = text.split_once(" HTTP/")?.0.replace("%2F", "/");
     let mut state = lock(state);

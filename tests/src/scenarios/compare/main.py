@@ -67,7 +67,12 @@ def main():
     check = (WritesOnHdfs if setup.hdfs else CHECKS[options.check])(setup)
     counts, differences, kinds = collections.Counter(), [], set()
     number, end = options.sequence, options.sequence + options.count + SPARE_SEQUENCES
-    while counts[check.COUNTED] < options.count and number < end:
+
+    def has_seen_enough():
+        # A sequence whose tables need Hive's reader has no hit, and so compares nothing.
+        return counts[check.COUNTED] >= options.count and (options.check != "result-cache" or counts["cache hits"] > 0)
+
+    while not has_seen_enough() and number < end:
         steps = check.draw(random.Random(f"{options.seed} {options.check} {number}"))
         counts[f"{options.check}: sequences"] += 1
         if found := check.compare(steps, counts):

@@ -72,16 +72,9 @@ async fn count(site: &Site, user: &User, table: &str) -> Result<Vec<Vec<String>>
     for (sql, _) in COUNTED.iter().chain(&COUNTED) {
         site.lake.store.proxy.take_requests();
         user.run(&sql.replace("{}", table)).await?;
-        all.push(take_file_requests(site));
+        all.push(site.lake.store.proxy.take_requests());
     }
     Ok(all.split_off(COUNTED.len()))
-}
-
-/// Leaves out the periodic health check of Iceberg's catalog, which has the address of the store.
-fn take_file_requests(site: &Site) -> Vec<String> {
-    let mut requests = site.lake.store.proxy.take_requests();
-    requests.retain(|it| !it.starts_with("GET /v1/namespaces?"));
-    requests
 }
 
 async fn nothing_outside_of_a_table_is_touched(
@@ -99,19 +92,19 @@ async fn nothing_outside_of_a_table_is_touched(
     let mut all = Vec::new();
     for marker in 1..3 {
         ann.run(&Write::Overwrite.sql("team.t", marker)).await?;
-        all.extend(take_file_requests(site));
+        all.extend(proxy.take_requests());
         for _ in 0..2 {
             ben.check("team.t", &[marker], "a read on another server", report)
                 .await?;
         }
-        let read = take_file_requests(site);
+        let read = proxy.take_requests();
         if let Some(request) = read.iter().find(|it| !it.starts_with(['G', 'H'])) {
             report.broken(format!("a reader has sent {request}"));
         }
         all.extend(read);
     }
     ann.run("DROP TABLE team.t").await?;
-    all.extend(take_file_requests(site));
+    all.extend(proxy.take_requests());
     all.retain(|it| it.contains("_libra") || !is_for_the_table(it));
     if !all.is_empty() {
         report.broken(format!("requests outside of the table: {all:?}"));

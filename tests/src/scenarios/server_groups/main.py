@@ -37,7 +37,8 @@ ZONE = "Asia/Kolkata"
 TABLE = f"marks_{uuid.uuid4().hex[:8]}"
 STEP_LIMIT_SECONDS = 1800
 SLOW_START_SECONDS = 180
-LONG_TASK_SECONDS = 240
+# Longer than the launch of a replacement, its whole warm-up and its first writes, on a busy machine.
+LONG_TASK_SECONDS = 600
 SPARE_WITHIN_SECONDS = 3
 # Spark replaces this with the id of the server that runs the statement.
 SERVER = "'${spark.app.id}'"
