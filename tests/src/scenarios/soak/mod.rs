@@ -1,13 +1,16 @@
 //! The soak test: Libra runs for hours with all its features, while its processes are killed and paused.
 //!
 //! This file starts the processes, and [`faults`] disturbs them. `users.py` has the users, and checks their answers.
-//! [`resources`] checks that the processes which are never killed do not grow.
+//! [`resources`] and [`heaps`] check that the processes which are never killed do not grow.
 //!
 //! **Invariant:** after a fault, the scenario does only what a service manager does: it starts killed coordinators and
 //! the metastore again. No command of an operator helps Libra to recover.
 
 mod faults;
+mod heaps;
+mod plain;
 mod resources;
+mod servers;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -25,8 +28,10 @@ use crate::harness::{
 };
 use crate::report::Report;
 use crate::scene::NOWHERE;
-use faults::Fault;
+use faults::{DRIVER_CLASS, EXECUTOR_CLASS, Fault};
+use heaps::Heaps;
 use resources::Resources;
+use servers::{Nessie, jvms, prepare_group, scratch_of};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/scenarios/soak/users.py");
 /// If a user gets no answer for this long, an operator would have to act.
@@ -47,16 +52,36 @@ const SETTINGS: [(&str, &str); 8] = [
     ("libra.batches.max-restart-pause-seconds", "10"),
 ];
 
-/// Users work on all ports, with TLS, privileges, policies, Delta on S3, a stream and a dashboard. Coordinators, Spark and the
-/// metastore are killed and paused: 120 minutes (short: 10).
+/// A run passes only if it has seen each of these.
+const REQUIRED: [&str; 11] = [
+    "writes that succeeded",
+    "coordinator cache hits",
+    "refusals",
+    "rows of the stream",
+    "REST catalog: writes",
+    "REST catalog: reads",
+    "REST catalog: refusals",
+    "partitioned table: writes",
+    "partitioned table: reads",
+    "Python: results that were checked",
+    "Python: probes that were denied",
+];
+
+/// Users work on all ports, with TLS, privileges, policies, Delta on S3, a REST catalog, 200 partitions, confined Python, a
+/// stream and a dashboard. Coordinators, Spark and the metastore are killed and paused: 120 minutes (short: 10).
 #[derive(Debug, clap::Args)]
-pub(super) struct Soak {}
+pub(super) struct Soak {
+    /// Judges the heaps in the report of an earlier run: gives plain Spark a like load for as long, and subtracts its growth.
+    #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["short", "count"])]
+    plain: Option<PathBuf>,
+}
 
 /// All processes of a run. The coordinators end first, so that they launch nothing more.
 struct Site {
     cluster: Cluster,
     spark: Standalone,
     lake: Lake,
+    _nessie: Nessie,
     certificates: Certificates,
     directory: tempfile::TempDir,
 }
@@ -70,8 +95,11 @@ struct Run {
 
 impl Scenario for Soak {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
+        if let Some(earlier) = &self.plain {
+            return Box::pin(plain::run(earlier, options, report)).await;
+        }
         let length = Duration::from_mins(options.count(10, 120) as u64);
-        let site = Site::start().await?;
+        let site = Box::pin(Site::start()).await?;
         let kept = options
             .report
             .as_deref()
@@ -83,7 +111,12 @@ impl Scenario for Soak {
             resources: Resources::default(),
             site,
         };
-        let outcome = run.disturb(length, options, report).await;
+        let mut heaps = Heaps::new(length);
+        let outcome = run.measure(&mut heaps, &kept, options, report).await;
+        fs::copy(
+            run.site.directory.path().join("nessie/output.log"),
+            kept.join("nessie.log"),
+        )?;
         run.resources.save(&kept)?;
         for id in run.site.cluster.ids() {
             fs::write(
@@ -96,16 +129,11 @@ impl Scenario for Soak {
             report.inconclusive("the run has not reached its length".to_owned());
         }
         run.resources.judge(report);
+        heaps.describe(report);
+        heaps.judge(None, report);
         run.site.ask_doctor(report).await?;
-        fs::write(run.site.directory.path().join("stop"), "")?;
-        run.users.ended(STEP_WITHIN).await?;
-        add_outcome(&run.users.printed()?, report).with_context(|| run.users.tail(40))?;
-        for count in [
-            "writes that succeeded",
-            "coordinator cache hits",
-            "refusals",
-            "rows of the stream",
-        ] {
+        stop_users(&mut run.users, run.site.directory.path(), report).await?;
+        for count in REQUIRED {
             report.require(count, 1);
         }
         Ok(())
@@ -113,6 +141,26 @@ impl Scenario for Soak {
 }
 
 impl Run {
+    /// Measures the processes during the faults.
+    async fn measure(
+        &mut self,
+        heaps: &mut Heaps,
+        kept: &Path,
+        options: &Options,
+        report: &mut Report,
+    ) -> Result<()> {
+        self.until_more_steps(1, report).await?;
+        // The measurements begin when all users work.
+        self.resources = Resources::default();
+        let steady = |class: &str| -> Result<u32> {
+            let mut found = self.site.processes_of(STEADY_GROUP, class)?;
+            found.pop().with_context(|| format!("no {class} runs"))
+        };
+        let pids = [steady(DRIVER_CLASS)?, steady(EXECUTOR_CLASS)?];
+        let faults = Box::pin(self.disturb(heaps.length, options, report));
+        heaps.measure_during(pids, kept, faults).await
+    }
+
     /// Injects one fault after the other, until the time is over. Each round has all kinds, in a random order.
     async fn disturb(
         &mut self,
@@ -120,9 +168,6 @@ impl Run {
         options: &Options,
         report: &mut Report,
     ) -> Result<()> {
-        self.until_more_steps(1, report).await?;
-        // The measurements begin when all users work.
-        self.resources = Resources::default();
         let (began, mut dice, mut round) = (Instant::now(), Dice::new(options.seed, 0), Vec::new());
         for turn in 0.. {
             let calm = Duration::from_secs(dice.below(options.pick(1, 120)));
@@ -192,27 +237,34 @@ impl Site {
         for (key, value) in SETTINGS {
             builder = builder.set(key, value);
         }
+        for keys in ["signing-keys", "ticket-keys"] {
+            builder = builder.set(
+                &format!("libra.issuer.{keys}"),
+                directory.path().join(keys).display(),
+            );
+        }
+        let mut cluster = builder.prepare().await?;
+        // Nessie needs a node's port. So the nodes get all that depends on Nessie as variables.
+        let issuer = cluster
+            .node(STEADY_NODE)?
+            .api
+            .base()
+            .replace("http:", "https:");
+        let nessie = Nessie::start(directory.path(), Some(&issuer)).await?;
+        let catalogs = json!({"lake": {"identity": "user", "uri": nessie.client.uri}});
         let mut groups = json!({});
         for (group, max) in [(STEADY_GROUP, 1), (DISTURBED_GROUP, 2)] {
-            let scratch = scratch_of(directory.path(), group);
-            fs::create_dir(&scratch)?;
-            let config = json!({
-                "spark.cores.max": "3", "spark.executor.cores": "3", "spark.executor.instances": "1",
-                "spark.local.dir": scratch,
-                // Spark drops old jobs and shuffle files early, and Delta its tombstones, so that none looks like a leak.
-                "spark.ui.retainedJobs": "200", "spark.ui.retainedStages": "200", "spark.sql.ui.retainedExecutions": "100",
-                "spark.cleaner.periodicGC.interval": "5min",
-                "spark.databricks.delta.properties.defaults.deletedFileRetentionDuration": "interval 10 minutes",
-                "spark.executor.extraJavaOptions": format!("-Djava.io.tmpdir={}", scratch.display()),
-            });
+            let config = prepare_group(directory.path(), group, &lake, &nessie)?;
             groups[group] = json!({"sharing": "per-user", "min": 1, "max": max, "idle-minutes": 3, "config": config});
         }
-        let mut cluster = builder.set("spark.server-groups", groups).prepare().await?;
         for id in cluster.ids() {
             let node = cluster.node_mut(id)?;
             for (name, file) in certificates.of_node(id) {
                 node.set_env(name, Some(&file));
             }
+            node.set_env("LIBRA_ISSUER_URL", Some(&issuer));
+            node.set_env("LIBRA_CATALOGS", Some(&catalogs.to_string()));
+            node.set_env("LIBRA_SPARK_SERVER_GROUPS", Some(&groups.to_string()));
             node.api = node.api.with("https", certificates.client(None)?);
         }
         cluster.start_all()?;
@@ -221,6 +273,7 @@ impl Site {
             cluster,
             spark,
             lake,
+            _nessie: nessie,
             certificates,
             directory,
         };
@@ -232,7 +285,7 @@ impl Site {
         let (ca, mut tokens, mut nodes) =
             (self.certificates.file("node-ca"), json!({}), Vec::new());
         // The administrator comes last, because the first token of one ends the bootstrap token.
-        for user in ["alice", "bob", "admins"] {
+        for user in ["alice", "bob", "carol", "admins"] {
             let token = create_token(
                 self.cluster.node(STEADY_NODE)?,
                 ADMIN_TOKEN,
@@ -311,18 +364,17 @@ impl Site {
 
     /// The processes of a server group whose command line has this class.
     fn processes_of(&self, group: &str, class: &str) -> Result<Vec<u32>> {
-        let scratch = scratch_of(self.directory.path(), group)
-            .display()
-            .to_string();
-        let processes = self.spark.processes(&scratch)?.into_iter();
-        Ok(processes
-            .filter(|(_, command)| command.contains(class))
-            .map(|(pid, _)| pid)
-            .collect())
+        jvms(
+            &self.spark,
+            &scratch_of(self.directory.path(), group),
+            class,
+        )
     }
 }
 
-/// The directory for the temporary files of a server group. Its name marks the command lines of the group's processes.
-fn scratch_of(directory: &Path, group: &str) -> PathBuf {
-    directory.join(format!("scratch-{group}"))
+/// Lets the users end their steps and check the tables, and adds their outcome to the report.
+async fn stop_users(users: &mut GroupProcess, directory: &Path, report: &mut Report) -> Result<()> {
+    fs::write(directory.join("stop"), "")?;
+    users.ended(STEP_WITHIN).await?;
+    add_outcome(&users.printed()?, report).with_context(|| users.tail(40))
 }

@@ -10,15 +10,17 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 
 use super::faults::{DRIVER_CLASS, EXECUTOR_CLASS};
-use super::{DISTURBED_GROUP, STEADY_GROUP, STEADY_NODE, Site, scratch_of};
+use super::servers::scratch_of;
+use super::{DISTURBED_GROUP, STEADY_GROUP, STEADY_NODE, Site};
 use crate::report::Report;
 
 const INTERVAL: Duration = Duration::from_secs(20);
-const FIGURES: [&str; 4] = ["memory, MB", "open files", "threads", "disk, MB"];
-/// The mean of the last quarter of a run may be this multiple of the mean of its second quarter.
-const MAX_GROWTH: f64 = 1.1;
+const MEMORY: &str = "memory, MB";
+const FIGURES: [&str; 4] = [MEMORY, "open files", "threads", "disk, MB"];
+/// A figure of the last quarter of a run may be this multiple of that of its second quarter.
+pub(super) const MAX_GROWTH: f64 = 1.1;
 /// In a shorter run, the processes still warm up in the second quarter.
-const JUDGED_FROM_MINUTES: f64 = 100.0;
+pub(super) const JUDGED_FROM_MINUTES: f64 = 100.0;
 /// Logs grow until their own limits, which hours do not reach.
 const LOGS: [&str; 3] = ["audit", "stdout", "stderr"];
 const COLOURS: [&str; 6] = [
@@ -121,12 +123,13 @@ impl Resources {
                 ));
             }
             for (at, figure) in FIGURES.into_iter().enumerate() {
-                let [early, late] = [0.25, 0.75]
-                    .map(|from| series.mean(at, from * minutes..(from + 0.25) * minutes));
+                let [early, late] = compared_quarters(minutes).map(|it| series.mean(at, it));
                 let text = format!(
                     "{name}, {figure}: {early:.1} in the second quarter, {late:.1} in the last"
                 );
-                if minutes >= JUDGED_FROM_MINUTES && late > MAX_GROWTH * early {
+                // For a JVM, the module `heaps` judges the memory.
+                let has_limit = figure != MEMORY || !name.starts_with("Spark");
+                if has_limit && minutes >= JUDGED_FROM_MINUTES && late > MAX_GROWTH * early {
                     report.broken(text);
                 } else {
                     report.note(text);
@@ -223,6 +226,11 @@ impl Series {
         let values: Vec<_> = samples.map(|(_, figures)| figures[figure]).collect();
         values.iter().sum::<f64>() / values.len() as f64
     }
+}
+
+/// The second and the last quarter of a run of this length.
+pub(super) fn compared_quarters(minutes: f64) -> [Range<f64>; 2] {
+    [0.25, 0.75].map(|from| from * minutes..(from + 0.25) * minutes)
 }
 
 /// The [`FIGURES`] of a process. Its disk is that of an executor's own directories. All are 0 if the process has ended.

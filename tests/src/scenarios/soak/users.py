@@ -1,4 +1,4 @@
-"""The users of `libra-chaos soak`. Alice writes on all ports and has a dashboard and a stream. Bob tries what he may not.
+"""The users of `libra-chaos soak`. Alice writes on all ports and has a dashboard and a stream. Carol runs Python. Bob tries what he may not.
 
 Each user repeats a step, and checks its answers. A step may fail only during a fault. The last line has the outcome, as JSON.
 """
@@ -11,6 +11,7 @@ import logging
 import os
 import random
 import re
+import socket
 import sys
 import threading
 import time
@@ -18,6 +19,7 @@ import uuid
 from pathlib import Path
 
 from libra_kit import DENIED, HttpError, Rest, ports, request
+from pyspark.sql.connect.functions import udf
 
 SETUP = json.loads(sys.argv[1])
 DIRECTORY, TOKENS = Path(SETUP["directory"]), SETUP["tokens"]
@@ -26,26 +28,42 @@ STEADY, DISTURBED, DASHBOARD = "default", "reports", "dashboards"
 PORTS = {ports.Rest: "rest", ports.PySpark: "connect", ports.Adbc: "flight", ports.PyHive: "thrift", ports.Livy: "livy"}
 # No answer and no error that Bob gets may have this word.
 HIDDEN = "classified"
+PARTITIONS = 200
+PAY = "SELECT concat_ws(' ', collect_list({})) FROM soak.pay"
+NOTICE = "SELECT notice FROM soak.notices"
 TABLES = f"""
     CREATE SCHEMA soak;
     GRANT ALL ON SCHEMA soak TO alice;
     GRANT CODE TO alice;
+    GRANT PYTHON TO bob;
+    GRANT PYTHON TO carol;
     GRANT PATH ON 's3a://lake/checkpoints' TO alice;
     CREATE TABLE soak.marks (mark STRING) USING delta;
     CREATE TABLE soak.ticks (value BIGINT) USING delta;
     CREATE TABLE soak.counter USING delta AS SELECT 0 AS n;
     CREATE TABLE soak.notices USING delta AS SELECT 'open' AS notice;
     CREATE TABLE soak.pay USING delta AS SELECT * FROM VALUES ('eu', '{HIDDEN}-1234'), ('us', '{HIDDEN}-5678') AS v(region, card);
+    CREATE TABLE soak.days USING parquet PARTITIONED BY (day) AS SELECT 'first' AS mark, int(id) AS day FROM range(0, {PARTITIONS}, 1, 2);
     GRANT SELECT ON soak.pay TO bob;
+    GRANT SELECT ON soak.pay TO carol;
     CREATE POLICY region ON TABLE soak.pay ROW FILTER (region = 'eu');
     CREATE POLICY card ON TABLE soak.pay COLUMN MASK card USING (right(card, 4))"""
 
 counts, broken, lock = collections.Counter(), [], threading.RLock()
 stop = threading.Event()
 # The outcome of each write, as in a statement's field `written`. It is unknown while the write runs.
-marks, increments = {}, {}
-# No fault hits the first node.
-admin = Rest(SETUP["nodes"][0]["rest"], TOKENS["admins"])
+marks, increments, catalog_marks, day_marks = {}, {}, {}, {}
+# No fault hits it.
+STEADY_NODE = SETUP["nodes"][0]
+
+
+def connect(node, kind, user, pool):
+    return kind(node[PORTS[kind]], user, TOKENS[user], pool, tls=True)
+
+
+def run_as(user, sql):
+    """Returns the first value of a statement. It runs where no fault hits."""
+    return connect(STEADY_NODE, ports.Rest, user, STEADY).run(sql)
 
 
 def say(text):
@@ -81,10 +99,22 @@ def expect_fresh(what, writes, read):
     count("reads that were checked")
 
 
+def write(client, sql, writes, mark):
+    """Runs a statement that adds `mark` to a table, and records its outcome."""
+    writes[mark] = "unknown"
+    try:
+        client.run(sql)
+    except Exception as error:
+        if "(written: no)" in str(error):
+            writes[mark] = "no"
+        raise
+    writes[mark] = "yes"
+
+
 class User:
     """Works through one node, and goes to the next one after an error."""
 
-    pause_seconds = 45
+    pause_seconds = 65
 
     def __init__(self, name):
         self.name, self.successes = name, 0
@@ -93,7 +123,7 @@ class User:
         self.node = next(self.nodes)
 
     def connect(self, kind, user, pool):
-        return kind(self.node[PORTS[kind]], user, TOKENS[user], pool, tls=True)
+        return connect(self.node, kind, user, pool)
 
     def work(self):
         while not stop.is_set():
@@ -141,15 +171,110 @@ class Writer(User):
 
     def insert(self):
         number = uuid.uuid4().hex
-        mark = f"{self.name}-{number}"
-        marks[mark] = "unknown"
+        write(self.client, f"INSERT INTO soak.marks SELECT concat(writer, '-{number}') FROM {self.name}", marks, f"{self.name}-{number}")
+
+
+class Appender(User):
+    """Inserts a row on one server, and must see it on the other. The two change places after each step."""
+
+    def step(self):
+        pools = (STEADY, DISTURBED) if self.successes % 2 else (DISTURBED, STEADY)
+        writer, reader = (self.connect(ports.Rest, "alice", it) for it in pools)
+        self.write_and_read(writer, reader, uuid.uuid4().hex)
+
+
+class CatalogAppender(Appender):
+    """Works in Nessie, which admits only Alice's own token."""
+
+    def write_and_read(self, writer, reader, mark):
+        write(writer, f"INSERT INTO lake.soak.marks VALUES ('{mark}')", catalog_marks, mark)
+        count("REST catalog: writes")
+        # Without a filter, Iceberg would open no data file.
+        expect_fresh(self.name, catalog_marks, lambda: reader.run("SELECT count(*) FROM lake.soak.marks WHERE length(mark) > 0"))
+        count("REST catalog: reads")
+        # Not in `Compaction`: Nessie shows only the last snapshot, so Iceberg could not validate a rewrite beside an insert.
+        if self.successes % 7 == 0:
+            writer.run("CALL lake.system.rewrite_data_files(table => 'soak.marks', options => map('rewrite-all', 'true'))")
+
+
+class PartitionAppender(Appender):
+    """Works on Parquet files with partitions in the metastore. Reads five partitions, and in each seventh step all."""
+
+    def write_and_read(self, writer, reader, mark):
+        day = self.random.randrange(PARTITIONS)
+        write(writer, f"INSERT INTO soak.days VALUES ('{mark}', {day})", day_marks, f"{day}/{mark}")
+        count("partitioned table: writes")
+        days = range(day % 40, PARTITIONS, 40) if self.successes % 7 else range(PARTITIONS)
+        condition = f" WHERE day IN {tuple(days)}" if len(days) < PARTITIONS else ""
+        writes = {it: outcome for it, outcome in (first_day_marks() | day_marks).items() if int(it.split("/")[0]) in days}
+        expect_fresh(self.name, writes, lambda: reader.run(f"SELECT count(mark) FROM soak.days{condition}"))
+        count("partitioned table: reads")
+
+
+def first_day_marks():
+    return {f"{day}/first": "yes" for day in range(PARTITIONS)}
+
+
+class Scientist(User):
+    """Has PYTHON, but not CODE. Her function must survive with the session, and gets only what the policies leave."""
+
+    query = PAY.format("shout(region || card)")
+    steps_per_session = 15
+
+    def __init__(self, user, pool):
+        super().__init__(f"python_{user}")
+        self.user, self.pool, self.client = user, pool, None
+
+    def functions(self):
+        return {"shout": lambda text: text.upper()}
+
+    def step(self):
         try:
-            self.client.run(f"INSERT INTO soak.marks SELECT concat(writer, '-{number}') FROM {self.name}")
+            if not self.client:
+                self.client = self.connect(ports.PySpark, self.user, self.pool)
+                for name, function in self.functions().items():
+                    self.client.spark.udf.register(name, udf(function, useArrow=True))
+            self.check()
         except Exception as error:
-            if "(written: no)" in str(error):
-                marks[mark] = "no"
+            expect(HIDDEN not in repr(error).lower(), f"{self.name} sees a hidden value in {error!r}")
+            self.close()
             raise
-        marks[mark] = "yes"
+        if (self.successes + 1) % self.steps_per_session == 0:
+            self.close()
+
+    def check(self):
+        seen = self.client.run(self.query)
+        expect(seen == "EU1234", f"the function of {self.user} returns {seen}")
+        count("Python: results that were checked")
+
+    def close(self):
+        close_later(self.client)
+        self.client = None
+
+
+class Prober(Scientist):
+    """Bob also tries to open the issuer's key file and a socket. His many sessions show whether their workers leave anything behind."""
+
+    probe_query = f"SELECT probe('{DIRECTORY / 'signing-keys'}')"
+    steps_per_session = 4
+
+    def functions(self):
+        def probe(path):
+            denied = []
+            for name, attempt in ("file", lambda: open(path)), ("socket", lambda: socket.create_server(("127.0.0.1", 0))):
+                try:
+                    attempt().close()
+                except PermissionError:
+                    denied.append(name)
+            return " ".join(denied)
+
+        return super().functions() | {"probe": probe}
+
+    def check(self):
+        super().check()
+        denied = self.client.run(self.probe_query)
+        expect(denied == "file socket", f"of file and socket, the sandbox denies only `{denied}`")
+        count("Python: probes that were denied", len(denied.split()))
 
 
 class Pipeline(User):
@@ -161,7 +286,7 @@ class Pipeline(User):
         statement = self.send("UPDATE soak.counter SET n = n + 1", key)
         increments[key] = statement["written"]
         count("writes with a second attempt or a recovered commit", statement.get("attempts", 1) > 1 or "recovered" in statement)
-        admin.rows_of(statement)
+        Rest(STEADY_NODE["rest"], TOKENS["admins"]).rows_of(statement)
 
     def send(self, sql, key):
         while True:
@@ -178,11 +303,11 @@ class Pipeline(User):
 class Compaction(User):
     """Compacts the tables that grow. Otherwise each read would take longer than the one before."""
 
-    pause_seconds = 180
+    pause_seconds = 240
 
     def step(self):
         for table in "marks", "ticks":
-            Rest(self.node["rest"], TOKENS["admins"]).sql(f"OPTIMIZE soak.{table}", pool=STEADY)
+            self.connect(ports.Rest, "admins", STEADY).run(f"OPTIMIZE soak.{table}")
 
 
 class Dashboard(User):
@@ -201,11 +326,11 @@ class Dashboard(User):
 class StreamReader(User):
     """An agent, on the endpoint for MCP. Its step succeeds if the stream has added rows."""
 
+    query = "SELECT concat_ws('/', count(*), count(DISTINCT value), coalesce(max(value) + 1, 0)) AS n FROM soak.ticks"
     rows = 0
 
     def step(self):
-        query = "SELECT concat_ws('/', count(*), count(DISTINCT value), coalesce(max(value) + 1, 0)) AS n FROM soak.ticks"
-        text = Rest(self.node["rest"], TOKENS["alice"]).tool("query", sql=query)
+        text = Rest(self.node["rest"], TOKENS["alice"]).tool("query", sql=self.query)
         if not (found := re.search(r"(\d+)/(\d+)/(\d+)", text)):
             raise RuntimeError(text)
         rows, distinct, expected = map(int, found.groups())
@@ -218,7 +343,7 @@ class StreamReader(User):
 class Intruder(User):
     """Bob opens a new session for each step, on one port after the other."""
 
-    pause_seconds = 15
+    pause_seconds = 22
 
     def __init__(self, name):
         super().__init__(name)
@@ -228,15 +353,16 @@ class Intruder(User):
         pool, kind = next(self.places)
         client = self.connect(kind, "bob", pool)
         try:
-            seen = client.run("SELECT concat_ws(' ', collect_list(region || card)) FROM soak.pay")
+            seen = client.run(PAY.format("region || card"))
             expect(seen == "eu1234", f"{client.name} sees {seen} in spite of the policies")
             self.is_refused(client, "INSERT INTO soak.marks VALUES ('of bob')")
-            admin.sql("GRANT SELECT ON soak.notices TO bob")
+            self.is_refused(client, "SELECT mark FROM lake.soak.marks", "REST catalog: refusals")
+            run_as("admins", "GRANT SELECT ON soak.notices TO bob")
             # The third answer can come from the coordinator cache, which the REVOKE must invalidate.
             for _ in range(3):
-                client.run("SELECT notice FROM soak.notices")
-            admin.sql("REVOKE SELECT ON soak.notices FROM bob")
-            self.is_refused(client, "SELECT notice FROM soak.notices")
+                client.run(NOTICE)
+            run_as("admins", "REVOKE SELECT ON soak.notices FROM bob")
+            self.is_refused(client, NOTICE)
         except Exception as error:
             expect(HIDDEN not in repr(error), f"{client.name} sees a hidden value in {error!r}")
             raise
@@ -244,24 +370,31 @@ class Intruder(User):
             close_later(client)
 
     @staticmethod
-    def is_refused(client, sql):
+    def is_refused(client, sql, counted_as="refusals"):
         try:
             client.run(sql)
         except Exception as error:
             if DENIED not in str(error):
                 raise
-            count("refusals")
+            count(counted_as)
         else:
             expect(False, f"{client.name} has run {sql}")
 
 
+def create_tables(statements):
+    for sql in statements:
+        run_as("admins", sql)
+    run_as("alice", "CREATE SCHEMA lake.soak")
+    run_as("alice", "CREATE TABLE lake.soak.marks (mark STRING) USING iceberg")
+
+
 def prepare():
+    admin = Rest(STEADY_NODE["rest"], TOKENS["admins"])
     pool = {"weight": 1, "minShare": 0, "schedulingMode": "FAIR"}
     admin.call("PUT", f"pools/{DISTURBED}", pool | {"serverGroup": SETUP["group"]})
     # The stream's batch would suspend the cache for a pool without a staleness. Completed writes still count at once.
     admin.call("PUT", f"pools/{DASHBOARD}", pool | {"serverGroup": SETUP["group"], "maxStalenessSeconds": 60})
-    for sql in TABLES.split(";"):
-        admin.sql(sql)
+    create_tables(TABLES.split(";"))
     alice = Rest(admin.url, TOKENS["alice"])
     program = Path(__file__).with_name("stream.py").read_bytes()
     request("PUT", f"{alice.url}/api/v1/files/stream.py", program, alice.headers | {"Content-Type": "application/octet-stream"}).close()
@@ -269,23 +402,32 @@ def prepare():
     alice.call("POST", "batches", {"file": "libra:stream.py", "restart": "on-failure", "conf": size})
 
 
-def check_tables():
-    rows = collections.Counter(json.loads(admin.sql("SELECT to_json(collect_list(mark)) FROM soak.marks")[0][0]))
+def check_marks(table, column, writes):
+    rows = collections.Counter(json.loads(run_as("alice", f"SELECT to_json(collect_list({column})) FROM {table}")))
     allowed = {"yes": [1], "no": [0], "unknown": [0, 1]}
-    for mark in rows.keys() | marks.keys():
-        outcome = marks.get(mark, "no")
-        expect(rows[mark] in allowed[outcome], f"the table has {mark} {rows[mark]} times, after `written: {outcome}`")
-    expect_fresh("the last query", increments, lambda: admin.sql("SELECT n FROM soak.counter")[0][0])
+    for mark in rows.keys() | writes.keys():
+        outcome = writes.get(mark, "no")
+        expect(rows[mark] in allowed[outcome], f"{table} has {mark} {rows[mark]} times, after `written: {outcome}`")
+
+
+def check_tables():
+    check_marks("soak.marks", "mark", marks)
+    check_marks("lake.soak.marks", "mark", catalog_marks)
+    check_marks("soak.days", "concat(string(day), '/', mark)", first_day_marks() | day_marks)
+    expect_fresh("the last query", increments, lambda: run_as("admins", "SELECT n FROM soak.counter"))
     for name, outcome in [("succeeded", "yes"), ("failed without a change", "no"), ("have an unknown outcome for their client", "unknown")]:
-        count(f"writes that {name}", outcomes(marks, outcome) + outcomes(increments, outcome))
+        count(f"writes that {name}", sum(outcomes(it, outcome) for it in (marks, increments, catalog_marks, day_marks)))
 
 
-def main():
+def steady_writers():
+    """The users who write on the server that no fault hits."""
+    return [Writer(ports.Rest, STEADY), Writer(ports.PySpark, STEADY), CatalogAppender("catalog"), PartitionAppender("partitions")]
+
+
+def run(watched):
+    """Lets the users work until the file `stop` exists. Prints a step whenever each has succeeded again."""
     # PySpark logs the server's stack trace of each error.
     logging.disable()
-    prepare()
-    writers = [Writer(kind, DISTURBED) for kind in PORTS] + [Writer(kind, STEADY) for kind in (ports.Rest, ports.PySpark)]
-    watched = [*writers, Pipeline("pipeline"), Dashboard("dashboard"), StreamReader("agent"), Intruder("bob")]
     threads = [threading.Thread(target=it.work, daemon=True) for it in [*watched, Compaction("compaction")]]
     for thread in threads:
         thread.start()
@@ -311,6 +453,12 @@ def main():
     print(json.dumps({"counts": counts, "broken": broken}), flush=True)
     # Threads of the clients would keep this process alive.
     os._exit(0)
+
+
+def main():
+    prepare()
+    writers = [*(Writer(kind, DISTURBED) for kind in PORTS), *steady_writers(), Pipeline("pipeline")]
+    run([*writers, Dashboard("dashboard"), StreamReader("agent"), Intruder("bob"), Scientist("carol", DISTURBED), Prober("bob", STEADY)])
 
 
 if __name__ == "__main__":
