@@ -42,14 +42,14 @@ pub(crate) fn play_seeds(test: &str, offsets: Range<u64>) -> Result<()> {
     Ok(())
 }
 
-/// Runs a script: with the seed in `SEED` in this process, or else with `seeds` seeds in separate
-/// processes. `test` is the name of the calling test.
-pub(crate) fn play<F>(test: &str, setup: Setup, seeds: u64, script: fn(World) -> F) -> Result<()>
+/// Runs a script: with the seed in `SEED` in this process, or else with each seed of this run in a separate
+/// process. `test` is the name of the calling test.
+pub(crate) fn play<F>(test: &str, setup: Setup, script: fn(World) -> F) -> Result<()>
 where
     F: Future<Output = Result<()>> + 'static,
 {
     let Some(seed) = number(SEED) else {
-        return play_seeds(test, 0..number(SEEDS).unwrap_or(seeds));
+        return play_seeds(test, 0..number(SEEDS).unwrap_or(1));
     };
     // Create the directory before the seed is set: a retry after a name conflict would use another
     // random number.
