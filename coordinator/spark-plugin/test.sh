@@ -79,7 +79,15 @@ run_junit() {
     -cp "$here/src/test/resources:$class_path$lake" org.junit.platform.console.ConsoleLauncher \
     execute "$@" $tags --fail-if-no-tests --details summary --disable-banner
 }
+# A JVM keeps only one core busy, so two run at once.
+for name in $alone; do
+  run_junit --select-class "org.libra.spark.$name" || touch "$work/failed"
+done >"$work/alone.log" 2>&1 &
+# The long tier judges time.
+[ "${LIBRA_TEST_TIER:-}" != long ] || wait
 # shellcheck disable=SC2086  # several options
-[ -z "$selected" ] || run_junit $selected
-for name in $alone; do run_junit --select-class "org.libra.spark.$name"; done
+[ -z "$selected" ] || run_junit $selected || touch "$work/failed"
+wait
+cat "$work/alone.log"
+[ ! -e "$work/failed" ]
 [ -n "${LIBRA_TEST_LAKE:-}" ] || echo "Not checked without tests/lake.sh: the commands of Delta Lake and Iceberg, in CommandTableTest"
