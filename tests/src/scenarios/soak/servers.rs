@@ -12,13 +12,15 @@ use crate::harness::{GroupProcess, Lake, Standalone, lakehouse_script, pyspark, 
 
 /// A full collection then leaves no dead objects as padding, and clears soft references after about a minute without use.
 const JAVA_OPTIONS: &str = "-XX:MarkSweepDeadRatio=0 -XX:SoftRefLRUPolicyMSPerMB=100";
-const SETTINGS: [(&str, &str); 12] = [
+const SETTINGS: [(&str, &str); 13] = [
     ("spark.cores.max", "3"),
     ("spark.executor.cores", "3"),
     ("spark.executor.instances", "1"),
     ("spark.driver.memory", "1g"),
     ("spark.executor.memory", "1g"),
     ("spark.libra.python.sandbox", "true"),
+    // The default pools grow and shrink by over a hundred threads, which could hide a leak or look like one.
+    ("spark.hadoop.fs.s3a.threads.max", "8"),
     // Otherwise a listing has one task for each partition.
     (
         "spark.sql.sources.parallelPartitionDiscovery.parallelism",

@@ -1,5 +1,6 @@
 package org.libra.spark;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.libra.spark.LakeCatalogsTest.ICEBERG;
 
@@ -69,6 +70,22 @@ class CatalogServersTest extends CatalogConformance {
         LakeCatalogsTest.ICEBERG_EXTENSION,
         "spark.hadoop.iceberg.engine.hive.lock-enabled",
         "false");
+  }
+
+  @Test
+  void anOwnerCanUseMetadataTablesAndBranchesInTheSessionCatalog() {
+    use(subjects.get(0));
+    run(
+        "alice",
+        "CREATE TABLE $c.hr.parts $using AS SELECT 1 AS id",
+        "ALTER TABLE $c.hr.parts CREATE BRANCH b");
+    String[] statements = {
+      "TABLE $c.hr.parts.snapshots", "INSERT INTO $c.hr.parts.branch_b VALUES (2)"
+    };
+    denied("bob", statements);
+    run("alice", statements);
+    assertEquals("[3]", run("alice", "SELECT sum(id) FROM $c.hr.parts.branch_b"));
+    run("alice", "DROP TABLE $c.hr.parts");
   }
 
   @Test

@@ -55,6 +55,18 @@ public final class TableEntries {
         metastore.externalCatalog().getTable(name.database().get(), name.table()), metastore);
   }
 
+  /** Loads a table without the catalog's cache. */
+  public static Table reload(TableCatalog catalog, Identifier name) throws NoSuchTableException {
+    // Iceberg passes the call on to Spark's own catalog, which rejects names such as hr.pay.files.
+    boolean isOnlyForIceberg = isIcebergSessionCatalog(catalog) && name.namespace().length != 1;
+    (isOnlyForIceberg ? TableFormats.icebergPartOf(catalog) : catalog).invalidateTable(name);
+    return catalog.loadTable(name);
+  }
+
+  private static boolean isIcebergSessionCatalog(CatalogPlugin catalog) {
+    return CatalogAdapter.extendsMetastore(catalog) && CatalogAdapter.of(catalog).isIceberg();
+  }
+
   /** Adds the catalog to the name in a record of the metastore. */
   public static CatalogTable withFullName(CatalogTable record, SessionCatalog metastore) {
     return CaseClass.copy(record, "identifier", metastore.qualifyIdentifier(record.identifier()));
@@ -66,7 +78,7 @@ public final class TableEntries {
   public static Set<Identifier> list(TableCatalog catalog, String[] namespace)
       throws NoSuchNamespaceException {
     Set<Identifier> names = new LinkedHashSet<>(List.of(catalog.listTables(namespace)));
-    if (CatalogAdapter.extendsMetastore(catalog) && CatalogAdapter.of(catalog).isIceberg()) {
+    if (isIcebergSessionCatalog(catalog)) {
       TableCatalog iceberg = TableFormats.icebergPartOf(catalog);
       if (((SupportsNamespaces) iceberg).namespaceExists(namespace)) {
         names.addAll(List.of(iceberg.listTables(namespace)));

@@ -21,6 +21,7 @@ import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.TableFormats;
@@ -77,8 +78,7 @@ public record CatalogEntry(
     CatalogAdapter adapter = CatalogAdapter.of(catalog);
     try {
       // Another session may have changed the owner of a table that this catalog has cached.
-      ((TableCatalog) catalog).invalidateTable(name);
-      Table loaded = ((TableCatalog) catalog).loadTable(name);
+      Table loaded = TableEntries.reload((TableCatalog) catalog, name);
       Securable table = TableObjects.of(catalog, name, loaded);
       String id =
           adapter.tableOwners == CatalogAdapter.Owners.LIBRA ? TableObjects.idOf(loaded) : null;

@@ -11,6 +11,7 @@ import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.protocol.CommitMessages.Lookup;
 import org.libra.spark.protocol.Json;
 
@@ -51,8 +52,7 @@ interface Receipt {
   static Table load(List<String> fullName, Identifier identifier, SparkSession session) {
     TableCatalog catalog = (TableCatalog) Catalogs.get(fullName.get(0), session);
     try {
-      catalog.invalidateTable(identifier);
-      return catalog.loadTable(identifier);
+      return TableEntries.reload(catalog, identifier);
     } catch (NoSuchTableException missing) {
       return null;
     }
