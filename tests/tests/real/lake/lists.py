@@ -52,7 +52,8 @@ def flight_sql():
 
 
 def show_jdbc_metadata_lists_only_visible_tables():
-    equal([row[:4] for row in bob('SHOW JDBC METADATA {"what": "tables", "schema": "listed%"}')], VISIBLE)
+    # Tables come before views.
+    equal([row[:4] for row in bob('SHOW JDBC METADATA {"what": "tables", "schema": "listed%"}')], VISIBLE[::-1])
 
 
 def mcp_tools_show_only_visible_tables_with_deltas_parser_installed():

@@ -92,6 +92,12 @@ class ListsTest {
   }
 
   @Test
+  void jdbcGetsTablesBeforeViews() {
+    String rows = list("'what': 'tables', 'schema': 'hr'");
+    assertTrue(rows.matches(".*,pay,TABLE,.*,names,VIEW,.*"), rows);
+  }
+
+  @Test
   void autocompletionOffersTheTablesAndViewsOfTheCurrentSchema() {
     assertEquals("[names,view][pay,table]", list("'what': 'current-names'"));
   }

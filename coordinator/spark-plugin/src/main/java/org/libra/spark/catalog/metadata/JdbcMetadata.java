@@ -2,6 +2,7 @@ package org.libra.spark.catalog.metadata;
 
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
@@ -113,17 +114,7 @@ public final class JdbcMetadata {
       case "schemas" -> search.schemas().forEach(it -> add(it.name(), it.catalog()));
       case "table-types" -> List.of("TABLE", "VIEW").forEach(this::add);
       case "types" -> JdbcTypes.all().forEach(this::add);
-      case "tables" ->
-          search
-              .relations()
-              .forEach(
-                  it ->
-                      add(
-                          it.schema().catalog(),
-                          it.schema().name(),
-                          it.name(),
-                          it.type(),
-                          it.comment()));
+      case "tables" -> addTables();
       case "columns" -> addColumns();
       case "functions" -> addFunctions();
       case "stored-schemas" -> search.storedSchemas().forEach(it -> add(it.catalog(), it.name()));
@@ -177,6 +168,14 @@ public final class JdbcMetadata {
       search.namesIn(schema).forEach(it -> add(it.name(), it.isView() ? "view" : "table"));
     }
     search.temporaryViews().forEach(it -> add(it, "temporary view"));
+  }
+
+  /** JDBC orders these rows by their type first. */
+  private void addTables() {
+    for (Relation it :
+        search.relations().stream().sorted(Comparator.comparing(Relation::type)).toList()) {
+      add(it.schema().catalog(), it.schema().name(), it.name(), it.type(), it.comment());
+    }
   }
 
   private void addColumns() {
