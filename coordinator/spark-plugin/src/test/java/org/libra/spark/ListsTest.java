@@ -93,8 +93,9 @@ class ListsTest {
 
   @Test
   void jdbcGetsTablesBeforeViews() {
-    String rows = list("'what': 'tables', 'schema': 'hr'");
-    assertTrue(rows.matches(".*,pay,TABLE,.*,names,VIEW,.*"), rows);
+    String sql = "SHOW JDBC METADATA {\"what\": \"tables\", \"schema\": \"hr\"}";
+    List<?> names = bob.as(() -> bob.spark().sql(sql).select("TABLE_NAME").collectAsList());
+    assertEquals("[[pay], [names]]", names.toString());
   }
 
   @Test
