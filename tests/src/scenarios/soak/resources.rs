@@ -17,7 +17,7 @@ use crate::report::Report;
 const INTERVAL: Duration = Duration::from_secs(20);
 const MEMORY: &str = "memory, MB";
 const FIGURES: [&str; 4] = [MEMORY, "open files", "threads", "disk, MB"];
-/// A figure of the last quarter of a run may be this multiple of that of its second quarter.
+/// The largest allowed ratio of resource usage: the last quarter of a run, divided by the second.
 pub(super) const MAX_GROWTH: f64 = 1.1;
 /// In a shorter run, the processes still warm up in the second quarter.
 pub(super) const JUDGED_FROM_MINUTES: f64 = 100.0;
