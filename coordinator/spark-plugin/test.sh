@@ -83,7 +83,7 @@ run_junit() {
 for name in $alone; do
   run_junit --select-class "org.libra.spark.$name" || touch "$work/failed"
 done >"$work/alone.log" 2>&1 &
-# The long tier judges time.
+# In the long tier, PrivilegeClockTest measures latency, so no other JVM may run.
 [ "${LIBRA_TEST_TIER:-}" != long ] || wait
 # shellcheck disable=SC2086  # several options
 [ -z "$selected" ] || run_junit $selected || touch "$work/failed"

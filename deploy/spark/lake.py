@@ -97,7 +97,7 @@ ABFS = {
     "fs.azure.account.oauth2.client.endpoint": "https://login.microsoftonline.com/${env.AZURE_TENANT_ID:-}/oauth2/token",
     "fs.azure.account.oauth2.client.id": "${env.AZURE_CLIENT_ID:-}",
     "fs.azure.account.oauth2.client.secret": "${env.AZURE_CLIENT_SECRET:-}",
-    # In Hadoop 3.5, the threads for these metrics are no daemons, and a batch waits for all threads of its program.
+    # In Hadoop 3.5, these metrics use non-daemon threads, and a batch waits for all threads of its program.
     "fs.azure.metrics.collection.enabled": "false",
 }
 GS = {
