@@ -55,9 +55,6 @@ pub(crate) fn prepare(
 ) -> Result<Pyspark> {
     let data = settings.data_dir.clone();
     let has_own_metastore = !settings.has_catalog();
-    if !has_own_metastore {
-        check_other_catalog(&data, options)?;
-    }
     let is_new = has_own_metastore && check_data_directory(&data, &describe(options))?;
     if !options.adds_jars() {
         return Ok(pyspark);
@@ -209,7 +206,7 @@ fn check_data_directory(data: &Path, wanted: &str) -> Result<bool> {
 
 /// Refuses to move several nodes from their own metastore to a catalog that others write too. Unlike a single node, they keep
 /// `tables.writers` of their first start, and would serve stale results.
-fn check_other_catalog(data: &Path, options: &Options) -> Result<()> {
+pub(crate) fn check_other_catalog(data: &Path, options: &Options) -> Result<()> {
     ensure!(
         options.nodes.get() == 1 || !data.join("catalog").exists(),
         "the data directory {} was made with its own metastore, but this start uses another catalog with --nodes. Select \

@@ -169,6 +169,9 @@ fn start_all(
     );
     let _lock = lock(&settings.data_dir, stop)?;
     settings.prepare_catalog(options, create_keys)?;
+    if settings.has_catalog() || options.spark_remote.is_some() {
+        lake::check_other_catalog(&settings.data_dir, options)?;
+    }
     let archive = pyspark
         .as_mut()
         .zip(plugin.as_deref())

@@ -224,6 +224,17 @@ async fn dev_mode_picks_another_port_if_its_port_is_in_use() -> Result<()> {
 }
 
 #[tokio::test]
+async fn several_nodes_cannot_move_from_their_own_metastore_to_a_remote_spark() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    std::fs::create_dir_all(directory.path().join("data/catalog"))?;
+    let arguments = ["--nodes=3", "--spark-remote=sc://127.0.0.1:1"];
+    let mut dev = start_dev(&directory, "dev", &arguments)?;
+    dev.until_printed("was made with its own metastore").await?;
+    ensure!(!dev.process.ended(EXIT_TIMEOUT).await?.success());
+    Ok(())
+}
+
+#[tokio::test]
 async fn long_real_elastic_dev_mode_scales_to_zero_without_losing_tables() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let (port, spark) = (free_port()?.to_string(), free_port()?.to_string());
