@@ -281,6 +281,15 @@ impl SparkConnectService for Service {
             if name == "next-grant-request" {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
+            let (is_new, first_push_ms) = self.shared.with(|engine, _| {
+                (
+                    engine.pushed_state().is_null(),
+                    engine.settings().first_push_ms,
+                )
+            });
+            if name == "push-state" && is_new && first_push_ms > 0 {
+                tokio::time::sleep(Duration::from_millis(first_push_ms)).await;
+            }
             let mut pairs = self
                 .shared
                 .with(|engine, now| engine.call_plug_in(now, &operation));

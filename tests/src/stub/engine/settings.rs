@@ -76,6 +76,8 @@ pub struct Settings {
     pub spark_version: String,
     /// Additional duration of every statement, in ms.
     pub statement_delay_ms: Millis,
+    /// Duration of each push of the plug-in's state until one has succeeded, in ms.
+    pub first_push_ms: Millis,
     /// Time during which the port refuses connections after the driver has died, in ms.
     pub restart_ms: Millis,
     /// Whether Libra's scheduler plug-in is installed, which can cancel the jobs of a command.
@@ -130,6 +132,7 @@ impl Default for Settings {
             tombstones: 10_000,
             spark_version: "4.3.0".into(),
             statement_delay_ms: 0,
+            first_push_ms: 0,
             restart_ms: 500,
             plug_in: true,
             keeps_state: false,

@@ -257,3 +257,15 @@ async fn a_server_with_the_previous_plugin_is_not_used() -> Result<()> {
     assert_contains(&refused.text(), &[REASON]);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_server_gets_more_time_for_its_first_push_than_for_other_calls() -> Result<()> {
+    let slow = Settings {
+        first_push_ms: 4_000,
+        ..Settings::default()
+    };
+    let site = Site::start(slow, &[]).await?;
+    let ended = run(&Client::new(&site.node.api), &query_in("default", "")).await?;
+    assert_eq!(ended["state"], "succeeded", "{ended}");
+    Ok(())
+}
