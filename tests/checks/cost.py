@@ -1,7 +1,7 @@
 """Measures what `SELECT 1` costs more than with an older build: time until the answer, and processor time.
 
     python3 tests/checks/cost.py OLDER_CHECKOUT [--calls 10000]
-    python3 tests/checks/cost.py OLDER_CHECKOUT --insert --calls 300    # only the time of a small INSERT
+    python3 tests/checks/cost.py OLDER_CHECKOUT --latency --calls 1000    # only times, also of cache hits and a small INSERT
 
 Both checkouts need `target/release/libra` (or that of `--profile`), and SPARK_HOME names Spark. Each build gets a Spark server with its own
 plug-in, and the calls go to them in turns. The exit code is 1 if a limit is missed.
@@ -25,7 +25,15 @@ from pathlib import Path
 
 MAX_SLOWER_MS = 2.0
 MAX_MORE_PROCESSOR_MS = 0.3
-MAX_INSERT_RATIO = 1.1
+MAX_LATENCY_RATIO = 1.1
+QUERY = "SELECT sum(id) FROM small"
+# For each case of `--latency`: the statement, its pool, and the level of the result cache that must answer it.
+CASES = {
+    "SELECT 1": ("SELECT 1", "default", None),
+    "cache hit in Spark": (QUERY, "default", "spark"),
+    "cache hit in the coordinator": (QUERY, "dashboards", "coordinator"),
+    "INSERT": ("INSERT INTO small VALUES (1)", "default", None),
+}
 WARM_UP_CALLS = 2_000
 START_WITHIN_S = 180
 PLUGIN = "org.libra.spark."
@@ -49,7 +57,7 @@ class Build:
     """A coordinator and its Spark server."""
 
     def __init__(self, checkout, profile, directory, processes):
-        self.directory, self.times_ms = directory, []
+        self.directory, self.times_ms, self.cache_levels = directory, [], []
         directory.mkdir()
         jar, spark_port, port = directory / "plug-in.jar", free_port(), free_port()
         subprocess.run([checkout / "coordinator/spark-plugin/build.sh", jar], check=True)
@@ -60,6 +68,7 @@ class Build:
             "spark.connect.grpc.binding.address": "127.0.0.1",
             "spark.connect.grpc.binding.port": spark_port,
             "spark.scheduler.mode": "FAIR",
+            "spark.sql.catalogImplementation": "hive",
             "spark.ui.port": free_port(),
         }
         spark = [f"{os.environ['SPARK_HOME']}/bin/spark-submit", "--master", "local[2]"]
@@ -80,14 +89,18 @@ class Build:
         processes.callback(process.terminate)
         return process
 
-    def call(self, sql="SELECT 1"):
+    def request(self, method, path, body):
+        self.connection.request(method, f"/api/v1/{path}", json.dumps(body).encode(), {"Content-Type": "application/json"})
+        return json.load(self.connection.getresponse())
+
+    def call(self, sql="SELECT 1", pool="default"):
         began = time.perf_counter()
-        path, body = "/api/v1/sessions/default/statements?wait=50", json.dumps({"code": sql}).encode()
-        self.connection.request("POST", path, body, {"Content-Type": "application/json"})
-        statement = json.load(self.connection.getresponse())
+        statement = self.request("POST", "sessions/default/statements?wait=50", {"code": sql, "pool": pool})
         self.times_ms.append((time.perf_counter() - began) * 1000)
         if statement.get("state") != "succeeded":
             raise ConnectionError(statement)
+        # Builds from before the stable names have another field.
+        self.cache_levels.append(statement.get("cache", {}).get("level") or statement.get("reusedBy"))
 
     def wait_for_first_answer(self):
         deadline = time.monotonic() + START_WITHIN_S
@@ -130,21 +143,27 @@ def is_in_plugin(sample):
     return nearest is not None and not frames[nearest - 1].startswith(PASSES_ON)
 
 
-def in_turns(builds, calls, *sql):
+def in_turns(builds, calls, *statement):
     for number in range(calls):
         for build in builds if number % 2 else reversed(builds):
-            build.call(*sql)
+            build.call(*statement)
 
 
-def compare_inserts(builds, calls):
-    """Returns whether the limit is missed. As many calls again come first, as a warm-up."""
+def compare_latencies(builds, calls):
+    """Returns whether a limit is missed. As many calls again come first, as a warm-up."""
     for build in builds:
         build.wait_for_first_answer()
-        build.call("CREATE TABLE small (id INT) USING parquet")
-    in_turns(builds, 2 * calls, "INSERT INTO small VALUES (1)")
-    before, now = (statistics.median(build.times_ms[-calls:]) for build in builds)
-    print(f"p50: {before:.1f} ms before, {now:.1f} ms now, {now / before:.3f} times as long; at most {MAX_INSERT_RATIO}")
-    return now / before > MAX_INSERT_RATIO
+        build.call("CREATE TABLE small USING parquet AS SELECT 1 AS id")
+        build.request("PUT", "pools/dashboards", {"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "maxStalenessSeconds": 600})
+    ratios = []
+    for name, (sql, pool, level) in CASES.items():
+        in_turns(builds, 2 * calls, sql, pool)
+        if (levels := {it for build in builds for it in build.cache_levels[-calls:]}) != {level}:
+            sys.exit(f"{name}: expected the cache level {level}, but got {levels}")
+        before, now = (statistics.median(build.times_ms[-calls:]) for build in builds)
+        print(f"{name}, p50: {before:.2f} ms before, {now:.2f} ms now, {now / before:.3f} times as long; at most {MAX_LATENCY_RATIO}", flush=True)
+        ratios.append(now / before)
+    return max(ratios) > MAX_LATENCY_RATIO
 
 
 def measure(builds, calls):
@@ -171,14 +190,14 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("older", type=Path)
     parser.add_argument("--calls", type=int, default=10_000)
-    parser.add_argument("--insert", action="store_true")
+    parser.add_argument("--latency", action="store_true")
     parser.add_argument("--profile", default="release")
     options = parser.parse_args()
     checkouts = {"before": options.older.resolve(), "now": Path(__file__).resolve().parents[2]}
     with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as processes:
         builds = [Build(checkout, options.profile, Path(directory, name), processes) for name, checkout in checkouts.items()]
-        if options.insert:
-            return compare_inserts(builds, options.calls)
+        if options.latency:
+            return compare_latencies(builds, options.calls)
         before, now = measure(builds, options.calls)
     slower, more = now[0] - before[0], now[1] - before[1]
     print(f"p50: {slower:+.2f} ms, {now[0] / before[0]:.3f} times as long; at most {MAX_SLOWER_MS} ms")

@@ -11,8 +11,8 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CHANGELOG = "deploy/docs/changelog.md"
-# The tables of old names, their tests, and scripts about other software.
-EXEMPT = re.compile(rf"{CHANGELOG}|.*/[rR]enamed\w*\.\w+|tests/checks/vocabulary\.py|findings/.*|LICENSE|.*\.(png|gz)")
+# The tables of old names, their tests, and scripts about other software or older builds.
+EXEMPT = re.compile(rf"{CHANGELOG}|.*/[rR]enamed\w*\.\w+|tests/checks/(vocabulary|cost)\.py|findings/.*|LICENSE|.*\.(png|gz)")
 TERMS = re.compile(r"rights?|reus(e[ds]?|able)|shortcuts?|promises?|parked|folders?|checkups?")
 # These words have no other meaning here. The rest of the table's single words are also plain English.
 WORDS = {"rights", "promises", "parked", "checkup"}
