@@ -20,6 +20,7 @@ mod serve;
 
 use std::env::ArgsOs;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use arguments::{Cli, Command};
 use clap::{CommandFactory as _, Parser as _};
@@ -27,6 +28,10 @@ use libra_cli::{EXIT_FAILED, EXIT_USAGE, Failure};
 use tokio::runtime::Builder;
 
 use crate::{data_directory, watchdog};
+
+/// An idle thread for blocking work ends after this time. Tokio wakes these threads in turn, and a node has such work
+/// several times a second. With the default of 10 s, it would keep the threads of its largest burst, and their memory.
+const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(1);
 
 /// The definitions of all commands and options. `deploy/docs/cli.md` is generated from them.
 pub fn command() -> clap::Command {
@@ -65,9 +70,15 @@ fn execute(command: Command) -> Result<u8, Failure> {
             .and_then(|runtime| runtime.block_on(watchdog::run(&config)))
             .map_err(|e| Failure::new(EXIT_FAILED, &e));
     }
-    let runtime = Builder::new_multi_thread().enable_all().build();
+    let runtime = runtime_builder().build();
     let runtime = runtime.map_err(|e| Failure::new(EXIT_FAILED, &e))?;
     runtime.block_on(run(command)).map(|()| 0)
+}
+
+fn runtime_builder() -> Builder {
+    let mut builder = Builder::new_multi_thread();
+    builder.enable_all().thread_keep_alive(THREAD_KEEP_ALIVE);
+    builder
 }
 
 async fn run(command: Command) -> Result<(), Failure> {
@@ -79,5 +90,32 @@ async fn run(command: Command) -> Result<(), Failure> {
             Box::pin(libra_cli::run(command, data_directory::back_up)).await
         }
         Command::Completions(arguments) => completions::completions(arguments.shell),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Barrier, mpsc};
+
+    use super::*;
+
+    #[test]
+    fn the_threads_of_a_burst_end_although_periodic_work_goes_on() {
+        const BURST: usize = 16;
+        let (stop, stopped) = mpsc::channel();
+        let mut builder = runtime_builder();
+        builder.on_thread_stop(move || stop.send(()).unwrap());
+        let runtime = builder.build().unwrap();
+        let barrier = Arc::new(Barrier::new(BURST));
+        for _ in 0..BURST {
+            let barrier = Arc::clone(&barrier);
+            runtime.spawn_blocking(move || barrier.wait());
+        }
+
+        let mut ended_threads = (0..120).filter_map(|_| {
+            runtime.spawn_blocking(|| {});
+            stopped.recv_timeout(Duration::from_millis(250)).ok()
+        });
+        assert!(ended_threads.nth(BURST / 2).is_some());
     }
 }

@@ -55,8 +55,7 @@ impl Run {
         let node = any_of(&self.site.cluster.others(STEADY_NODE), dice)?;
         // Otherwise the steady node would stay the leader, and no fault would cause an election.
         if fault.hits_coordinator() && dice.once_in(2) {
-            let transfer = ["nodes", "transfer", &node.to_string()];
-            self.site.admin(&transfer).await?.expect(0)?;
+            self.site.make_leader(node).await?;
         }
         let mut process = |class| any_of(&self.site.processes_of(DISTURBED_GROUP, class)?, dice);
         match fault {

@@ -189,6 +189,8 @@ impl Run {
             self.until_more_steps(2, report)
                 .await
                 .with_context(|| format!("after {fault:?}"))?;
+            // A leader has more connections than a follower. So the measured node needs the same role all the time.
+            self.site.make_leader(STEADY_NODE).await?;
             self.site.announce(2 * turn + 2, "calm")?;
         }
         Ok(())
@@ -262,6 +264,8 @@ impl Site {
             for (name, file) in certificates.of_node(id) {
                 node.set_env(name, Some(&file));
             }
+            // Each node fetches the issuer's keys, as a catalog does.
+            node.set_env("SSL_CERT_FILE", certificates.file("node-ca").to_str());
             node.set_env("LIBRA_ISSUER_URL", Some(&issuer));
             node.set_env("LIBRA_CATALOGS", Some(&catalogs.to_string()));
             node.set_env("LIBRA_SPARK_SERVER_GROUPS", Some(&groups.to_string()));
@@ -345,6 +349,12 @@ impl Site {
             &ca,
         ];
         libra(&[&login[..], command].concat()).await
+    }
+
+    async fn make_leader(&self, node: u64) -> Result<()> {
+        let transfer = ["nodes", "transfer", &node.to_string()];
+        self.admin(&transfer).await?.expect(0)?;
+        Ok(())
     }
 
     /// Runs `libra admin doctor`. Each problem fails the run, because an operator would have to fix it.

@@ -53,8 +53,8 @@ counts, broken, lock = collections.Counter(), [], threading.RLock()
 stop = threading.Event()
 # The outcome of each write, as in a statement's field `written`. It is unknown while the write runs.
 marks, increments, catalog_marks, day_marks = {}, {}, {}, {}
-# No fault hits it.
-STEADY_NODE = SETUP["nodes"][0]
+# No fault hits the first node.
+STEADY_NODE, *OTHER_NODES = SETUP["nodes"]
 
 
 def connect(node, kind, user, pool):
@@ -112,14 +112,14 @@ def write(client, sql, writes, mark):
 
 
 class User:
-    """Works through one node, and goes to the next one after an error."""
+    """Takes the nodes in turn. If users moved only after errors, they would gather on the steady node, and make it grow."""
 
     pause_seconds = 65
 
-    def __init__(self, name):
+    def __init__(self, name, nodes=SETUP["nodes"]):
         self.name, self.successes = name, 0
         self.random = random.Random(f"{SETUP['seed']} {name}")
-        self.nodes = itertools.cycle(self.random.sample(SETUP["nodes"], len(SETUP["nodes"])))
+        self.nodes = itertools.cycle(self.random.sample(nodes, len(nodes)))
         self.node = next(self.nodes)
 
     def connect(self, kind, user, pool):
@@ -136,7 +136,7 @@ class User:
                 say(f"{self.name}, in phase {before}: {error!r}")
                 error_class = re.search(r"LIBRA_[A-Z_]+", repr(error))
                 count(f"errors during faults: {error_class[0] if error_class else type(error).__name__}")
-                self.node = next(self.nodes)
+            self.node = next(self.nodes)
             stop.wait(self.random.uniform(0.2, 1.8) * self.pause_seconds)
 
 
@@ -154,7 +154,8 @@ class Writer(User):
     """Inserts a row through a temporary view, which must survive with the session. Then counts the rows of all writers."""
 
     def __init__(self, kind, pool):
-        super().__init__(f"{kind.__name__}_{pool}")
+        # A writer keeps its connection until an error. So it would never leave the steady node.
+        super().__init__(f"{kind.__name__}_{pool}", [STEADY_NODE] if pool == STEADY else OTHER_NODES)
         self.kind, self.pool, self.client = kind, pool, None
 
     def step(self):
