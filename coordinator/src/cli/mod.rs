@@ -30,7 +30,7 @@ use tokio::runtime::Builder;
 use crate::{data_directory, watchdog};
 
 /// An idle thread for blocking work ends after this time. Tokio wakes these threads in turn, and a node has such work
-/// several times a second. With the default of 10 s, it would keep the threads of its largest burst, and their memory.
+/// about six times a second. So up to six threads outlast a burst. With the default of 10 s, sixty would.
 const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(1);
 
 /// The definitions of all commands and options. `deploy/docs/cli.md` is generated from them.
