@@ -30,7 +30,7 @@ use tokio::runtime::Builder;
 use crate::{data_directory, watchdog};
 
 /// An idle thread for blocking work ends after this time. Tokio wakes these threads in turn, and a node has such work
-/// about six times a second. So up to six threads outlast a burst. With the default of 10 s, sixty would.
+/// several times a second. So a few threads outlast a burst. With the default of 10 s, ten times as many could.
 const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(1);
 
 /// The definitions of all commands and options. `deploy/docs/cli.md` is generated from them.
