@@ -10,8 +10,8 @@ import time
 
 from libra_kit import equal, fetch_json
 from writes import (
-    CANCELLED, COMMIT, CTAS, DATA_FILE, HEALED, INSERT, LOST, MERGE, NOT_WRITTEN, RAN_AGAIN, RECOVERED, ROWS, SETUP, SUCCEEDED,
-    TIME_LIMIT, UNKNOWN, Hold, Table, User, Write, control, new_name, threads, until,
+    CANCELLED, COMMIT, CTAS, DATA_FILE, HEALED, INSERT, LOST, MERGE, NOT_WRITTEN, OVERWRITE, RAN_AGAIN, RECOVERED, ROWS, SETUP,
+    SUCCEEDED, TIME_LIMIT, UNKNOWN, Hold, Table, User, Write, control, new_name, threads, until,
 )
 
 # For each case: its fault, its function, and its arguments.
@@ -252,6 +252,26 @@ def attack_19_a_late_delta_commit_and_a_concurrent_write_both_succeed(loss):
     equal(other.end(), SUCCEEDED)
     write.table.rows[other.marker] = ROWS
     write.check(RECOVERED)
+
+
+@attack("kill", "error", "ignore")
+def the_empty_directory_of_an_aborted_job_does_not_stop_the_retry(loss, mode):
+    # Spark also aborts its jobs when it shuts down, or wakes without a grant. A bad row does so at a known moment.
+    source = Table("parquet").create(loss.user)
+
+    def copy(it):
+        rows = it.user.spark.table(source.name).coalesce(1)
+        rows.selectExpr(f"{it.marker} * marker DIV marker AS marker").write.mode(mode).parquet(it.table.path)
+
+    write = Write(loss.user, Table("parquet", "s3a://lake/files"), copy)
+    write.run_to("DELETE /_temporary/$", f"PUT /{write.table.id}/$")
+    Write(loss.user, source, OVERWRITE).start().check(SUCCEEDED)
+    again = Hold(write.table, "")
+    yield HEALED
+    equal(write.hold.deliver(), "200", "the empty directory")
+    until("the second attempt", again.is_reached)
+    again.deliver()
+    write.check(RAN_AGAIN)
 
 
 @attack("fence", "delta", "iceberg")

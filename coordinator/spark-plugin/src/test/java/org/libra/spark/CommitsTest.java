@@ -24,6 +24,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BiFunction;
+import java.util.function.Supplier;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 import org.apache.spark.metrics.source.HiveCatalogMetrics;
@@ -36,8 +37,10 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.libra.spark.RemoteWarehouse.Calls;
+import org.libra.spark.authorization.Caller;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.ParallelCalls;
+import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.QueuedLock;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
@@ -232,6 +235,60 @@ class CommitsTest {
     for (String answer : List.of(plain, admin.sql(insert))) {
       assertTrue(answer.contains("empty partition column value"), answer);
     }
+  }
+
+  /** Saves a row to a directory, as a first or second attempt. Returns "ok", or the error. */
+  private static String save(Path directory, String mode, boolean isSecondAttempt) {
+    var session = warehouse.server.spark.session("admin");
+    Caller caller =
+        Caller.of("admin", new CallerInfo(List.of(), true, true, false, isSecondAttempt));
+    Supplier<String> write =
+        () -> {
+          try {
+            session.spark().range(1).write().mode(mode).csv("webhdfs://store" + directory);
+            return "ok";
+          } catch (Exception error) {
+            return error.toString();
+          }
+        };
+    return session.as(() -> caller.call(write));
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    // An aborted job leaves an empty directory. Plain Spark counts that as existing.
+    "error, false, '', PATH_ALREADY_EXISTS, 0",
+    "ignore, false, '', ok, 0",
+    "error, true, '', ok, 1",
+    "ignore, true, '', ok, 1",
+    "ignore, true, _temporary/17/part, ok, 1",
+    // These belong to others.
+    "error, true, old, PATH_ALREADY_EXISTS, 0",
+    "ignore, true, _SUCCESS, ok, 0",
+    "ignore, true, nested/old, ok, 0",
+    "error, true, _temporary/0/part, PATH_ALREADY_EXISTS, 0"
+  })
+  void theDirectoryOfTheFirstAttemptDoesNotStopTheSecond(
+      String mode, boolean isSecondAttempt, String file, String outcome, int newFiles)
+      throws Exception {
+    Path directory = file.isEmpty() ? Files.createDirectory(tableWith()) : tableWith(file);
+    int before = dataFiles(directory).size();
+    String answer = save(directory, mode, isSecondAttempt);
+    assertTrue(outcome.equals("ok") ? answer.equals("ok") : answer.contains(outcome), answer);
+    assertEquals(before + newFiles, dataFiles(directory).size());
+  }
+
+  @Test
+  void aSecondAttemptThatCannotListItsDirectoryDoesNotReportSuccess() throws Exception {
+    Path directory = tableWith("_temporary/17/part");
+    RemoteCalls.observer =
+        (call, target) -> {
+          if (call.startsWith("file.list")) {
+            throw new IOException("injected fault");
+          }
+        };
+    String answer = save(directory, "ignore", true);
+    assertTrue(answer.contains("nothing was written: injected fault"), answer);
   }
 
   @Test

@@ -179,6 +179,21 @@ public final class JobDirectory {
    * jobs of a killed server.
    */
   public static boolean hasOnlyUnfinishedJobs(FileSystem fs, Path directory) throws IOException {
+    Set<String> jobs = unfinishedJobs(fs, directory);
+    // An empty _temporary directory also shows that a write has begun: the server may have died
+    // before it created the job's directory inside.
+    boolean hasBegun = !jobs.isEmpty() || fs.exists(new Path(directory, TEMPORARY_DIRECTORY));
+    return hasBegun && hasOnlyLeftoversOf(jobs, fs, directory);
+  }
+
+  /** Like {@link #hasOnlyUnfinishedJobs}, but also true for an empty or missing directory. */
+  public static boolean isEmptyExceptForUnfinishedJobs(FileSystem fs, Path directory)
+      throws IOException {
+    return hasOnlyLeftoversOf(unfinishedJobs(fs, directory), fs, directory);
+  }
+
+  /** Returns the numbers of the jobs that have a temporary directory in the directory. */
+  private static Set<String> unfinishedJobs(FileSystem fs, Path directory) throws IOException {
     Set<String> jobs = new HashSet<>();
     for (FileStatus job : Directories.list(fs, new Path(directory, TEMPORARY_DIRECTORY))) {
       jobs.add(job.getPath().getName());
@@ -189,13 +204,14 @@ public final class JobDirectory {
         jobs.add(String.valueOf(directoryNumber(name.substring(STAGING.length()))));
       }
     }
-    // An empty _temporary directory also shows that a write has begun: the server may have died
-    // before
-    // it created the job's directory inside.
-    boolean hasBegun = !jobs.isEmpty() || fs.exists(new Path(directory, TEMPORARY_DIRECTORY));
+    return jobs;
+  }
+
+  private static boolean hasOnlyLeftoversOf(Set<String> jobs, FileSystem fs, Path directory)
+      throws IOException {
     // Never treat _temporary/0 as a leftover: Spark servers without the plug-in use that directory,
     // and such a job may still be running.
-    return hasBegun && !jobs.contains("0") && hasOnlyFilesOf(jobs, fs, directory);
+    return !jobs.contains("0") && hasOnlyFilesOf(jobs, fs, directory);
   }
 
   /**

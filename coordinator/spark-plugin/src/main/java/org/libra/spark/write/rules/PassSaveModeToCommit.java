@@ -1,6 +1,7 @@
 package org.libra.spark.write.rules;
 
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.util.Objects;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
@@ -12,6 +13,7 @@ import org.apache.spark.sql.catalyst.expressions.Attribute;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
+import org.libra.spark.authorization.Caller;
 import org.libra.spark.cache.results.UnknownExtensions;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
@@ -120,7 +122,7 @@ public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
                 .updated(PARTITION_OPTION, partitions.toString())
                 .updated(DEPTH_OPTION, String.valueOf(write.partitionColumns().size())),
         write.query(),
-        isBlockedByUnfinishedJobs(write) ? SaveMode.Append : write.mode(),
+        isBlockedByLeftovers(write) ? SaveMode.Append : write.mode(),
         write.catalogTable().map(table -> leavePartitionsToCommit(write, table)),
         write.fileIndex(),
         write.outputColumnNames());
@@ -196,18 +198,28 @@ public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
    * Returns whether the output directory holds only the files of unfinished jobs, and the save mode
    * is ErrorIfExists or Ignore. Spark would then refuse or skip the write, although there is no
    * data.
+   *
+   * <p>For a second attempt, an empty directory is a leftover too. A first attempt that aborts its
+   * job removes everything but the output directory, and may do so at any time.
    */
-  private boolean isBlockedByUnfinishedJobs(InsertIntoHadoopFsRelationCommand write) {
+  private boolean isBlockedByLeftovers(InsertIntoHadoopFsRelationCommand write) {
     if (write.mode() != SaveMode.ErrorIfExists && write.mode() != SaveMode.Ignore) {
       return false;
     }
+    boolean isSecondAttempt = Caller.current().retriedAfterServerLoss();
     try {
       Path directory = write.outputPath();
       FileSystem fs =
           directory.getFileSystem(session.sessionState().newHadoopConfWithOptions(write.options()));
       return !JobDirectory.hasCommittedFiles(fs, directory)
-          && JobDirectory.hasOnlyUnfinishedJobs(fs, directory);
+          && (isSecondAttempt
+              ? JobDirectory.isEmptyExceptForUnfinishedJobs(fs, directory)
+              : JobDirectory.hasOnlyUnfinishedJobs(fs, directory));
     } catch (IOException error) {
+      if (isSecondAttempt) {
+        // With the mode Ignore, Spark would see the first attempt's directory, and report success.
+        throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
+      }
       // Leave the write unchanged. Spark accesses the same directory, and will report the I/O
       // error.
       return false;
