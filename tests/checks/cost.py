@@ -3,8 +3,8 @@
     python3 tests/checks/cost.py OLDER_CHECKOUT [--calls 10000]
     python3 tests/checks/cost.py OLDER_CHECKOUT --latency --calls 1000    # only times, also of cache hits and a small INSERT
 
-Both checkouts need `target/release/libra` (or that of `--profile`), and SPARK_HOME names Spark. Each build gets a Spark server with its own
-plug-in, and the calls go to them in turns. The exit code is 1 if a limit is missed.
+Both checkouts need `target/release/libra` (or that of `--profile`), and SPARK_HOME names Spark. Each build gets a metastore, and a Spark
+server with its own plug-in. The calls go to them in turns. The exit code is 1 if a limit is missed.
 
 Two JVMs differ by more than the plug-in needs. So the plug-in's time comes from Java Flight Recorder: it is the plug-in's
 share of the samples, times the processor time of the JVM without its compiler and garbage collector.
@@ -54,7 +54,7 @@ def ticks_ms(stat):
 
 
 class Build:
-    """A coordinator and its Spark server."""
+    """A coordinator, its Spark server, and their Hive metastore."""
 
     def __init__(self, checkout, profile, directory, processes):
         self.directory, self.times_ms, self.cache_levels = directory, [], []
@@ -69,6 +69,8 @@ class Build:
             "spark.connect.grpc.binding.port": spark_port,
             "spark.scheduler.mode": "FAIR",
             "spark.sql.catalogImplementation": "hive",
+            # The coordinator caches nothing from an embedded catalog.
+            "spark.hadoop.hive.metastore.uris": self.start_metastore(jar, processes),
             "spark.ui.port": free_port(),
         }
         spark = [f"{os.environ['SPARK_HOME']}/bin/spark-submit", "--master", "local[2]"]
@@ -88,6 +90,23 @@ class Build:
         processes.callback(process.wait)
         processes.callback(process.terminate)
         return process
+
+    def start_metastore(self, jar, processes):
+        """Returns its URI, once it listens."""
+        port, deadline = free_port(), time.monotonic() + START_WITHIN_S
+        java = ["java", "--add-opens=java.base/java.net=ALL-UNNAMED", "-cp", f"{jar}:{os.environ['SPARK_HOME']}/jars/*"]
+        java += ["-Ddatanucleus.schema.autoCreateAll=true", "-Ddatanucleus.connectionPoolingType=HikariCP"]
+        java += ["-Dhive.metastore.schema.verification=false", "-Dhive.async.log.enabled=false"]
+        java += [f"-Dhive.metastore.warehouse.dir={self.directory / 'spark-warehouse'}"]
+        self.start("metastore", [*java, PLUGIN + "LoopbackMetastore", "-p", str(port)], processes)
+        while True:
+            try:
+                socket.create_connection(("127.0.0.1", port)).close()
+                return f"thrift://127.0.0.1:{port}"
+            except ConnectionError:
+                if time.monotonic() > deadline:
+                    raise
+                time.sleep(0.5)
 
     def request(self, method, path, body):
         self.connection.request(method, f"/api/v1/{path}", json.dumps(body).encode(), {"Content-Type": "application/json"})
