@@ -256,7 +256,7 @@ def attack_19_a_late_delta_commit_and_a_concurrent_write_both_succeed(loss):
 
 @attack("kill", "error", "ignore")
 def the_empty_directory_of_an_aborted_job_does_not_stop_the_retry(loss, mode):
-    # Spark also aborts its jobs when it shuts down, or wakes without a grant. A bad row does so at a known moment.
+    # A shutdown can abort a job too, but only by chance. A division by zero aborts it at a known moment.
     source = Table("parquet").create(loss.user)
 
     def copy(it):

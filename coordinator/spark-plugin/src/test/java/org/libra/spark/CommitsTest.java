@@ -237,7 +237,7 @@ class CommitsTest {
     }
   }
 
-  /** Saves a row to a directory, as a first or second attempt. Returns "ok", or the error. */
+  /** Writes one row with this save mode. Returns "ok", or the text of the exception. */
   private static String save(Path directory, String mode, boolean isSecondAttempt) {
     var session = warehouse.server.spark.session("admin");
     Caller caller =

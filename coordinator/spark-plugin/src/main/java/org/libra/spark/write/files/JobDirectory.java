@@ -186,13 +186,13 @@ public final class JobDirectory {
     return hasBegun && hasOnlyLeftoversOf(jobs, fs, directory);
   }
 
-  /** Like {@link #hasOnlyUnfinishedJobs}, but also true for an empty or missing directory. */
+  /** Returns whether the directory is missing, is empty, or has only files of unfinished jobs. */
   public static boolean isEmptyExceptForUnfinishedJobs(FileSystem fs, Path directory)
       throws IOException {
     return hasOnlyLeftoversOf(unfinishedJobs(fs, directory), fs, directory);
   }
 
-  /** Returns the numbers of the jobs that have a temporary directory in the directory. */
+  /** Returns the {@link #directoryNumber} of each job that has temporary files here. */
   private static Set<String> unfinishedJobs(FileSystem fs, Path directory) throws IOException {
     Set<String> jobs = new HashSet<>();
     for (FileStatus job : Directories.list(fs, new Path(directory, TEMPORARY_DIRECTORY))) {

@@ -122,7 +122,7 @@ public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
                 .updated(PARTITION_OPTION, partitions.toString())
                 .updated(DEPTH_OPTION, String.valueOf(write.partitionColumns().size())),
         write.query(),
-        isBlockedByLeftovers(write) ? SaveMode.Append : write.mode(),
+        mustSkipExistenceCheck(write) ? SaveMode.Append : write.mode(),
         write.catalogTable().map(table -> leavePartitionsToCommit(write, table)),
         write.fileIndex(),
         write.outputColumnNames());
@@ -195,14 +195,14 @@ public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
   }
 
   /**
-   * Returns whether the output directory holds only the files of unfinished jobs, and the save mode
-   * is ErrorIfExists or Ignore. Spark would then refuse or skip the write, although there is no
-   * data.
+   * Returns whether Spark could refuse or skip this write because of leftovers. With the save modes
+   * ErrorIfExists and Ignore, Spark only checks that the output directory exists. The commit still
+   * applies the mode.
    *
-   * <p>For a second attempt, an empty directory is a leftover too. A first attempt that aborts its
-   * job removes everything but the output directory, and may do so at any time.
+   * <p>The files of unfinished jobs are leftovers. For a second attempt, an empty directory is one
+   * too: the first attempt leaves it when it aborts its job, and can do so after this check.
    */
-  private boolean isBlockedByLeftovers(InsertIntoHadoopFsRelationCommand write) {
+  private boolean mustSkipExistenceCheck(InsertIntoHadoopFsRelationCommand write) {
     if (write.mode() != SaveMode.ErrorIfExists && write.mode() != SaveMode.Ignore) {
       return false;
     }
