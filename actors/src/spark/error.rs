@@ -84,6 +84,16 @@ pub fn classify(status: &Status) -> SparkErrorKind {
     }
 }
 
+impl SparkErrorKind {
+    /// Whether Spark has answered that it no longer has the session.
+    pub fn is_session_lost(&self) -> bool {
+        matches!(
+            self,
+            Self::SessionChanged | Self::SessionNotFound | Self::SessionClosed
+        )
+    }
+}
+
 impl SparkError {
     /// Converts a status. `what` names the failed call and its server.
     pub fn of(what: &str, status: &Status) -> Self {

@@ -116,7 +116,8 @@ impl SparkSession {
         Ok(answer.interrupted_ids.iter().any(|id| id == operation_id))
     }
 
-    /// Whether the SparkContext of this session is alive; see [`Client::context_id`].
+    /// Whether the server of this session has a living SparkContext; see [`Client::context_id`]. After a restart, that is
+    /// another context, and only [`Self::keep_alive`] shows that the session is lost.
     ///
     /// # Errors
     /// When Spark gives no answer in time.

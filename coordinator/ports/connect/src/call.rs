@@ -62,13 +62,7 @@ fn loss_in(response: &Result<http::Response<Body>, Failure>) -> Option<Status> {
         Err(Failure::Status(status)) => Status::clone(status),
         Err(Failure::Refused(_)) => return None,
     };
-    let is_session_lost = matches!(
-        classify(&status),
-        SparkErrorKind::SessionChanged
-            | SparkErrorKind::SessionNotFound
-            | SparkErrorKind::SessionClosed
-    );
-    (is_session_lost || is_about_connection(&status)).then_some(status)
+    (classify(&status).is_session_lost() || is_about_connection(&status)).then_some(status)
 }
 
 fn is_about_connection(status: &Status) -> bool {
@@ -287,7 +281,7 @@ impl Connect {
             call.is_unsent &= classify(&loss) != SparkErrorKind::Unreachable;
             let lost = Arc::clone(&call.upstream);
             if !is_about_connection(&loss) {
-                self.continue_session(&lost, &loss).await;
+                lost.continue_session(loss.message()).await;
             }
             // Each attempt commits a change to the registry, so no attempt is made while the server refuses
             // connections.
@@ -455,18 +449,10 @@ impl Connect {
         if let Some(loss) =
             loss_in(&response).filter(|it| upstream.keeps_state && !is_about_connection(it))
         {
-            self.continue_session(upstream, &loss).await;
+            upstream.continue_session(loss.message()).await;
             return Err(session_moves().into());
         }
         Ok(upstream.with_public_ids(explain_loss(response, upstream, None)?))
-    }
-
-    /// Gives a session another Spark session, because Spark has answered with `loss` that it lacks the present one.
-    async fn continue_session(&self, lost: &Upstream, loss: &Status) {
-        self.services
-            .sessions
-            .continue_client_session(&lost.id, &lost.incarnation, loss.message().to_owned())
-            .await;
     }
 
     /// Cancels the operations that the client selects, here and in Spark. Spark does not know the queued operations,

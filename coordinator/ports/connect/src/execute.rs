@@ -179,9 +179,7 @@ impl Connect {
             SparkErrorKind::Refused | SparkErrorKind::Unreachable => {
                 Err(Status::unavailable(error.to_string()))
             }
-            SparkErrorKind::SessionChanged
-            | SparkErrorKind::SessionNotFound
-            | SparkErrorKind::SessionClosed => Err(status::of_spark(&error.error)),
+            kind if kind.is_session_lost() => Err(status::of_spark(&error.error)),
             _ => Ok(()),
         }
     }

@@ -1,6 +1,7 @@
 //! What the client of a write sees when its Spark server is lost. The registry decides whether the write runs again.
 
 use std::error::Error as _;
+use std::sync::Arc;
 use std::time::Duration;
 
 use libra_middleware::Failure;
@@ -27,20 +28,34 @@ const BROKEN: &str = "the connection to Spark broke";
 /// this waits for that decision.
 pub(super) async fn is_attempt_lost(upstream: &Upstream, operation: &str) -> bool {
     let until = Instant::now() + MAX_WAIT;
-    while let Some(record) = upstream.statement(operation) {
-        if !upstream.has_run(&record) {
-            return true;
-        }
-        if !record.is_recoverable()
-            || record.state().has_ended()
-            || Instant::now() > until
-            || upstream.spark().has_context().await == Ok(true)
-        {
-            break;
-        }
+    let is_undecided = |it: Arc<StatementRecord>| {
+        upstream.has_run(&it) && it.is_recoverable() && !it.state().has_ended()
+    };
+    while upstream.statement(operation).is_some_and(is_undecided)
+        && Instant::now() <= until
+        && check_for_loss(upstream).await
+    {
         sleep(PAUSE).await;
     }
-    false
+    let record = upstream.statement(operation);
+    record.is_some_and(|it| !upstream.has_run(&it))
+}
+
+/// Whether the Spark session of `upstream` seems to be lost. If Spark confirms that, this asks the registry for another one.
+async fn check_for_loss(upstream: &Upstream) -> bool {
+    let spark = upstream.spark();
+    if spark.has_context().await != Ok(true) {
+        return true;
+    }
+    // The context may be that of a new process at the same address.
+    match spark.keep_alive().await {
+        Ok(()) => false,
+        Err(error) if error.kind.is_session_lost() && upstream.is_current() => {
+            upstream.continue_session(&error.error.message).await;
+            true
+        }
+        Err(error) => !error.is_from_spark(),
+    }
 }
 
 /// The error for the client of an operation whose stream from Spark has broken. `None` if this call can send it again.

@@ -71,6 +71,14 @@ impl Upstream {
             .is_client_session(&self.id, &self.incarnation)
     }
 
+    /// Gives the session another Spark session, because Spark has answered that it lacks this one. `reason` is that answer.
+    pub(super) async fn continue_session(&self, reason: &str) {
+        self.services
+            .sessions
+            .continue_client_session(&self.id, &self.incarnation, reason.to_owned())
+            .await;
+    }
+
     /// Asks Spark for the changes of the session that the registry does not have.
     pub(super) async fn state_changes(&self) -> Result<SessionStateChange, SparkError> {
         let known = self.services.sessions.session_state(&self.id);

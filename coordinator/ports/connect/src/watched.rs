@@ -244,12 +244,12 @@ impl<L: Listener> HttpBody for WatchedBody<L> {
                 return self.end_with(&status);
             }
             let frame = match ready!(Pin::new(&mut self.body).poll_frame(context)) {
-                Some(Ok(frame)) => frame,
-                None => return Poll::Ready(None),
-                Some(Err(_)) if self.again.is_some() && self.is_before_rows() => {
+                Some(read) if is_broken(&read) && self.again.is_some() && self.is_before_rows() => {
                     self.is_sent_again = true;
                     continue;
                 }
+                Some(Ok(frame)) => frame,
+                None => return Poll::Ready(None),
                 // The connection to Spark broke. The client gets an error and reattaches.
                 Some(Err(error)) => {
                     let message = format!("the connection to Spark broke: {error}");
@@ -266,6 +266,13 @@ impl<L: Listener> HttpBody for WatchedBody<L> {
     fn is_end_stream(&self) -> bool {
         self.held_frame.is_none() && self.body.is_end_stream()
     }
+}
+
+/// Whether the connection to Spark has broken. A proxy reports that as UNAVAILABLE in the trailers.
+fn is_broken(read: &Result<Frame<Bytes>, Status>) -> bool {
+    let Ok(frame) = read else { return true };
+    let error = frame.trailers_ref().and_then(error_in);
+    error.is_some_and(|it| it.code() == tonic::Code::Unavailable)
 }
 
 /// The gRPC error in headers or trailers. `None` if there is none.

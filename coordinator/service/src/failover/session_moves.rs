@@ -15,7 +15,7 @@ use futures::future::join_all;
 use libra_actors::panic_exit::spawn_task;
 use libra_actors::ports::{Proposed, RegistryPort, SessionView};
 use libra_actors::spark::{
-    Client, ClientOptions, MAX_OPERATION_START_TIME, OperationState, SparkErrorKind, SparkSession,
+    Client, ClientOptions, MAX_OPERATION_START_TIME, OperationState, SparkSession,
 };
 use libra_proto::registry::{
     FailSession, Incarnation, PlaceSession, ResetSession, SessionRecord, SessionState,
@@ -635,10 +635,7 @@ async fn has_received(spark: &SparkSession, statement: &StatementRecord) -> Opti
 /// Whether Spark no longer has the session.
 async fn is_lost(client: &Client, incarnation: &Incarnation) -> bool {
     let answer = client.session(incarnation).keep_alive().await;
-    answer.is_err_and(|error| {
-        use SparkErrorKind::{SessionChanged, SessionClosed, SessionNotFound};
-        matches!(error.kind, SessionChanged | SessionClosed | SessionNotFound)
-    })
+    answer.is_err_and(|error| error.kind.is_session_lost())
 }
 
 #[cfg(test)]

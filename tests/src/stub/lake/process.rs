@@ -66,6 +66,12 @@ impl Process {
         self.state.borrow().is_dead
     }
 
+    /// Whether Libra has answered all requests of its writes.
+    #[must_use]
+    pub fn are_requests_answered(&self) -> bool {
+        self.state.borrow().report.writes.is_empty()
+    }
+
     /// Pauses or wakes its writes. The port has a switch of its own.
     pub fn set_paused(&self, is_paused: bool) {
         change(&self.state, |it| it.is_paused = is_paused);

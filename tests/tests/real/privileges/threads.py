@@ -18,7 +18,7 @@ from pathlib import Path
 from pyspark.ml.feature import StandardScaler, VectorAssembler
 from pyspark.pipelines.spark_connect_graph_element_registry import SparkConnectGraphElementRegistry
 from pyspark.pipelines.spark_connect_pipeline import create_dataflow_graph, start_run
-from libra_kit import DENIED, fails, fetch_json, has_ended, long_only, run_cases, spark_session, wait_until
+from libra_kit import DENIED, eventually, fails, fetch_json, has_ended, long_only, run_cases, spark_session, wait_until
 from libra_kit.users import api, call, remote, rest, shell
 
 POOLS = {"alice": "etl", "bob": "reports"}
@@ -97,11 +97,12 @@ def expect_record(user, text, reads, writes):
 @long_only
 def history():
     for user, found, reads, writes in RECORDED:
-        wait_until(f"the usage of {found['code']}", lambda: current(found).get("usage") and current(found).get("reads"))
+        # A stream that has just ended may still show only the tables of its start.
+        for field, tables in (("reads", reads), ("writes", writes)):
+            expected = {f"spark_catalog.{user}.{it}" for it in tables}
+            eventually(lambda: set(current(found).get(field, [])), expected, f"the {field} of {found['code']}")
         found = current(found)
         assert found["pool"] == POOLS[user] and found["usage"]["tasks"] > 0, found
-        for field, tables in (("reads", reads), ("writes", writes)):
-            assert set(found.get(field, [])) == {f"spark_catalog.{user}.{it}" for it in tables}, found
 
 
 def pipeline(user, name, sql, command="run", storage=None, python=""):

@@ -5,6 +5,7 @@
 
 mod batches;
 mod broken_calls;
+mod broken_writes;
 mod bytes;
 mod clients;
 mod crashes;

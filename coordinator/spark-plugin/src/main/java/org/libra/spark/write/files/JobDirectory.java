@@ -192,7 +192,7 @@ public final class JobDirectory {
     return hasOnlyLeftoversOf(unfinishedJobs(fs, directory), fs, directory);
   }
 
-  /** Returns the {@link #directoryNumber} of each job that has temporary files here. */
+  /** Returns the {@link #directoryNumber} of each job with temporary files in the directory. */
   private static Set<String> unfinishedJobs(FileSystem fs, Path directory) throws IOException {
     Set<String> jobs = new HashSet<>();
     for (FileStatus job : Directories.list(fs, new Path(directory, TEMPORARY_DIRECTORY))) {
