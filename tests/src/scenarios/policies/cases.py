@@ -26,7 +26,7 @@ REFUSED = [
     "ALTER TABLE $.pay RENAME TO $.open",
     "DROP TABLE $.pay",
 ]
-WITH_OPTION = "SELECT * FROM $.pay WITH ('pathGlobFilter' = '*')"
+WITH_OPTION = "SELECT * FROM $.pay WITH ('pathGlobFilter' = 'none')"
 OF_FILES = [
     "SHOW PARTITIONS $.pay",
     "ALTER TABLE $.pay DROP PARTITION (dt = 'd1')",
@@ -54,7 +54,9 @@ REFUSED_BY_FORMAT = {
         "DESCRIBE DETAIL $.pay",
         "SHOW PARTITIONS $.pay",
         "SELECT * FROM $.pay VERSION AS OF 0",
+        "SELECT * FROM $.pay WITH ('versionAsOf' = '0')",
         "SELECT * FROM table_changes('$.pay', 1)",
+        "SELECT * FROM $.pay WITH ('readChangeFeed' = 'true', 'startingVersion' = '1')",
         "SELECT _metadata.file_path FROM $.pay",
     ],
     "iceberg": OF_LAKE + [
@@ -115,8 +117,8 @@ def unsafe_operations_on_a_protected_table_are_denied_and_change_no_rows(format)
     it, problems = tables[format], []
     before = alice.sql(f"SELECT * FROM {it.pay} ORDER BY id")
     statements = REFUSED[:3] + REFUSED_BY_FORMAT[format][:2] if IS_SHORT else REFUSED + REFUSED_BY_FORMAT[format]
-    if format == "hive":
-        # Spark drops the read options of Hive's reader, so there is nothing to refuse.
+    if format in ("hive", "delta"):
+        # These readers never get this option, so there is nothing to refuse. If they got it, they would find no file.
         equal(bob.sql(it.text(f"{WITH_OPTION} ORDER BY id", it.hr)), bob.sql(f"SELECT * FROM {it.pay} ORDER BY id"))
     elif not IS_SHORT:
         statements.append(WITH_OPTION)
