@@ -4,8 +4,8 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.nio.file.Path;
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.List;
+import java.util.function.ToDoubleFunction;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.Relation;
@@ -29,21 +29,30 @@ import scala.runtime.BoxedUnit;
 /** How long the privilege checks take, measured around them while Spark plans queries. */
 class PrivilegeClockTest {
   private static final int GRANTS = 10_000;
-  private static final int STATEMENTS = 100;
+  private static final int NEEDED_GRANTS = 2;
+  private static final int TURNS = 20;
+  private static final int STATEMENTS_PER_TURN = 5;
+  private static final int STATEMENTS = TURNS * STATEMENTS_PER_TURN;
   private static final int WARM_UP = 5_000;
 
   /** A busy machine must not fail CI. There, the checks only have to run and allow the query. */
   private static final boolean JUDGES_TIME = "long".equals(System.getenv("LIBRA_TEST_TIER"));
 
-  /** Twice the documented limit: other tests share the machine. */
-  private static final double LIMIT_MS = 0.4;
+  /** The limit for the time with all grants, divided by the time with only the needed ones. */
+  private static final double LIMIT_RATIO = 1.25;
 
-  /** On a slow machine the limit is this share of the time that Spark needs to plan the query. */
-  private static final double LIMIT_SHARE = 0.05;
+  /**
+   * The limit for the checks' share of the planning time. The measured share is 3 to 5 %. It is
+   * higher if earlier tests have warmed up Spark's planner.
+   */
+  private static final double LIMIT_SHARE = 0.1;
 
   private static final String QUERY =
       "SELECT o.price, count(*) FROM orders o JOIN cheap c ON o.id = c.id WHERE o.id > 5 GROUP BY"
           + " o.price";
+
+  /** The times of one statement. The planning includes the checks. */
+  private record Timing(double checksMs, double planningMs) {}
 
   private final ExecutePlanRequest request =
       ExecutePlanRequest.newBuilder()
@@ -65,23 +74,34 @@ class PrivilegeClockTest {
     try (SparkSession session = start(directory)) {
       session.sql("CREATE TABLE orders (id INT, price INT) USING parquet");
       session.sql("CREATE VIEW cheap AS SELECT id FROM orders WHERE price < 5");
-      Grants.update(grants());
+      PoolsAndPrivilegesUpdate.Privileges few = grants(NEEDED_GRANTS);
+      PoolsAndPrivilegesUpdate.Privileges many = grants(GRANTS);
+      Grants.update(many);
       Caller.setCurrent(Caller.of("bob", CallerInfo.PLAIN_USER));
       if (JUDGES_TIME) {
         warmUp(session);
       }
       checks = 0;
-      long began = System.nanoTime();
-      double[] millis = plan(session);
-      double planningMs = (System.nanoTime() - began) / 1e6 / STATEMENTS;
-      Arrays.sort(millis);
-      double median = millis[STATEMENTS / 2];
-      System.out.printf(
-          "With %,d grants the privilege checks take %.3f ms per statement.%n", GRANTS, median);
-      System.out.printf("Spark plans such a statement in %.1f ms.%n", planningMs);
-      assertTrue(checks >= 3 * STATEMENTS, checks + " checks");
+      List<Timing> withFew = new ArrayList<>();
+      List<Timing> withMany = new ArrayList<>();
+      // In turns, so that a change in the machine's load affects both.
+      for (int turn = 0; turn < TURNS; turn++) {
+        withFew.addAll(plan(session, few));
+        withMany.addAll(plan(session, many));
+      }
+      double checksMs = median(withMany, Timing::checksMs);
+      double ratio = checksMs / median(withFew, Timing::checksMs);
+      double planningMs = median(withMany, Timing::planningMs);
+      String result =
+          String.format(
+              "With %,d grants the privilege checks take %.3f ms per statement, %.2f times as long"
+                  + " as with %d. Spark plans such a statement in %.1f ms.",
+              GRANTS, checksMs, ratio, NEEDED_GRANTS, planningMs);
+      System.out.println(result);
+      assertTrue(checks >= 3 * 2 * STATEMENTS, checks + " checks");
       if (JUDGES_TIME) {
-        assertTrue(median <= Math.max(LIMIT_MS, planningMs * LIMIT_SHARE), median + " ms");
+        assertTrue(ratio <= LIMIT_RATIO, result);
+        assertTrue(checksMs <= planningMs * LIMIT_SHARE, result);
       }
     }
   }
@@ -97,28 +117,34 @@ class PrivilegeClockTest {
     }
   }
 
-  /** Plans the query many times. Returns how long the checks took each time, in ms. */
-  private double[] plan(SparkSession session) {
-    double[] millis = new double[STATEMENTS];
-    for (int i = 0; i < STATEMENTS; i++) {
+  /** Plans the query for one turn, with these grants. */
+  private List<Timing> plan(SparkSession session, PoolsAndPrivilegesUpdate.Privileges grants) {
+    Grants.update(grants);
+    List<Timing> timings = new ArrayList<>();
+    for (int i = 0; i < STATEMENTS_PER_TURN; i++) {
       nanos = 0;
+      long began = System.nanoTime();
       timed(() -> RequestCheck.failCallIfDenied(null, request, Caller.current()));
       session.sql(QUERY).queryExecution().executedPlan();
-      millis[i] = nanos / 1e6;
+      timings.add(new Timing(nanos / 1e6, (System.nanoTime() - began) / 1e6));
     }
-    return millis;
+    return timings;
   }
 
-  private static PoolsAndPrivilegesUpdate.Privileges grants() {
+  private static double median(List<Timing> timings, ToDoubleFunction<Timing> part) {
+    return timings.stream().mapToDouble(part).sorted().toArray()[timings.size() / 2];
+  }
+
+  private static PoolsAndPrivilegesUpdate.Privileges grants(int count) {
     List<GrantMessages.Grant> grants = new ArrayList<>();
-    for (int i = 0; i < GRANTS; i++) {
+    for (int i = 0; i < count; i++) {
       String table = i == 0 ? "orders" : i == 1 ? "cheap" : "table" + i / 10;
       grants.add(
           new GrantMessages.Grant(
               "SELECT",
               "TABLE",
               List.of("spark_catalog", "default", table),
-              i < 2 ? "bob" : "user" + i % 10));
+              i < NEEDED_GRANTS ? "bob" : "user" + i % 10));
     }
     return new PoolsAndPrivilegesUpdate.Privileges(
         "ON", grants, List.of(), List.of(), null, List.of(), null, null);
