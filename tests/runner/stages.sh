@@ -276,7 +276,7 @@ stage_catalogs() {
 }
 
 stage_plugin-4.1() {
-  coordinator/spark-plugin/test.sh 4.2 compat catalog.commands
+  coordinator/spark-plugin/test.sh 4.2 compat catalog.commands session.settings.SettingRulesTest
   # With these jars, the tests also check the commands of Delta Lake and Iceberg.
   need_lake
   coordinator/spark-plugin/test.sh 4.1

@@ -56,6 +56,8 @@ class SettingRulesTest {
     List.of(HiveConf.ConfVars.values()).forEach(it -> keys.add(it.varname));
     List.of(OrcConf.values()).forEach(it -> keys.add(it.getAttribute()));
     assertTrue(keys.size() > 2_000, keys.size() + " keys");
+    // Only MapReduce's own tasks read it. It is locked once the JVM has loaded their defaults.
+    keys.remove("map.sort.class");
     keys.removeIf(key -> SettingRules.byRule(key) != null || access(key) == Access.LOCKED);
     assertEquals(List.of(), keys);
   }
