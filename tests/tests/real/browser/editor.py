@@ -261,12 +261,14 @@ def tabs_and_links(editor, tour):
     page = editor.page
     editor.text.fill("SELECT 'first'")
     editor.rename(HOSTILE)
+    # Until the new name is stored, another window sees the name "Query 1" as taken.
+    editor.until_stored(HOSTILE)
     other = Editor(page.context.new_page(), tour.node)
     other.new_tab("SELECT 'other window'")
     editor.new_tab("SET fs.s3a.secret.key=hunter2; SELECT :password")
     page.get_by_role("textbox", name=":password").fill("hunter3")
-    editor.rename("Secret")
-    for part in ("other window", "Secret"):
+    editor.rename("Credentials")
+    for part in ("other window", "Credentials"):
         editor.until_stored(part)
     assert "hunter" not in editor.stored() + editor.link()
     page.reload()
@@ -275,7 +277,7 @@ def tabs_and_links(editor, tour):
 
     # A new window has only what the browser keeps permanently.
     other = Editor(page.context.new_page(), tour.node)
-    expect(other.tabs).to_have_text([HOSTILE, "Query 1", "Secret"])
+    expect(other.tabs).to_have_text([HOSTILE, "Query 1", "Credentials"])
     expect(other.text).to_have_value("SET fs.s3a.secret.key=*********(redacted); SELECT :password")
     other.button("Run").click()
     expect(other.page.locator("#said")).to_contain_text("Enter the secret again")
