@@ -738,6 +738,15 @@ def a_directory_can_have_a_colon_in_its_name(it):
     equal(ids(it.ana, by_path(f"{it.directory}/10:00/rows")), [0, 1], "the rows")
 
 
+@case("as_in_plain_spark", "short")
+def a_colon_in_the_name_of_a_tables_directory_prevents_appends_to_its_partitions(it):
+    layout = f"USING parquet PARTITIONED BY (day) LOCATION '{it.directory}/10:00'"
+    it.ana.sql(f"CREATE TABLE {it.table} {layout} AS SELECT 1L AS id, 1 AS day")
+    for rows in ("PARTITION (day = 1) VALUES (2)", "VALUES (2, 2)"):
+        fails(lambda: it.ana.sql(f"INSERT INTO {it.table} {rows}"), "Relative path in absolute URI")
+    equal(ids(it.ana, it.table), [1], "the rows")
+
+
 @case("with_the_plug_in", "short")
 def leftover_files_of_a_crashed_commit_do_not_block_a_retry(it):
     ana, table = it.ana, it.table

@@ -149,10 +149,13 @@ public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
                 .getClass()
                 .getName()
                 .equals(SparkClasses.HIVE_CATALOG);
-    // Only Spark's look-up of the partitions refuses an empty value.
-    boolean hasEmptyValue = write.staticPartitions().values().exists(""::equals);
+    // Only Spark's look-up of the partitions refuses an empty value, or a colon in the name of the
+    // table's directory.
+    boolean sparkMayRefuse =
+        write.staticPartitions().values().exists(""::equals)
+            || write.outputPath().getName().contains(":");
     if (!loadsOtherPartitions
-        || hasEmptyValue
+        || sparkMayRefuse
         || command == null
         || !command.isSingleInsertIntoPartitions()
         || !willStageFiles(write)) {
