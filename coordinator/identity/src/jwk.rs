@@ -1,9 +1,14 @@
 //! Reads the public keys of an identity provider (RFC 7517). Keys of unknown types are skipped, and all others are
 //! used (section 5 of the RFC).
 
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, DecodingKey};
 use serde::Deserialize;
 use serde_json::Value;
+
+/// The minimum size of an RSA key (RFC 7518, section 3.3). The library would accept shorter keys.
+const MIN_RSA_BITS: usize = 2048;
 
 /// A public key of the identity provider, with which the signatures of tokens are verified.
 #[derive(Clone)]
@@ -76,14 +81,14 @@ impl JsonKey {
         is_signature && operations.is_none_or(|it| it.iter().any(|it| it == "verify"))
     }
 
-    /// Converts this key into a public key; `None` if its type is unknown. A shared secret (`oct`) is not a public
-    /// key.
+    /// Converts this key into a public key; `None` if its type is unknown, or if it is too short. A shared secret
+    /// (`oct`) is not a public key.
     fn public_key(&self) -> Option<PublicKey> {
         let text = |field: &Option<String>| field.clone().unwrap_or_default();
         let (n, e, x, y) = (text(&self.n), text(&self.e), text(&self.x), text(&self.y));
         let elliptic = || DecodingKey::from_ec_components(&x, &y);
         let (algorithms, key) = match (self.kty.as_str(), self.crv.as_deref()) {
-            ("RSA", _) if !n.is_empty() && !e.is_empty() => (
+            ("RSA", _) if bit_length(&n) >= Some(MIN_RSA_BITS) && !e.is_empty() => (
                 vec![
                     Algorithm::RS256,
                     Algorithm::RS384,
@@ -130,6 +135,13 @@ impl JsonKey {
     }
 }
 
+/// The number of significant bits of a number in Base64url. `None` if the text is malformed, or the number is 0.
+fn bit_length(number: &str) -> Option<usize> {
+    let bytes = BASE64_URL_SAFE_NO_PAD.decode(number).ok()?;
+    let first = bytes.iter().position(|byte| *byte != 0)?;
+    Some((bytes.len() - first - 1) * 8 + bytes[first].ilog2() as usize + 1)
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -167,6 +179,21 @@ mod tests {
             let read = PublicKeys::read(&set).unwrap();
             assert_eq!((read.keys.len(), read.left_out.len()), (2, 1), "{unknown}");
             assert!(!read.left_out[0].contains("c2VjcmV0"));
+        }
+    }
+
+    #[test]
+    fn an_rsa_key_needs_2048_significant_bits() {
+        for (first_bytes, is_used) in [
+            (&[0x80][..], true),
+            (&[0, 0x80], true),
+            (&[0x7f], false),
+            (&[0], false),
+        ] {
+            let modulus = BASE64_URL_SAFE_NO_PAD.encode([first_bytes, &[0xff; 255]].concat());
+            let set = json!({ "keys": [{ "kty": "RSA", "n": modulus, "e": "AQAB" }] });
+            let read = PublicKeys::read(&set.to_string()).unwrap();
+            assert_eq!(read.keys.len(), usize::from(is_used), "{first_bytes:?}");
         }
     }
 

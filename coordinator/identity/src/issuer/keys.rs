@@ -71,10 +71,13 @@ impl Key for TicketKey {
         // A comment must not become a key.
         let is_encoded = |c: char| c.is_ascii_alphanumeric() || "+/=-_".contains(c);
         let key = |line: &str| {
-            (line.len() >= MIN_TICKET_KEY_CHARS && line.chars().all(is_encoded)).then(|| Self {
+            if line.len() < MIN_TICKET_KEY_CHARS || !line.chars().all(is_encoded) {
+                return None;
+            }
+            Some(Self {
                 id: key_id(line.as_bytes()),
-                signing: EncodingKey::from_secret(line.as_bytes()),
-                verifying: DecodingKey::from_secret(line.as_bytes()),
+                signing: EncodingKey::from_secret(line.as_bytes()).ok()?,
+                verifying: DecodingKey::from_secret(line.as_bytes()).ok()?,
             })
         };
         text.split_whitespace().map(key).collect()
