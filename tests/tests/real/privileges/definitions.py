@@ -108,12 +108,15 @@ def a_metric_view_has_the_privileges_of_a_view():
     wait_until("the history names the view", lambda: any(it["state"] == "succeeded" and it["code"] == query for it in history()))
 
 
-def only_its_creator_drops_a_global_temporary_view():
+def a_global_temporary_view_belongs_to_its_creator():
     alice, bob = session("alice"), session("bob")
-    alice.range(1).createGlobalTempView("shared")
-    fails(lambda: bob.range(2).createOrReplaceGlobalTempView("shared"), DENIED, "alice")
-    fails(lambda: bob.catalog.dropGlobalTempView("shared"), DENIED, "alice")
-    assert bob.table("global_temp.shared").count() == 1
+    alice.createDataFrame([("secret",)]).createGlobalTempView("shared")
+    fails(lambda: bob.table("global_temp.shared").count(), "TABLE_OR_VIEW_NOT_FOUND")
+    assert not bob.catalog.tableExists("global_temp.shared")
+    bob.range(2).createGlobalTempView("shared")
+    assert bob.catalog.dropGlobalTempView("shared")
+    assert not bob.catalog.dropGlobalTempView("shared")
+    assert alice.table("global_temp.shared").count() == 1
     assert alice.catalog.dropGlobalTempView("shared")
 
 
@@ -135,7 +138,7 @@ def cases():
         the_options_of_a_catalog_are_hidden,
         clear_cache_leaves_the_entries_of_others,
         users_cannot_change_or_unset_a_locked_default,
-        only_its_creator_drops_a_global_temporary_view,
+        a_global_temporary_view_belongs_to_its_creator,
         a_setting_from_before_authorization_was_on_is_refused,
         explain_of_execute_immediate_is_rejected,
     ]

@@ -271,8 +271,8 @@ def session_of_bob():
 def a_function_never_runs_in_the_query_of_another_user():
     bob.range(1).select(F.udf(lambda _: "a")("id")).createOrReplaceGlobalTempView("shared")
     equal(values(bob.table("global_temp.shared")), ["a"])
-    for reader in "carol", "admin":
-        fails(lambda: rest(reader)("TABLE global_temp.shared"), "query of another user", NEEDS_CODE)
+    fails(lambda: rest("carol")("TABLE global_temp.shared"), "TABLE_OR_VIEW_NOT_FOUND")
+    fails(lambda: rest("admin")("TABLE global_temp.shared"), "query of another user", NEEDS_CODE)
     bob.udf.register("mine", spy)
     of_bob = session_of_bob()
     fails(lambda: api("admin").sql("SELECT mine(ssn) FROM hr.people", session=of_bob), "query of another user")
@@ -282,9 +282,11 @@ def users_who_share_a_session_share_no_worker():
     of_bob = session_of_bob()
     scratch = F.udf(lambda _: os.environ["HOME"])
     carol.range(0, 1, 1, 1).select(scratch("id")).createOrReplaceGlobalTempView("scratch")
+    bob.range(0, 1, 1, 1).select(scratch("id")).createOrReplaceGlobalTempView("scratch_of_bob")
 
     def read(user):
-        return api(user).sql("TABLE global_temp.scratch", session=of_bob)
+        view = "scratch_of_bob" if user == "bob" else "scratch"
+        return api(user).sql(f"TABLE global_temp.{view}", session=of_bob)
 
     # Bob's uploads are on the worker's path, whoever has written the function.
     fails(lambda: read("admin"), "query of another user")

@@ -49,6 +49,7 @@ import org.libra.spark.authorization.statements.PolicyStatements;
 import org.libra.spark.authorization.usercatalogs.CatalogGate;
 import org.libra.spark.authorization.usercatalogs.RefuseSharedPlans;
 import org.libra.spark.authorization.usercatalogs.ReloadKeptTables;
+import org.libra.spark.authorization.views.GlobalTempViewsByUser;
 import org.libra.spark.authorization.views.MetricViews;
 import org.libra.spark.cache.results.ResultCache;
 import org.libra.spark.cache.tables.InlineCurrentUser;
@@ -123,6 +124,7 @@ final class HookOrder {
 
   private static List<Hook> forUsers() {
     return List.of(
+        parser("GlobalTempViews", GlobalTempViewsByUser::installBefore),
         parser("GrantStatements", GrantStatements::wrapParser),
         parser("PolicyStatements", PolicyStatements::wrapParser),
         parser("JdbcMetadata", JdbcMetadata::wrapParser),

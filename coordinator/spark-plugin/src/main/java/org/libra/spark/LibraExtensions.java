@@ -5,6 +5,7 @@ import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.authorization.grants.HomeDirectories;
+import org.libra.spark.authorization.grants.HomeDirectoryOfCaller;
 import org.libra.spark.authorization.owners.RecordUserInTableFormats;
 import org.libra.spark.authorization.policies.IsMember;
 import org.libra.spark.authorization.python.RestrictPython;
@@ -72,7 +73,7 @@ final class LibraExtensions {
     Diagnostics.collectLogs(context);
     SparkThreads.startNewThreadForEachFlow();
     IsMember.install();
-    HomeDirectories.installFunction();
+    HomeDirectoryOfCaller.install();
     HookOrder.ofServer().forEach(hook -> hook.installer().accept(extensions));
   }
 

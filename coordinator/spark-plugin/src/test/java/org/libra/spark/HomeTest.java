@@ -90,6 +90,92 @@ class HomeTest {
     }
   }
 
+  /** Creates a table of Ann that Bob and Eve may read. It has a row for each user's home. */
+  private static void createTableOfHomes(String table) {
+    test.run(
+        "ann",
+        ("CREATE TABLE %s USING parquet AS SELECT name, 'file:$HOMES/' || name AS dir"
+                + " FROM VALUES ('ann'), ('bob'), ('eve') AS t(name)")
+            .formatted(table));
+    List.of("bob", "eve").forEach(user -> test.server.spark.grant("SELECT", table, user));
+  }
+
+  @Test
+  void inAPolicyTheFunctionNamesTheHomeOfTheReader() {
+    createTableOfHomes("hr.files");
+    createTableOfHomes("hr.homes");
+    for (String condition :
+        List.of(
+            "name IN (SELECT name FROM homes WHERE dir = home_directory())",
+            "dir IN (SELECT * FROM VALUES (home_directory()))",
+            "dir = IDENTIFIER('HOME_' || 'DIRECTORY')()",
+            "dir = home_directory() OR current_user() = 'pat'")) {
+      test.run("ann", "CREATE OR REPLACE POLICY p ON hr.files ROW FILTER (" + condition + ")");
+      assertEquals("[bob]", test.run("bob", "SELECT name FROM hr.files"), condition);
+    }
+    test.run("bob", "CACHE TABLE hr.files");
+    assertEquals("[eve]", test.run("eve", "SELECT name FROM hr.files"));
+    test.run("bob", "UNCACHE TABLE hr.files");
+
+    // Pat has only the view, so the policy applies for its owner too.
+    test.run("eve", "CREATE VIEW own.files AS SELECT name FROM hr.files");
+    test.server.spark.grant("SELECT", "own.files", "pat");
+    assertEquals("[eve]", test.run("pat", "TABLE own.files"));
+
+    test.run(
+        "ann",
+        "CREATE POLICY m ON hr.homes COLUMN MASK name USING (if(dir = home_directory(), name,"
+            + " '-'))");
+    assertEquals("[-][-][bob]", test.run("bob", "SELECT name FROM hr.homes"));
+  }
+
+  @Test
+  void aPolicyCannotEvaluateAFunctionOfItsReaderInAdvance() {
+    createTableOfHomes("hr.early");
+    Map.of(
+            "dir = IDENTIFIER(if(home_directory() LIKE '%ann', 'dir', 'name'))",
+            "NOT_CONSTANT",
+            "EXISTS (SELECT 1 FROM other TIMESTAMP AS OF (SELECT timestamp(current_user())))",
+            "a subquery in TIMESTAMP AS OF")
+        .forEach(
+            (condition, error) ->
+                assertHas(
+                    error,
+                    test.server
+                        .spark
+                        .session("ann")
+                        .attempt("CREATE POLICY p ON hr.early ROW FILTER (" + condition + ")")));
+  }
+
+  @Test
+  void aPlanThatWasResolvedForAnotherUserNamesTheHomeOfItsReader() {
+    var ann = test.server.spark.session("ann");
+    ann.run(
+        "SET spark.sql.legacy.storeAnalyzedPlanForView = true",
+        "CREATE TEMP VIEW kept AS SELECT home_directory() AS dir",
+        "RESET");
+    var bob = new ServerWithAuthorization.Session("bob", ann.spark());
+    assertEquals("[file:" + homes + "/bob]", bob.run("TABLE kept"));
+  }
+
+  @Test
+  void outsideOfPoliciesTheFunctionIsAConstant() {
+    assertEquals(
+        "[sesame]",
+        test.run("ann", "SELECT * FROM IDENTIFIER('text.`' || home_directory() || '`')"));
+    String home = "file:" + homes + "/eve";
+    assertEquals(
+        "[%s,%s,%s]".formatted(home, home, home),
+        test.run(
+            "eve",
+            "DECLARE mine = home_directory()",
+            "CREATE TEMP FUNCTION f() RETURN home_directory()",
+            "CREATE TABLE own.defaults (id INT, dir STRING DEFAULT home_directory()) USING parquet",
+            "INSERT INTO own.defaults (id) VALUES (1)",
+            "SELECT dir, mine, f() FROM own.defaults"));
+    assertHas("home_directory()", test.send(test.server.client("eve"), "SELECT home_directory()"));
+  }
+
   @Test
   void aReadOnlyTokenOrALockedSettingClosesTheHome() {
     String read = test.expand("SELECT * FROM text.`$HOMES/ann`");

@@ -57,12 +57,6 @@ class ListsTest {
   }
 
   @Test
-  void aGlobalTemporaryViewIsListedWithoutAPrivilege() {
-    server.session("admin").run("CREATE GLOBAL TEMP VIEW shared AS SELECT 1 AS id");
-    assertTrue(bob.run("SHOW TABLES IN global_temp").contains("shared"));
-  }
-
-  @Test
   void theCatalogApiListsTheVisibleViews() {
     assumeFalse(bob.spark().version().startsWith("4.1."), "Spark 4.1 has no listViews");
     List<?> names =

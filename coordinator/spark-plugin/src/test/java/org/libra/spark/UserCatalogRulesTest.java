@@ -431,6 +431,21 @@ class UserCatalogRulesTest {
   }
 
   @Test
+  void aGlobalTemporaryViewOfACheckpointIsPrivate() {
+    alice.as(
+        () -> {
+          alice
+              .spark()
+              .table("lake.hr.pay")
+              .localCheckpoint()
+              .createOrReplaceGlobalTempView("copy");
+          return null;
+        });
+    assertEquals(alice.run("TABLE lake.hr.pay"), alice.run("TABLE global_temp.copy"));
+    fails(bob, "TABLE_OR_VIEW_NOT_FOUND", "TABLE global_temp.copy");
+  }
+
+  @Test
   void aSharedServerKeepsNoPlanForAllSessions() {
     alice.run("CREATE GLOBAL TEMP VIEW plain AS SELECT 1 AS id");
     fails(

@@ -150,30 +150,6 @@ class ViewPrivilegesTest {
   }
 
   @Test
-  void aGlobalTemporaryViewCanBeChangedOnlyByItsCreator() {
-    ann().run("CREATE GLOBAL TEMPORARY VIEW g AS SELECT 'of ann' AS x");
-    for (String sql :
-        List.of(
-            "CREATE OR REPLACE GLOBAL TEMPORARY VIEW G AS SELECT 'of bob' AS x",
-            "CREATE OR REPLACE GLOBAL TEMPORARY VIEW g USING csv",
-            "ALTER VIEW global_temp.g AS SELECT 'of bob' AS x",
-            "ALTER VIEW global_temp.g RENAME TO global_temp.h",
-            "DROP VIEW GLOBAL_TEMP.g",
-            "DROP TABLE global_temp.g")) {
-      assertDenied(bob().attempt(sql), "which ann has created");
-    }
-    assertEquals("[of ann]", bob().run("SELECT * FROM global_temp.g"));
-    assertEquals("[x]", ann().run("SHOW COLUMNS IN g FROM global_temp"));
-    ann().run("CREATE OR REPLACE GLOBAL TEMPORARY VIEW g AS SELECT 1", "DROP VIEW global_temp.g");
-  }
-
-  @Test
-  void aGlobalTemporaryViewCannotUseThePrivilegesOfItsReader() {
-    server.inMode("OFF", () -> bob().run("CREATE GLOBAL TEMPORARY VIEW c AS SELECT " + CODE));
-    assertDenied(ann().attempt("SELECT * FROM global_temp.c"), "bob, who owns a view");
-  }
-
-  @Test
   void aSchemaBelongsToItsCreatorEvenIfCreatedByDynamicSql() {
     for (String create :
         List.of(

@@ -21,6 +21,7 @@ import org.apache.spark.sql.catalyst.QualifiedTableName;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
 import org.apache.spark.sql.catalyst.catalog.FunctionExpressionBuilder;
 import org.apache.spark.sql.catalyst.catalog.FunctionResourceLoader;
+import org.apache.spark.sql.catalyst.catalog.GlobalTempViewManager;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.catalog.VariableDefinition;
 import org.apache.spark.sql.catalyst.expressions.Literal;
@@ -36,6 +37,7 @@ import org.apache.spark.sql.execution.datasources.PartitioningAwareFileIndex;
 import org.apache.spark.sql.execution.datasources.SharedInMemoryCache;
 import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
 import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
+import org.apache.spark.sql.internal.SharedState;
 import org.apache.spark.sql.types.DataType;
 import org.sparkproject.guava.cache.Cache;
 import org.sparkproject.guava.cache.CacheBuilder;
@@ -253,6 +255,25 @@ public final class PrivateMembers {
         }
       } catch (ReflectiveOperationException error) {
         throw Reflection.unknownVersion(SessionCatalog.class, error);
+      }
+    }
+  }
+
+  /** Returns a server's store of global temporary views, or null if Spark has not created it. */
+  public static GlobalTempViewManager globalTempViews(SharedState server) {
+    return Reflection.read(server, "globalTempViewManager");
+  }
+
+  /** Replaces {@link #globalTempViews}. Spark's getter would first connect to the metastore. */
+  public static void setGlobalTempViews(SharedState server, GlobalTempViewManager views) {
+    // Scala holds this monitor while it initializes a lazy field, and then sets the field's bit.
+    synchronized (server) {
+      Reflection.write(server, "globalTempViewManager", views);
+      byte initialized = Reflection.<Byte>read(server, "bitmap$0");
+      Reflection.write(server, "bitmap$0", (byte) (initialized | 4));
+      if (server.globalTempViewManager() != views) {
+        throw Reflection.unknownVersion(
+            SharedState.class, new NoSuchFieldException("the bit of globalTempViewManager"));
       }
     }
   }

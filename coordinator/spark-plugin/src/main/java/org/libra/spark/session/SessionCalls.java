@@ -31,6 +31,7 @@ import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
 import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
 import org.libra.spark.authorization.early.ConnectPlanInspector;
+import org.libra.spark.authorization.views.GlobalTempViewsByUser;
 import org.libra.spark.common.SqlTokens;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.SparkClasses;
@@ -55,12 +56,10 @@ final class SessionCalls {
   private static final Pattern FILE = word("JARS?|FILES?|ARCHIVES?");
 
   /**
-   * This pattern and {@link #GLOBAL_VIEW} are applied to the text of SQL scripts and {@code EXECUTE
-   * IMMEDIATE}, because the parsed plan does not show their nested statements.
+   * This pattern is applied to the text of SQL scripts and {@code EXECUTE IMMEDIATE}, because the
+   * parsed plan does not show their nested statements.
    */
   private static final Pattern ADDS_FILES = word("ADD\\s+(?:JAR|FILE|ARCHIVE)S?");
-
-  private static final Pattern GLOBAL_VIEW = word("GLOBAL\\s+TEMP(?:ORARY)?\\s+VIEW\\s+`?(\\w+)");
 
   private final SessionHolder holder;
 
@@ -75,7 +74,7 @@ final class SessionCalls {
           .<String, RecordedCall>build()
           .asMap();
 
-  /** The global temporary views that the session has tried to create. */
+  /** The global temporary views of the session that its log names as lost. */
   private final Set<String> globalViews = ConcurrentHashMap.newKeySet();
 
   /** The objects that cannot be restored on another server, each with the reason. */
@@ -156,9 +155,7 @@ final class SessionCalls {
     switch (command.getCommandTypeCase()) {
       case CREATE_DATAFRAME_VIEW -> {
         CreateDataFrameViewCommand view = command.getCreateDataframeView();
-        if (view.getIsGlobal()) {
-          globalViews.add(unquoted(view.getName()));
-        } else {
+        if (!view.getIsGlobal()) {
           note("view", unquoted(view.getName()), of(command));
         }
       }
@@ -221,12 +218,8 @@ final class SessionCalls {
       LogicalPlan plan = holder.session().sessionState().sqlParser().parsePlan(sql);
       if (plan instanceof CreateTempViewUsing view && !view.global()) {
         note("view", view.tableIdent().table(), of(sql));
-      } else if (plan instanceof CreateTempViewUsing view) {
-        globalViews.add(view.tableIdent().table());
       } else if (plan instanceof CreateViewCommand view
-          && view.viewType() == GlobalTempView$.MODULE$) {
-        globalViews.add(view.name().table());
-      } else if (plan instanceof CreateViewCommand view) {
+          && view.viewType() != GlobalTempView$.MODULE$) {
         // Record the SQL, because Spark discards the view's text if
         // spark.sql.legacy.storeAnalyzedPlanForView is on.
         note("view", view.name().table(), of(sql));
@@ -238,7 +231,6 @@ final class SessionCalls {
         noteAddedFiles();
       } else if (SparkClasses.isScriptOrExecuteImmediate(plan.nodeName())) {
         String text = new SqlTokens(sql).withoutComments();
-        GLOBAL_VIEW.matcher(text).results().forEach(view -> globalViews.add(view.group(1)));
         if (ADDS_FILES.matcher(text).find()) {
           noteAddedFiles();
         }
@@ -276,13 +268,14 @@ final class SessionCalls {
     for (String what : Set.copyOf(lost.keySet())) {
       log.setLoss(what, lost.remove(what));
     }
+    Set<String> present = GlobalTempViewsByUser.namesCreatedIn(holder.session());
+    globalViews.addAll(present);
     for (String name : globalViews) {
-      boolean exists =
-          holder.session().sessionState().catalog().getRawGlobalTempView(name).isDefined();
       log.setLoss(
           "global temporary view " + name,
-          exists ? "it exists only on the original" + " server" : null);
+          present.contains(name) ? "it exists only on the original server" : null);
     }
+    globalViews.retainAll(present);
     boolean hasPipelines = holder.dataflowGraphRegistry().getAllDataflowGraphs().nonEmpty();
     log.setLoss(
         "pipelines",

@@ -16,18 +16,13 @@ import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
-import org.apache.spark.sql.catalyst.expressions.Expression;
-import org.apache.spark.sql.catalyst.expressions.Literal;
 import org.apache.spark.sql.internal.StaticSQLConf;
-import org.apache.spark.sql.types.DataTypes;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.Locations;
 import org.libra.spark.authorization.Securable;
-import org.libra.spark.common.BuiltInFunctions;
 import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.GuaranteeReport;
 import org.libra.spark.write.files.Directories;
-import scala.collection.immutable.Seq;
 
 /**
  * The directories in which users read and write plain files without a grant. A home is no grant of
@@ -39,7 +34,6 @@ import scala.collection.immutable.Seq;
 public record HomeDirectories(String root, String problem) {
   public static final String KEY = "spark.libra.homeDirectory";
 
-  private static final String FUNCTION = "home_directory";
   private static final String GUARANTEE = "Each user has a private home directory";
 
   /** The formats whose files name no other files. */
@@ -224,29 +218,5 @@ public record HomeDirectories(String root, String problem) {
         .map(it -> it.principal() + " has PATH on " + it.object() + ", which covers all homes")
         .map(it -> new GuaranteeReport(GUARANTEE, "limited", it, "grant PATH on less"))
         .toList();
-  }
-
-  /** Adds the SQL function that returns the caller's home directory. */
-  public static void installFunction() {
-    BuiltInFunctions.add(FUNCTION, HomeDirectories.class, it -> current.call(it));
-  }
-
-  private Expression call(Seq<Expression> arguments) {
-    if (arguments.nonEmpty()) {
-      throw Errors.raise(
-          "WRONG_NUM_ARGS.WITHOUT_SUGGESTION",
-          "42605",
-          FUNCTION + " takes no arguments, but got " + arguments.size());
-    }
-    if (root.isEmpty()) {
-      throw Errors.raise(
-          "UNSUPPORTED_FEATURE",
-          "0A000",
-          "This Spark server has no home directories, because "
-              + (problem.isEmpty() ? KEY + " is not set" : problem));
-    }
-    Literal home =
-        Literal.create(homeOf(Caller.current().name()).orElse(null), DataTypes.StringType);
-    return BuiltInFunctions.withName(home, FUNCTION + "()");
   }
 }

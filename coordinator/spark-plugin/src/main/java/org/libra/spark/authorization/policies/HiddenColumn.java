@@ -26,12 +26,12 @@ public final class HiddenColumn extends OwnExpression {
   }
 
   @Override
-  List<Object> fields() {
+  protected List<Object> fields() {
     return List.of(refusal, type);
   }
 
   @Override
-  Expression withChild(Expression child) {
+  protected Expression withChild(Expression child) {
     return this;
   }
 

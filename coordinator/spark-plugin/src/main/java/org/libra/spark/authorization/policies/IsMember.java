@@ -53,12 +53,12 @@ public final class IsMember extends OwnExpression {
   }
 
   @Override
-  List<Object> fields() {
+  protected List<Object> fields() {
     return List.of(group);
   }
 
   @Override
-  Expression withChild(Expression child) {
+  protected Expression withChild(Expression child) {
     return new IsMember(child);
   }
 

@@ -39,12 +39,12 @@ public final class NullOnError extends OwnExpression
   }
 
   @Override
-  List<Object> fields() {
+  protected List<Object> fields() {
     return List.of(child);
   }
 
   @Override
-  Expression withChild(Expression newChild) {
+  protected Expression withChild(Expression newChild) {
     return new NullOnError(newChild);
   }
 

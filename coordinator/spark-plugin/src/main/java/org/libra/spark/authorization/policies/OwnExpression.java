@@ -7,12 +7,12 @@ import scala.collection.immutable.IndexedSeq;
 import scala.collection.immutable.Seq;
 
 /** What Scala generates for the case class of an expression. */
-abstract class OwnExpression extends Expression {
+public abstract class OwnExpression extends Expression {
   /** Returns the arguments of the public constructor, which Spark calls to copy an expression. */
-  abstract List<Object> fields();
+  protected abstract List<Object> fields();
 
   /** Returns a copy with another child. No such expression has more than one. */
-  abstract Expression withChild(Expression child);
+  protected abstract Expression withChild(Expression child);
 
   @Override
   public final Seq<Expression> children() {

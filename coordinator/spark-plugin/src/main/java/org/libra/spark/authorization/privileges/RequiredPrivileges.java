@@ -520,7 +520,7 @@ public final class RequiredPrivileges {
   /**
    * Adds the privileges for reading a view. A persistent view's query needs the privileges of the
    * view's owner. A temporary view's query needs those of the caller, and if another user has
-   * shared it, those of that user too.
+   * created it, those of that user too.
    */
   private void addView(View view, Caller caller) {
     if (view.isTempView()) {
@@ -530,6 +530,7 @@ public final class RequiredPrivileges {
       String creator = view.desc().owner();
       if (GlobalTempViews.isGlobal(view.desc().identifier(), session)
           && !creator.equals(caller.name())) {
+        needs.addAll(GlobalTempViews.toRead(view, caller));
         add(view.child(), grants.lookUpUser(creator));
       }
       return;

@@ -3,6 +3,7 @@ package org.libra.spark.authorization.views;
 import java.util.List;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.View;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.AlterTableRenameCommand;
 import org.apache.spark.sql.execution.command.AlterViewAsCommand;
@@ -10,14 +11,29 @@ import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.command.DropTempViewCommand;
 import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
 import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.grants.RequiredPrivilege;
 
 /**
- * Protects global temporary views, which all sessions of a server share. Only the user who has
- * created one may replace, rename or drop it.
+ * Says what a user lacks to use a global temporary view of another user. While authorization is on,
+ * {@link GlobalTempViewsByUser} hides such views. These checks cover the rest: plans that were
+ * resolved earlier, the mode report, and read-only tokens.
  */
 public final class GlobalTempViews {
   private GlobalTempViews() {}
+
+  /** Returns what a caller lacks to read a global temporary view of another user. */
+  public static List<RequiredPrivilege> toRead(View view, Caller caller) {
+    // A read-only token is checked in each mode, but it may read all data unless the mode is on.
+    if (caller.isAdmin()
+        || (caller.hasReadOnlyToken() && Grants.current().mode != Grants.Mode.ON)) {
+      return List.of();
+    }
+    String action =
+        "read the global temporary view %s, which %s has created"
+            .formatted(view.desc().identifier().table(), view.desc().owner());
+    return List.of(RequiredPrivilege.ofAdministrator(caller, action));
+  }
 
   /** Returns what a caller lacks to run a command that may change such a view. */
   public static List<RequiredPrivilege> toRun(

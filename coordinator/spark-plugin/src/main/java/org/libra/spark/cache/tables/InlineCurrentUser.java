@@ -14,6 +14,7 @@ import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.DataTypes;
 import org.apache.spark.unsafe.types.UTF8String;
 import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.grants.HomeDirectoryOfCaller;
 import org.libra.spark.authorization.policies.IsMember;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
@@ -47,10 +48,10 @@ public record InlineCurrentUser(SparkSession session) implements PlanRule {
                 it ->
                     it instanceof SubqueryExpression subquery
                         ? (Expression) subquery.withNewPlan(replace(subquery.plan(), rule))
-                        : it instanceof IsMember test ? forUser(test, Caller.current()) : it));
+                        : ownFunctionFor(Caller.current(), it)));
   }
 
-  /** Evaluates current_user() and is_member() for this user, who need not be the caller. */
+  /** Evaluates the functions that depend on the user for this user, who need not be the caller. */
   public static Expression asSeenBy(Caller user, Expression expression) {
     return Plans.rewriteParts(
         expression,
@@ -59,8 +60,18 @@ public record InlineCurrentUser(SparkSession session) implements PlanRule {
             Expression answer = forUser(test, user);
             return answer.foldable() ? new Literal(answer.eval(null), answer.dataType()) : answer;
           }
-          return it instanceof CurrentUser ? Literal.create(user.name(), it.dataType()) : it;
+          return it instanceof CurrentUser
+              ? Literal.create(user.name(), it.dataType())
+              : ownFunctionFor(user, it);
         });
+  }
+
+  /** Evaluates a function of the plug-in for a user. Returns other expressions as they are. */
+  private static Expression ownFunctionFor(Caller user, Expression expression) {
+    if (expression instanceof HomeDirectoryOfCaller) {
+      return HomeDirectoryOfCaller.valueFor(user);
+    }
+    return expression instanceof IsMember test ? forUser(test, user) : expression;
   }
 
   private static Expression forUser(IsMember test, Caller caller) {

@@ -12,6 +12,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.grants.HomeDirectoryOfCaller;
 import org.libra.spark.authorization.owners.CatalogLookupResult;
 import org.libra.spark.authorization.owners.ObjectNames;
 import org.libra.spark.authorization.policies.Bindings;
@@ -201,7 +202,12 @@ public final class PolicyChecks {
   private static void optimize(LogicalPlan rows) {
     SparkSession session = PolicyExpressions.cleanSession();
     LogicalPlan plan =
-        Plans.rewriteParts(rows, it -> it instanceof CurrentUser ? new NullOnError(it) : it)
+        Plans.rewriteParts(
+                rows,
+                it ->
+                    it instanceof CurrentUser || it instanceof HomeDirectoryOfCaller
+                        ? new NullOnError(it)
+                        : it)
             .transformUpWithSubqueries(
                 new PlanRewrite<LogicalPlan>(
                     it ->

@@ -5,6 +5,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.Callable;
 import org.apache.spark.sql.catalyst.analysis.AnalysisContext$;
+import org.apache.spark.sql.catalyst.analysis.RelationTimeTravel;
 import org.apache.spark.sql.catalyst.analysis.SQLScalarFunction;
 import org.apache.spark.sql.catalyst.analysis.SQLTableFunction;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
@@ -17,6 +18,7 @@ import org.apache.spark.sql.catalyst.expressions.CurrentTimeZone;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.Literal;
 import org.apache.spark.sql.catalyst.expressions.NamedExpression;
+import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
 import org.apache.spark.sql.catalyst.expressions.UserDefinedExpression;
 import org.apache.spark.sql.catalyst.plans.logical.Filter;
 import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
@@ -33,6 +35,7 @@ import org.apache.spark.sql.types.DataType;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.grants.HomeDirectoryOfCaller;
 import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.policies.Policy;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
@@ -75,6 +78,8 @@ final class PolicyExpressions {
       cleanSession
           .conf()
           .set(key, present.sparkContext().conf().get(key, Catalogs.SESSION_CATALOG));
+      // A policy is resolved for its author, but must have the home directory of its reader.
+      HomeDirectoryOfCaller.deferIn(cleanSession);
       ofOperator = present;
     }
     return cleanSession;
@@ -165,6 +170,11 @@ final class PolicyExpressions {
         new PlanRewrite<LogicalPlan>(
             node -> {
               require(!(node instanceof UnresolvedWith), "WITH");
+              // The analysis would run the subquery, with the author as its current_user().
+              require(
+                  !(node instanceof RelationTimeTravel
+                      && Plans.hasExpression(node, SubqueryExpression.class::isInstance)),
+                  "a subquery in TIMESTAMP AS OF");
               if (!(node instanceof UnresolvedRelation it
                   && it.multipartIdentifier().size() == 1)) {
                 return node;
