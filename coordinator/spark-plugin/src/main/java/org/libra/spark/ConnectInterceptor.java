@@ -15,7 +15,6 @@ import org.apache.spark.connect.proto.InterruptRequest;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.ConnectToken;
-import org.libra.spark.authorization.OperationOwners;
 import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.authorization.Ticket;
 import org.libra.spark.authorization.early.ConnectPlanInspector;
@@ -29,6 +28,7 @@ import org.libra.spark.authorization.usercatalogs.RefusalReportingCall;
 import org.libra.spark.cache.results.ResultCache;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.operations.Operation;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.protocol.calls.CoordinatorCallHandler;
 import org.libra.spark.protocol.calls.PushedPoolsAndPrivileges;
@@ -160,6 +160,7 @@ final class ConnectInterceptor implements ServerInterceptor {
     IgnoreCommitProtocolSetting.WarningServerCall<Q, A> notingCall =
         new IgnoreCommitProtocolSetting.WarningServerCall<>(refusalCall);
     return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
+      private final OperationCall operationCall = new OperationCall();
       private Q received;
       private ExecutePlanRequest execution;
       private ConfigRequest config;
@@ -171,14 +172,15 @@ final class ConnectInterceptor implements ServerInterceptor {
       @Override
       @SuppressWarnings("unchecked")
       public void onMessage(Q message) {
-        if (isRefused || OperationOwners.failCallIfTaken(call, message, user)) {
+        if (isRefused || operationCall.openOrFail(call, message, user)) {
           isRefused = true;
           return;
         }
         message = (Q) ClearOwnCache.asSql(message);
-        WriteAttempts.onRequest(message);
-        redactingCall.onRequest(message);
-        refusalCall.onRequest(message);
+        Operation operation = operationCall.operation();
+        WriteAttempts.onRequest(message, operation);
+        redactingCall.onRequest(message, operation);
+        refusalCall.onRequest(message, operation);
         RequestContext.clearThread();
         if (user == null && pool == null && caller == Caller.ANONYMOUS) {
           stream = RunningStreams.ofRequest(message).orElse(null);
@@ -216,7 +218,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         received = message;
         hidingCall.onRequest(message, caller);
         SessionSettings.onRequest(message, headers);
-        ResultCache.onRequest(message, headers, pool);
+        ResultCache.onRequest(message, operation, headers, pool);
         super.onMessage(message);
       }
 
@@ -246,7 +248,9 @@ final class ConnectInterceptor implements ServerInterceptor {
           context.setExternalGroups(Caller.externalGroups(headers));
           RequestGrants.advance(context);
         }
-        recordingCall.onRequest(received, context);
+        Operation operation = operationCall.operation();
+        operationCall.runWhileServed(context);
+        recordingCall.onRequest(received, operation, context);
         if (execution == null || !OperationStarts.isReattachable(execution)) {
           // Spark blocks this listener until it has the answer, so onCancel would come too late.
           context.cancelWhen(Context.current()::isCancelled);
@@ -262,9 +266,21 @@ final class ConnectInterceptor implements ServerInterceptor {
               if (config == null
                   || !(StableSettings.failCallIfInUse(call, config)
                       || poolSettings.changeOrFail(config))) {
-                OperationStarts.inTurn(received, super::onHalfClose);
+                OperationStarts.inTurn(received, operation, super::onHalfClose);
               }
             });
+      }
+
+      @Override
+      public void onComplete() {
+        operationCall.onEnd();
+        super.onComplete();
+      }
+
+      @Override
+      public void onCancel() {
+        operationCall.onEnd();
+        super.onCancel();
       }
 
       private boolean failCallIfDenied(Q message) {
@@ -273,6 +289,7 @@ final class ConnectInterceptor implements ServerInterceptor {
 
       private RequestContext createContext() {
         Map<String, String> properties = emptyProperties();
+        operationCall.addProperties(properties);
         properties.put(POOL, pool);
         properties.put(LockRegistries.ID_PROPERTY, headers.get(Protocol.REGISTRY_ID_HEADER));
         properties.put(DriverContext.OPERATION_START_PROPERTY, String.valueOf(System.nanoTime()));

@@ -67,7 +67,7 @@ record CountedQuery(String value, Calls calls, CacheMessages.Report report) {
         .withInterceptors(MetadataUtils.newAttachHeadersInterceptor(headers))
         .executePlan(request.build())
         .forEachRemaining(it -> rows.append(it.getArrowBatch().getData().toStringUtf8()));
-    CacheMessages.Report report = ResultCache.reportFor(client.session() + "/" + operation);
+    CacheMessages.Report report = ResultCache.reportFor(client.session(), operation);
     Matcher value = VALUE.matcher(rows);
     return new CountedQuery(
         value.find() ? value.group(1) : null, new Calls(RemoteCalls.take()), report);

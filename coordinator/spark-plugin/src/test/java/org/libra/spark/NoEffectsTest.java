@@ -30,6 +30,8 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.common.operations.Attachment;
+import org.libra.spark.common.operations.Operations;
 import org.libra.spark.protocol.ProfileReport;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
 import org.libra.spark.scheduling.usage.ProfileCollector;
@@ -159,7 +161,8 @@ class NoEffectsTest {
     eve.sql("SET spark.sql.pyspark.jvmStacktrace.enabled = true");
     String operation = UUID.randomUUID().toString();
     assertTrue(eve.detailsOfFailure(operation, "SELECT nothing").contains("stackTrace"));
-    ((Map<?, ?>) FieldUtils.readStaticField(Diagnostics.class, "BY_SPARK_KEY", true)).clear();
+    var kind = (Attachment<?>) FieldUtils.readStaticField(Diagnostics.class, "DIAGNOSTICS", true);
+    Operations.find(eve.session(), operation).attach(kind, null);
     String again = eve.detailsOfFailure(operation, "SELECT nothing");
     assertTrue(again.contains("UNRESOLVED_COLUMN") && !again.contains("stackTrace"), again);
   }

@@ -6,6 +6,8 @@ import java.util.Properties;
 import java.util.function.UnaryOperator;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkContext$;
+import org.apache.spark.sql.connect.service.ExecuteHolder;
+import org.apache.spark.sql.connect.service.ExecuteKey;
 import org.apache.spark.sql.connect.service.SessionHolder;
 import org.apache.spark.sql.connect.service.SessionKey;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
@@ -58,12 +60,16 @@ public final class DriverContext {
   /** The local property with a statement's id. Executors put it into their logging context. */
   public static final String STATEMENT_PROPERTY = "mdc.libra.statement";
 
+  /** The local property with a random id for a request that has no operation id. */
+  public static final String UNNAMED_OPERATION_PROPERTY = "libra.operation.unnamed";
+
   /** The local properties that tie a thread and its jobs to one operation. */
   public static final List<String> OPERATION_PROPERTIES =
       List.of(
           POOL_PROPERTY,
           JOB_GROUP_PROPERTY,
           OPERATION_ID_PROPERTY,
+          UNNAMED_OPERATION_PROPERTY,
           OPERATION_START_PROPERTY,
           GUARDED_PROPERTY,
           STATEMENT_PROPERTY,
@@ -106,6 +112,14 @@ public final class DriverContext {
         .getOrElse(() -> null);
   }
 
+  /** Returns an operation that Spark Connect has started and not released, or null. */
+  public static ExecuteHolder connectExecution(String user, String session, String id) {
+    return SparkConnectService$.MODULE$
+        .executionManager()
+        .getExecuteHolder(new ExecuteKey(user, session, id))
+        .getOrElse(() -> null);
+  }
+
   /** Returns the id of this thread's Spark Connect operation, or "" if there is none. */
   public static String operationId() {
     return operationId(DriverContext::localProperty);
@@ -124,7 +138,8 @@ public final class DriverContext {
     return properties == null ? "" : operationId(properties::getProperty);
   }
 
-  private static String operationId(UnaryOperator<String> properties) {
+  /** Returns the operation id in these local properties, or "". */
+  public static String operationId(UnaryOperator<String> properties) {
     String id = properties.apply(OPERATION_ID_PROPERTY);
     // A batch program has no operations. Its job groups take their place.
     return id != null ? id : Objects.requireNonNullElse(properties.apply(JOB_GROUP_PROPERTY), "");

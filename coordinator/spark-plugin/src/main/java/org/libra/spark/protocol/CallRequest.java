@@ -9,10 +9,5 @@ import com.fasterxml.jackson.databind.JsonNode;
  */
 public record CallRequest(String call, @MayBeAbsent JsonNode argument) {
   /** The ids of a Spark Connect session and of one of its operations. */
-  public record OperationKey(String session, String operation) {
-    /** Returns {@code SESSION/OPERATION}, the key under which the plug-in tracks the operation. */
-    public String joined() {
-      return session + "/" + operation;
-    }
-  }
+  public record OperationKey(String session, String operation) {}
 }

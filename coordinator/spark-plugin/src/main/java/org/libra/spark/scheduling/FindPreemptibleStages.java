@@ -1,6 +1,5 @@
 package org.libra.spark.scheduling;
 
-import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.regex.Pattern;
@@ -22,9 +21,11 @@ import org.apache.spark.sql.execution.datasources.v2.BatchScanExec;
 import org.apache.spark.sql.execution.datasources.v2.FileScan;
 import org.apache.spark.sql.execution.datasources.v2.V2CommandExec;
 import org.apache.spark.sql.execution.exchange.ShuffleExchangeExec;
-import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.UserCode;
+import org.libra.spark.common.operations.Attachment;
+import org.libra.spark.common.operations.Operation;
+import org.libra.spark.common.operations.Operations;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.TableFormats;
 
@@ -82,7 +83,7 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
   private static final Pattern SLOW_FUNCTIONS =
       Pattern.compile("(Not|R)?Like|RegExp|StringSplit|StringToMap|Levenshtein|XPath|Sequence");
 
-  private static final Map<String, Verdict> BY_OPERATION = BoundedMaps.withMaxSize(100_000);
+  private static final Attachment<Verdict> VERDICT = Attachment.whileRunning();
 
   /**
    * Whether an operation's tasks may be preempted.
@@ -105,12 +106,10 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
 
   @Override
   public SparkPlan apply(SparkPlan plan) {
-    String operation = DriverContext.clientOperationId();
-    if (!operation.isEmpty()) {
+    if (!DriverContext.clientOperationId().isEmpty()) {
       String why =
           plan.find(it -> whyUnsafe(it) != null).map(this::whyUnsafe).getOrElse(() -> null);
-      BY_OPERATION.merge(
-          operation, new Verdict(plan.exists(it -> isCommand(it)), why), Verdict::and);
+      add(Operations.ofThread(), new Verdict(plan.exists(it -> isCommand(it)), why));
     }
     return plan;
   }
@@ -174,14 +173,22 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
         && !context.conf().get("spark.task.reaper.killTimeout", "-1").startsWith("-");
   }
 
-  /** Exempts an operation's tasks from preemption from now on. */
-  static void spare(String operation, String why) {
-    BY_OPERATION.merge(operation, new Verdict(false, why), Verdict::and);
+  /** Exempts the tasks of a stage's operation from preemption from now on. */
+  static void spare(TaskSetManager stage, String why) {
+    add(operationOf(stage), new Verdict(false, why));
+  }
+
+  private static void add(Operation operation, Verdict verdict) {
+    operation.update(VERDICT, known -> known == null ? verdict : known.and(verdict));
+  }
+
+  private static Operation operationOf(TaskSetManager stage) {
+    return Operations.find(Operation.Key.ofJob(stage.taskSet().properties()));
   }
 
   /** Returns a short reason why the stage must not be preempted; empty if it may be. */
   static Optional<String> whySpared(TaskSetManager stage) {
-    Verdict verdict = BY_OPERATION.get(Stages.operationId(stage));
+    Verdict verdict = operationOf(stage).get(VERDICT);
     if (stage.isBarrier()) {
       return Optional.of("a barrier stage");
     } else if (stage.isZombie()) {

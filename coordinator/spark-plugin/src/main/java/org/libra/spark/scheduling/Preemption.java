@@ -119,7 +119,7 @@ final class Preemption {
     boolean runs = victim.stage().runningTasksSet().contains(victim.task().taskId());
     boolean isLate = runs && now - victim.chosenAt() > STOPS_WITHIN.toNanos();
     if (isLate) {
-      FindPreemptibleStages.spare(Stages.operationId(victim.stage()), "a task that stops slowly");
+      FindPreemptibleStages.spare(victim.stage(), "a task that stops slowly");
     }
     return !runs || isLate;
   }

@@ -2,14 +2,15 @@ package org.libra.spark.write;
 
 import java.io.IOException;
 import java.util.List;
-import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.Callable;
 import org.apache.spark.SparkContext$;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
-import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.operations.Attachment;
+import org.libra.spark.common.operations.Operation;
+import org.libra.spark.common.operations.Operations;
 import org.libra.spark.write.WriteAttempt.Gate;
 import org.libra.spark.write.WriteAttempt.Grant;
 import org.libra.spark.write.WriteAttempt.State;
@@ -35,33 +36,34 @@ public final class WriteAttempts {
 
   private static final Logger LOG = LoggerFactory.getLogger(WriteAttempts.class);
 
-  /**
-   * By {@code SESSION/OPERATION}, so that no client can cancel another session's write. A running
-   * write is never evicted.
-   */
-  private static final Map<String, WriteAttempt> ALL =
-      BoundedMaps.withMaxSize(100_000, WriteAttempt::isRunning);
+  private static final Attachment<WriteAttempt> ATTEMPT = Attachment.keptFor(100_000);
 
   private WriteAttempts() {}
 
   /** Starts the attempt of an operation. Ignores all other requests. */
-  public static void onRequest(Object message) {
+  public static void onRequest(Object message, Operation operation) {
     if (message instanceof ExecutePlanRequest request) {
-      ALL.putIfAbsent(
-          request.getSessionId() + "/" + request.getOperationId(),
-          new WriteAttempt(request.getPlan()));
+      operation.getOrAttach(ATTEMPT, () -> new WriteAttempt(request.getPlan()));
     }
   }
 
-  /** Returns the attempt of {@code SESSION/OPERATION}. An unknown one is not stored. */
-  public static WriteAttempt of(String key) {
-    return Objects.requireNonNullElseGet(ALL.get(key), WriteAttempt::new);
+  /** Like {@link #onRequest(Object, Operation)}, for a request that has not come through gRPC. */
+  public static void onRequest(ExecutePlanRequest request) {
+    var key =
+        new Operation.Key(
+            request.getUserContext().getUserId(), request.getSessionId(), request.getOperationId());
+    onRequest(request, Operations.open(key, null, () -> false));
   }
 
-  private static String key() {
-    return DriverContext.localProperty(DriverContext.SESSION_ID_PROPERTY)
-        + "/"
-        + DriverContext.operationId();
+  /** Returns the attempt of an operation. An unknown one is not stored. */
+  public static WriteAttempt of(Operation operation) {
+    return Objects.requireNonNullElseGet(operation.get(ATTEMPT), WriteAttempt::new);
+  }
+
+  /** Like {@link #of(Operation)}, for the key {@code SESSION/OPERATION}. */
+  public static WriteAttempt of(String key) {
+    String[] parts = key.split("/", 2);
+    return of(Operations.find(parts[0], parts[1]));
   }
 
   private static String user() {
@@ -69,7 +71,7 @@ public final class WriteAttempts {
   }
 
   private static WriteAttempt stored() {
-    return ALL.computeIfAbsent(key(), it -> new WriteAttempt());
+    return Operations.ofThread().getOrAttach(ATTEMPT, WriteAttempt::new);
   }
 
   /**
@@ -78,18 +80,21 @@ public final class WriteAttempts {
    */
   public static WriteAttempt current() {
     boolean isStream = DriverContext.localProperty(DriverContext.STREAM_ID_PROPERTY) != null;
-    return isStream ? new WriteAttempt() : of(key());
+    return isStream ? new WriteAttempt() : of(Operations.findOfThread());
   }
 
   /** Returns the attempt whose state this thread changes. That needs the client's job group. */
   public static WriteAttempt ofClient() {
-    return DriverContext.clientOperationId().isEmpty() ? new WriteAttempt() : of(key());
+    return DriverContext.clientOperationId().isEmpty()
+        ? new WriteAttempt()
+        : of(Operations.findOfThread());
   }
 
   /** Registers this thread's operation as a single write. */
   public static WriteAttempt register() {
     WriteAttempt attempt = stored();
     attempt.register();
+    Operations.ofThread().runWhile(attempt::isRunning);
     return attempt;
   }
 
@@ -109,9 +114,9 @@ public final class WriteAttempts {
 
   /** Returns null if this thread's operation is not guarded. */
   private static Gate gate() {
-    // The property keeps the gate closed if the map has dropped its entry.
+    // The property keeps the gate closed if the attempt is no longer known.
     return DriverContext.localProperty(DriverContext.GUARDED_PROPERTY) == null
-        ? of(key()).gates.get(user())
+        ? of(Operations.findOfThread()).gates.get(user())
         : stored().gates.computeIfAbsent(user(), it -> new Gate(null));
   }
 
@@ -234,7 +239,7 @@ public final class WriteAttempts {
    * @return whether Spark may also interrupt the operation's thread
    */
   public static boolean cancelOperation(String session, String operation, boolean onlyJobs) {
-    WriteAttempt write = of(session + "/" + operation);
+    WriteAttempt write = of(Operations.find(session, operation));
     State state = write.cancel();
     if (state == State.COMMITTING) {
       return !write.isEnding();
@@ -254,11 +259,9 @@ public final class WriteAttempts {
 
   /** Returns whether the given Spark Connect session has a single write in progress. */
   public static boolean isAnyRunningInSession(String session) {
-    return List.copyOf(ALL.entrySet()).stream()
-        .anyMatch(
-            it ->
-                it.getValue().isRunning()
-                    && it.getKey().startsWith(session + "/")
-                    && it.getValue().state() != State.UNREGISTERED);
+    return Operations.allOpen().stream()
+        .filter(operation -> operation.key().session().equals(session))
+        .map(WriteAttempts::of)
+        .anyMatch(attempt -> attempt.isRunning() && attempt.state() != State.UNREGISTERED);
   }
 }

@@ -26,6 +26,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.LocalSpark;
+import org.libra.spark.common.operations.Operations;
 import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
 import org.libra.spark.protocol.LockMessages.WriteRequest;
@@ -71,8 +72,9 @@ class WriteAttemptsTest {
   }
 
   private void request(String operation) {
-    WriteAttempts.onRequest(
-        ExecutePlanRequest.newBuilder().setSessionId(id).setOperationId(operation).build());
+    var request = ExecutePlanRequest.newBuilder().setSessionId(id).setOperationId(operation);
+    request.getUserContextBuilder().setUserId(id);
+    WriteAttempts.onRequest(request.build());
   }
 
   private void answerReports() {
@@ -200,9 +202,12 @@ class WriteAttemptsTest {
   void aRunningWriteIsNotEvictedWhenTheOperationMapIsFull() {
     assertFalse(WriteAttempts.isAnyRunningInSession(id));
     WriteAttempt attempt = WriteAttempts.register();
-    for (int i = 0; i <= 100_000; i++) {
+    request("0");
+    Operations.endFinished();
+    for (int i = 1; i <= 100_000; i++) {
       request(String.valueOf(i));
     }
+    Operations.endFinished();
     assertSame(attempt, WriteAttempts.current());
     assertTrue(WriteAttempts.isAnyRunningInSession(id));
     assertNull(WriteAttempts.of(id + "/0").cancelAndGetStatus());

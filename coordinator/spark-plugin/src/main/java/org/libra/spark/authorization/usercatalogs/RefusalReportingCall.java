@@ -1,6 +1,5 @@
 package org.libra.spark.authorization.usercatalogs;
 
-import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.regex.Pattern;
@@ -11,9 +10,11 @@ import org.apache.spark.connect.proto.ReattachExecuteRequest;
 import org.apache.spark.sql.connect.service.SessionHolder;
 import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.catalog.UserCatalogs;
-import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.operations.Attachment;
+import org.libra.spark.common.operations.Operation;
+import org.libra.spark.common.operations.Operations;
 import org.libra.spark.compat.iceberg.RestRequests;
 import org.libra.spark.write.WriteAttempts;
 import org.sparkproject.connect.google_protos.rpc.ErrorInfo;
@@ -34,14 +35,12 @@ public final class RefusalReportingCall<Q, A> extends SimpleForwardingServerCall
               + " authorized).*Status Code: 403|com\\.google\\.\\S+: .*does not have"
               + " storage\\.|com\\.azure\\.\\S+: .*AuthorizationPermissionMismatch");
 
-  /** The operations that read or write files of such a catalog, by {@code SESSION/OPERATION}. */
-  private static final Map<String, String> CATALOGS = BoundedMaps.withMaxSize(20_000);
+  /** The catalog whose files an operation reads or writes. */
+  private static final Attachment<String> CATALOG = Attachment.keptFor(20_000);
 
-  private record Key(String user, String session, String operation) {
-    String joined() {
-      return session + "/" + operation;
-    }
-  }
+  private record Key(String user, String session) {}
+
+  private volatile Operation operation = Operation.NONE;
 
   /** Null if the request has no plan. */
   private volatile Key key;
@@ -52,18 +51,18 @@ public final class RefusalReportingCall<Q, A> extends SimpleForwardingServerCall
 
   /** Notes that this thread's operation uses the storage keys of a catalog. */
   static void noteFilesOf(String catalog) {
-    String session = DriverContext.localProperty(DriverContext.SESSION_ID_PROPERTY);
-    CATALOGS.put(session + "/" + DriverContext.operationId(), catalog);
+    Operations.ofThread().attach(CATALOG, catalog);
   }
 
   /** Call this with the request of the call. */
-  public void onRequest(Object request) {
+  public void onRequest(Object request, Operation operation) {
+    this.operation = operation;
     if (request instanceof ExecutePlanRequest it) {
-      key = new Key(it.getUserContext().getUserId(), it.getSessionId(), it.getOperationId());
+      key = new Key(it.getUserContext().getUserId(), it.getSessionId());
     } else if (request instanceof ReattachExecuteRequest it) {
-      key = new Key(it.getUserContext().getUserId(), it.getSessionId(), it.getOperationId());
+      key = new Key(it.getUserContext().getUserId(), it.getSessionId());
     } else if (request instanceof AnalyzePlanRequest it) {
-      key = new Key(it.getUserContext().getUserId(), it.getSessionId(), "");
+      key = new Key(it.getUserContext().getUserId(), it.getSessionId());
     }
   }
 
@@ -78,7 +77,7 @@ public final class RefusalReportingCall<Q, A> extends SimpleForwardingServerCall
       super.close(status, trailers);
       return;
     }
-    WriteAttempts.of(key.joined()).endWithRefusalOfUserCatalog();
+    WriteAttempts.of(operation).endWithRefusalOfUserCatalog();
     Errors.failCall(
         delegate(), Errors.PERMISSION_DENIED, Errors.INSUFFICIENT_PRIVILEGE, message.get());
   }
@@ -108,7 +107,7 @@ public final class RefusalReportingCall<Q, A> extends SimpleForwardingServerCall
    * name files, which a policy may hide.
    */
   private Optional<CatalogRefusal> refusalOfFiles(Throwable error) {
-    String catalog = CATALOGS.get(key.joined());
+    String catalog = operation.get(CATALOG);
     boolean isRefused =
         catalog != null
             && (RestRequests.refusalIn(error).isPresent()

@@ -3,9 +3,10 @@ package org.libra.spark.cache.results;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.util.Locale;
-import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.TimeZone;
+import java.util.stream.Stream;
 import org.apache.spark.SparkContext;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
@@ -17,9 +18,11 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.ResetCommand;
 import org.apache.spark.sql.execution.command.SetCommand;
-import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.operations.Attachment;
+import org.libra.spark.common.operations.Operation;
+import org.libra.spark.common.operations.Operations;
 import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.protocol.CacheMessages;
 import org.libra.spark.protocol.Json;
@@ -36,8 +39,8 @@ import org.sparkproject.connect.grpc.Metadata;
 public final class ResultCache {
   private static final Logger LOG = LoggerFactory.getLogger(ResultCache.class);
 
-  /** The queries that are not released yet, by {@code SESSION/OPERATION}. */
-  private static final Map<String, KeyedQuery> QUERIES = BoundedMaps.withMaxSize(2_000);
+  /** A query stays until its operation is released. */
+  private static final Attachment<KeyedQuery> QUERY = Attachment.keptFor(2_000);
 
   private ResultCache() {}
 
@@ -55,19 +58,15 @@ public final class ResultCache {
   }
 
   /** Call this for each Spark Connect request, before Spark gets it. */
-  public static void onRequest(Object message, Metadata headers, String pool) {
+  public static void onRequest(Object message, Operation operation, Metadata headers, String pool) {
     if (message instanceof ExecutePlanRequest execute
         && headers.containsKey(Protocol.CACHE_HEADER)) {
       try {
         String json = new String(headers.get(Protocol.CACHE_HEADER), StandardCharsets.UTF_8);
         String text = execute.getPlan().getRoot().getSql().getQuery();
-        QUERIES.putIfAbsent(
-            execute.getSessionId() + "/" + execute.getOperationId(),
-            new KeyedQuery(
-                Json.read(json, CacheMessages.Request.class),
-                text,
-                execute.getOperationId(),
-                pool));
+        CacheMessages.Request request = Json.read(json, CacheMessages.Request.class);
+        KeyedQuery query = new KeyedQuery(request, text, execute.getOperationId(), pool);
+        operation.getOrAttach(QUERY, () -> query);
       } catch (IOException error) {
         LOG.warn(
             "a query runs without the result cache, because its header {} is not valid",
@@ -75,19 +74,23 @@ public final class ResultCache {
             error);
       }
     } else if (message instanceof ReleaseExecuteRequest release && release.hasReleaseAll()) {
-      Optional.ofNullable(QUERIES.remove(release.getSessionId() + "/" + release.getOperationId()))
-          .ifPresent(KeyedQuery::release);
+      String user = release.getUserContext().getUserId();
+      Operation released =
+          Operations.find(
+              new Operation.Key(user, release.getSessionId(), release.getOperationId()));
+      Optional.ofNullable(released.get(QUERY)).ifPresent(KeyedQuery::release);
+      released.attach(QUERY, null);
     } else if (message instanceof ConfigRequest config
         && (config.getOperation().hasSet() || config.getOperation().hasUnset())) {
       onSettingChanged(config.getSessionId());
     } else if (message instanceof ReleaseSessionRequest release) {
-      QUERIES.keySet().removeIf(id -> id.startsWith(release.getSessionId() + "/"));
+      queriesIn(release.getSessionId()).forEach(query -> query.attach(QUERY, null));
     }
   }
 
-  /** Returns the report of the query {@code SESSION/OPERATION}, or null if there is none. */
-  public static CacheMessages.Report reportFor(String id) {
-    KeyedQuery query = QUERIES.get(id);
+  /** Returns the report of an operation's query, or null if there is none. */
+  public static CacheMessages.Report reportFor(String session, String operation) {
+    KeyedQuery query = Operations.find(session, operation).get(QUERY);
     return query == null ? null : query.report();
   }
 
@@ -108,8 +111,11 @@ public final class ResultCache {
   }
 
   private static Optional<KeyedQuery> current() {
-    String session = DriverContext.localProperty(DriverContext.SESSION_ID_PROPERTY);
-    return Optional.ofNullable(QUERIES.get(session + "/" + DriverContext.operationId()));
+    return Optional.ofNullable(Operations.findOfThread().get(QUERY));
+  }
+
+  private static Stream<Operation> queriesIn(String session) {
+    return Operations.allWith(QUERY).stream().filter(it -> it.key().session().equals(session));
   }
 
   /** Spark sends the schema right after the analysis. So the decision is made in the parser. */
@@ -147,11 +153,9 @@ public final class ResultCache {
 
   /** Keeps the running queries of the session with this id out of the cache. */
   public static void onSettingChanged(String session) {
-    QUERIES.forEach(
-        (id, query) -> {
-          if (id.startsWith(session + "/")) {
-            query.onSettingChanged();
-          }
-        });
+    queriesIn(session)
+        .map(it -> it.get(QUERY))
+        .filter(Objects::nonNull)
+        .forEach(KeyedQuery::onSettingChanged);
   }
 }

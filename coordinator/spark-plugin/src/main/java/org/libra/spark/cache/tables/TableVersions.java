@@ -4,7 +4,6 @@ import com.google.common.cache.Cache;
 import com.google.common.cache.CacheBuilder;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.Callable;
 import org.apache.hadoop.conf.Configuration;
@@ -21,9 +20,11 @@ import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.libra.spark.cache.listings.Validity;
-import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.operations.Attachment;
+import org.libra.spark.common.operations.Operation;
+import org.libra.spark.common.operations.Operations;
 import org.libra.spark.write.files.Directories;
 import org.libra.spark.write.files.TableSettings;
 import org.libra.spark.write.locks.registry.DirectoryVersions;
@@ -64,8 +65,8 @@ public final class TableVersions {
   private static final Cache<Path, Fact> HAS_ALL_PARTITIONS =
       CacheBuilder.newBuilder().maximumSize(MAX_TABLES).build();
 
-  /** By operation id. An entry that is removed or evicted comes back with a new value. */
-  private static final Map<String, Validity> UNTIL_OWN_WRITE = BoundedMaps.withMaxSize(10_000);
+  /** A value that is removed comes back as a new one. */
+  private static final Attachment<Validity> UNTIL_OWN_WRITE = Attachment.whileRunning();
 
   private TableVersions() {}
 
@@ -75,8 +76,9 @@ public final class TableVersions {
    * that a SQL script sees its own writes.
    */
   static Validity ofRequestOr(Validity other) {
-    String id = DriverContext.clientOperationId();
-    return id.isEmpty() ? other : UNTIL_OWN_WRITE.computeIfAbsent(id, it -> Validity.unique());
+    return DriverContext.clientOperationId().isEmpty()
+        ? other
+        : Operations.ofThread().getOrAttach(UNTIL_OWN_WRITE, Validity::unique);
   }
 
   /**
@@ -216,10 +218,11 @@ public final class TableVersions {
 
   /** The first half of {@link #runAndBumpVersions}. Returns the action to run after the change. */
   public static Runnable beginChange(Set<Path> directories, Configuration conf) {
-    String id = DriverContext.clientOperationId();
+    boolean hasId = !DriverContext.clientOperationId().isEmpty();
+    List<Operation> own = List.of(hasId ? Operations.ofThread() : Operation.NONE);
     // A write without an id may belong to any request.
     Runnable forgetListings =
-        id.isEmpty() ? UNTIL_OWN_WRITE::clear : () -> UNTIL_OWN_WRITE.remove(id);
+        () -> (hasId ? own : Operations.allOpen()).forEach(it -> it.attach(UNTIL_OWN_WRITE, null));
     LockRegistryClient registry =
         directories.isEmpty() ? null : Errors.orThrow(() -> LockRegistries.OF_PROCESS.forWrite());
     if (registry == null) {

@@ -11,6 +11,7 @@ import org.libra.spark.authorization.owners.CatalogLookupResult;
 import org.libra.spark.authorization.owners.OwnedObjects;
 import org.libra.spark.authorization.policies.rules.PolicyChecks;
 import org.libra.spark.cache.results.ResultCache;
+import org.libra.spark.common.operations.Operations;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.protocol.CallRequest;
 import org.libra.spark.protocol.CallRequest.OperationKey;
@@ -64,8 +65,13 @@ public final class CoordinatorCalls {
           call(
               "stopped-write",
               OperationKey.class,
-              key -> WriteAttempts.of(key.joined()).cancelAndGetStatus()),
-          call("cache-report", OperationKey.class, key -> ResultCache.reportFor(key.joined())),
+              key ->
+                  WriteAttempts.of(Operations.find(key.session(), key.operation()))
+                      .cancelAndGetStatus()),
+          call(
+              "cache-report",
+              OperationKey.class,
+              key -> ResultCache.reportFor(key.session(), key.operation())),
           call("next-grant-request", () -> GrantRequest.pollNext().orElse(null)),
           call("answer-grant", GrantMessages.Answer.class, CoordinatorCalls::answerGrant),
           call("catalog-object", GrantMessages.Grant.class, CatalogLookupResult::lookUpObjectOf),

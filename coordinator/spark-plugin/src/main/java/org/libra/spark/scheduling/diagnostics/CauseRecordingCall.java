@@ -8,8 +8,8 @@ import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.operations.Operation;
 import org.libra.spark.compat.CallStack;
-import org.libra.spark.scheduling.diagnostics.Diagnostics.SparkKey;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.sparkproject.connect.google_protos.rpc.ErrorInfo;
@@ -30,7 +30,7 @@ public final class CauseRecordingCall<Q, A> extends SimpleForwardingServerCall<Q
   private static final String ERROR_ID = "errorId";
 
   /** Null if the request has no plan. */
-  private volatile SparkKey key;
+  private volatile Operation.Key key;
 
   private volatile Diagnostics diagnostics;
 
@@ -39,16 +39,20 @@ public final class CauseRecordingCall<Q, A> extends SimpleForwardingServerCall<Q
   }
 
   /** Call this before Spark handles the request. */
-  public void onRequest(Object request, RequestContext context) {
+  public void onRequest(Object request, Operation operation, RequestContext context) {
     if (request instanceof ExecutePlanRequest it) {
-      key = new SparkKey(it.getUserContext().getUserId(), it.getSessionId(), it.getOperationId());
-      diagnostics = Diagnostics.begin(key, context);
+      key =
+          new Operation.Key(
+              it.getUserContext().getUserId(), it.getSessionId(), it.getOperationId());
+      diagnostics = Diagnostics.begin(operation, context);
     } else if (request instanceof AnalyzePlanRequest it) {
-      key = new SparkKey(it.getUserContext().getUserId(), it.getSessionId(), "");
-      diagnostics = Diagnostics.begin(key, context);
+      key = new Operation.Key(it.getUserContext().getUserId(), it.getSessionId(), "");
+      diagnostics = Diagnostics.begin(operation, context);
     } else if (request instanceof ReattachExecuteRequest it) {
-      key = new SparkKey(it.getUserContext().getUserId(), it.getSessionId(), it.getOperationId());
-      diagnostics = Diagnostics.of(key);
+      key =
+          new Operation.Key(
+              it.getUserContext().getUserId(), it.getSessionId(), it.getOperationId());
+      diagnostics = Diagnostics.of(operation);
     }
   }
 

@@ -1,6 +1,7 @@
 package org.libra.spark.scheduling.diagnostics;
 
 import java.util.function.Supplier;
+import java.util.function.UnaryOperator;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.apache.spark.SparkContext;
@@ -8,9 +9,10 @@ import org.apache.spark.scheduler.Schedulable;
 import org.apache.spark.scheduler.TaskSetManager;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.operations.Operation;
+import org.libra.spark.common.operations.Operations;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.SparkThreads;
-import org.libra.spark.scheduling.diagnostics.Diagnostics.SparkKey;
 
 /**
  * Finds the statement to which a log event belongs. In doubt it finds none. It takes none of
@@ -32,7 +34,12 @@ record LogAttribution(SparkContext spark) {
         spark.getLocalProperty(DriverContext.STATEMENT_PROPERTY) != null
             && (SparkThreads.isOfOneOperation(Thread.currentThread())
                 || CallStack.hasPropertiesFromSpark());
-    return isCurrent ? Diagnostics.of(SparkKey.of(spark::getLocalProperty)) : null;
+    return isCurrent ? ofProperties(spark::getLocalProperty) : null;
+  }
+
+  private static Diagnostics ofProperties(UnaryOperator<String> properties) {
+    Operation operation = Operations.find(Operation.Key.of(properties));
+    return operation.isNamed() ? Diagnostics.of(operation) : null;
   }
 
   /** Returns the statement whose stage a line of the task scheduler is about, or null. */
@@ -50,7 +57,7 @@ record LogAttribution(SparkContext spark) {
   private static Diagnostics ofStage(int id, Schedulable entry) {
     if (entry instanceof TaskSetManager stage) {
       return stage.stageId() == id && stage.taskSet().properties() != null
-          ? Diagnostics.of(SparkKey.of(stage.taskSet().properties()::getProperty))
+          ? ofProperties(stage.taskSet().properties()::getProperty)
           : null;
     }
     for (Schedulable child : entry.schedulableQueue()) {

@@ -7,6 +7,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.NavigableMap;
+import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
@@ -27,6 +28,9 @@ import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.operations.Attachment;
+import org.libra.spark.common.operations.Operation;
+import org.libra.spark.common.operations.Operations;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.OperationsReport;
 import org.libra.spark.protocol.OperationsReport.StreamProgress;
@@ -50,7 +54,8 @@ public final class OperationTracker extends SparkListener {
   /** Name of the queue in which Spark's events wait for this listener. */
   static final String QUEUE = "libra";
 
-  private static final Map<String, Operation> ALL = new HashMap<>();
+  /** The sessions in which a statement has run share its record. */
+  private static final Attachment<Usage> USAGE = Attachment.keptFor(MAX_OPERATIONS);
 
   /**
    * The privileges found missing since the last {@link #takeMissingPrivileges}. They are stored
@@ -61,7 +66,7 @@ public final class OperationTracker extends SparkListener {
   /**
    * All operations by the number of their last change, so that a poll need not scan all of them.
    */
-  private static final NavigableMap<Long, Operation> BY_CHANGE = new TreeMap<>();
+  private static final NavigableMap<Long, Usage> BY_CHANGE = new TreeMap<>();
 
   /**
    * The sequence number of the latest change. It starts from the current time, so that it keeps
@@ -129,17 +134,31 @@ public final class OperationTracker extends SparkListener {
    * Applies an update to an operation's record, and creates the record if necessary. Does nothing
    * for an empty operation id.
    */
-  private static synchronized void change(String id, Consumer<Operation> change) {
+  private static synchronized void change(String id, Consumer<Usage> change) {
     if (id.isEmpty()) {
       return;
     }
-    Operation operation = ALL.computeIfAbsent(id, Operation::new);
+    Operation owner = Operations.sharing(id, USAGE);
+    Usage operation = owner.getOrAttach(USAGE, () -> new Usage(owner));
     change.accept(operation);
     operation.becomeNewest();
-    while (ALL.size() > MAX_OPERATIONS
-        || operation.changedAt - BY_CHANGE.firstEntry().getValue().changedAt > KEPT_FOR.toNanos()) {
-      ALL.remove(BY_CHANGE.pollFirstEntry().getValue().id);
+    removeOldRecords(operation.changedAt);
+  }
+
+  /** Removes the records that all coordinators have had time to fetch. */
+  private static void removeOldRecords(long now) {
+    while (BY_CHANGE.size() > MAX_OPERATIONS
+        || now - BY_CHANGE.firstEntry().getValue().changedAt > KEPT_FOR.toNanos()) {
+      Usage oldest = BY_CHANGE.pollFirstEntry().getValue();
+      // A quiet operation that still runs goes on counting, and its next change is reported.
+      if (!oldest.owner.isRunning()) {
+        oldest.owner.update(USAGE, present -> present == oldest ? null : present);
+      }
     }
+  }
+
+  private static Optional<Usage> usageOf(String id) {
+    return Optional.ofNullable(Operations.shared(id, USAGE));
   }
 
   /**
@@ -169,19 +188,19 @@ public final class OperationTracker extends SparkListener {
   }
 
   static synchronized boolean hasPolicies(String id) {
-    return ALL.containsKey(id) && !ALL.get(id).policies.isEmpty();
+    return usageOf(id).map(it -> !it.policies.isEmpty()).orElse(false);
   }
 
   static synchronized boolean readsViewOfOthers(String id) {
-    return ALL.containsKey(id) && ALL.get(id).readsViewOfOthers;
+    return usageOf(id).map(it -> it.readsViewOfOthers).orElse(false);
   }
 
   static synchronized long lockWaitMs(String id) {
-    return ALL.containsKey(id) ? TimeUnit.NANOSECONDS.toMillis(ALL.get(id).lockWaitNanos()) : 0;
+    return TimeUnit.NANOSECONDS.toMillis(usageOf(id).map(Usage::lockWaitNanos).orElse(0L));
   }
 
   static synchronized long coreWaitMs(String id) {
-    return ALL.containsKey(id) ? ALL.get(id).coreWaitMs : 0;
+    return usageOf(id).map(it -> it.coreWaitMs).orElse(0L);
   }
 
   /** Records the tables that the current thread's operation reads and writes. */
@@ -217,8 +236,7 @@ public final class OperationTracker extends SparkListener {
     }
     grantable.forEach(need -> MISSING.put(need, true));
     // Some requests, such as AnalyzePlan, have no operation id. Report their missing privileges
-    // under a
-    // random id.
+    // under a random id.
     String operation =
         DriverContext.operationId().isEmpty()
             ? UUID.randomUUID().toString()
@@ -258,10 +276,10 @@ public final class OperationTracker extends SparkListener {
     // A cursor above this server's counter must come from another server process. In that case,
     // report all operations.
     long first = since > changes ? 0 : since;
-    List<Operation> changed = List.copyOf(BY_CHANGE.tailMap(first, false).values());
+    List<Usage> changed = List.copyOf(BY_CHANGE.tailMap(first, false).values());
     long next = changes;
     Map<String, OperationsReport.Operation> operations = new HashMap<>();
-    for (Operation operation : changed) {
+    for (Usage operation : changed) {
       int before = operation.runningTasks;
       operations.put(operation.id, operation.report(tasks.getOrDefault(operation.id, 0)));
       if (before > 0 || operation.runningTasks > 0 || operation.wait != null) {
@@ -300,7 +318,8 @@ public final class OperationTracker extends SparkListener {
   /** A running task, with the time when it was first seen and what it has consumed so far. */
   private record Task(long startedAt, TaskUsage usage) {}
 
-  private static final class Operation {
+  private static final class Usage {
+    private final Operation owner;
     private final String id;
     private final TaskUsage ended = new TaskUsage();
     private final Map<Long, Task> running = new HashMap<>();
@@ -321,8 +340,9 @@ public final class OperationTracker extends SparkListener {
     /** The {@link System#nanoTime} of this operation's latest change. */
     private long changedAt;
 
-    Operation(String id) {
-      this.id = id;
+    Usage(Operation owner) {
+      this.owner = owner;
+      id = owner.key().id();
     }
 
     void becomeNewest() {

@@ -36,9 +36,10 @@ import org.apache.spark.status.api.v1.StageData;
 import org.apache.spark.status.api.v1.TaskData;
 import org.apache.spark.status.api.v1.TaskMetrics;
 import org.apache.spark.status.api.v1.TaskStatus;
-import org.libra.spark.authorization.OperationOwners;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.operations.Attachment;
+import org.libra.spark.common.operations.Operations;
 import org.libra.spark.protocol.ProfileReport;
 import org.libra.spark.protocol.ProfileReport.Operator;
 import org.libra.spark.protocol.ProfileReport.Scan;
@@ -84,7 +85,7 @@ public final class ProfileCollector extends SparkListener {
     static final Executions NONE = new Executions(Set.of(), false, false, null);
 
     Executions union(Executions others) {
-      // Another user can take an id that OperationOwners has forgotten.
+      // A user can take the id of an operation that has bypassed the coordinators.
       if (others.user != null && !others.user.equals(user)) {
         return others;
       }
@@ -98,7 +99,7 @@ public final class ProfileCollector extends SparkListener {
     }
   }
 
-  private static final Map<String, Executions> PLANS = BoundedMaps.withMaxSize(MAX_KEPT);
+  private static final Attachment<Executions> PLANS = Attachment.keptFor(MAX_KEPT);
 
   /** The ids of the metrics that each stage has updated, by stage id. */
   private static final Map<Integer, Supplier<Set<Long>>> METRICS =
@@ -107,8 +108,8 @@ public final class ProfileCollector extends SparkListener {
   /** How long each stage has waited for a core, in milliseconds. */
   private static final Map<Integer, Long> CORE_WAITS = BoundedMaps.withMaxSize(MAX_KEPT);
 
-  /** The time before the first stage of each operation, in milliseconds. */
-  private static final Map<String, Long> PLANNING = BoundedMaps.withMaxSize(MAX_KEPT);
+  /** The time before the first stage of an operation, in milliseconds. */
+  private static final Attachment<Long> PLANNING = Attachment.keptFor(MAX_KEPT);
 
   /** The {@link FileScans} of each SQL execution that has a physical plan. */
   private static final Map<Long, Map<Long, Scan>> SCANS = BoundedMaps.withMaxSize(MAX_KEPT);
@@ -134,8 +135,9 @@ public final class ProfileCollector extends SparkListener {
               Set.of(start.executionId()),
               OperationTracker.hasPolicies(operation),
               OperationTracker.readsViewOfOthers(operation),
-              OperationOwners.userOf(operation));
-      PLANS.merge(operation, started, Executions::union);
+              Operations.userOf(operation));
+      Operations.sharing(operation, PLANS)
+          .update(PLANS, known -> known == null ? started : known.union(started));
       if (!start.sparkPlanInfo().nodeName().isEmpty()) {
         SCANS.put(start.executionId(), Map.of());
       }
@@ -166,7 +168,7 @@ public final class ProfileCollector extends SparkListener {
     if (operation.isEmpty()
         || job.getProperty(SQLExecution.EXECUTION_ID_KEY()) == null
         || stage.submissionTime().isEmpty()
-        || PLANNING.containsKey(operation)) {
+        || Operations.shared(operation, PLANNING) != null) {
       return;
     }
     long startNanos;
@@ -178,7 +180,8 @@ public final class ProfileCollector extends SparkListener {
     long startMs =
         System.currentTimeMillis() - Duration.ofNanos(System.nanoTime() - startNanos).toMillis();
     long beforeMs = (Long) stage.submissionTime().get() - startMs;
-    PLANNING.put(operation, Math.max(0, beforeMs - OperationTracker.lockWaitMs(operation)));
+    Operations.sharing(operation, PLANNING)
+        .attach(PLANNING, Math.max(0, beforeMs - OperationTracker.lockWaitMs(operation)));
   }
 
   @Override
@@ -200,7 +203,8 @@ public final class ProfileCollector extends SparkListener {
   public static ProfileReport reportFor(String operation, SparkContext context) {
     List<List<Operator>> plans = new ArrayList<>();
     Set<Integer> stages = new TreeSet<>();
-    Executions executions = PLANS.getOrDefault(operation, Executions.NONE);
+    Executions executions =
+        Objects.requireNonNullElse(Operations.shared(operation, PLANS), Executions.NONE);
     for (long id : executions.ids()) {
       SQLAppStatusStore store = SparkSession.getDefaultSession().get().sharedState().statusStore();
       Option<SQLExecutionUIData> plan = store.execution(id);
@@ -233,7 +237,7 @@ public final class ProfileCollector extends SparkListener {
             .toList(),
         OperationTracker.coreWaitMs(operation),
         OperationTracker.lockWaitMs(operation),
-        executions.hasPolicies() ? null : PLANNING.get(operation),
+        executions.hasPolicies() ? null : Operations.shared(operation, PLANNING),
         executions.hasPolicies(),
         executions.user());
   }

@@ -10,9 +10,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.UUID;
-import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 import org.apache.spark.rdd.BlockRDD;
@@ -30,13 +28,14 @@ import org.apache.spark.storage.TempLocalBlockId;
 import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.operations.Attachment;
+import org.libra.spark.common.operations.Operation;
+import org.libra.spark.common.operations.Operations;
 import org.libra.spark.write.locks.registry.LockWaits;
 import scala.jdk.javaapi.CollectionConverters;
 import scala.reflect.ClassTag;
 
-/**
- * The rows of one request's files, on the driver's disk. They are deleted when the request ends.
- */
+/** The rows of one operation's files, on the driver's disk. They are deleted at its end. */
 final class Load {
   private static final String MAX_BYTES = "spark.libra.load.maxBytes";
 
@@ -44,7 +43,7 @@ final class Load {
   private static final long BLOCK_BYTES = 32 << 20;
 
   private static final ClassTag<InternalRow> ROW = ClassTag.apply(InternalRow.class);
-  private static final Map<RequestContext, Load> RUNNING = new ConcurrentHashMap<>();
+  private static final Attachment<Load> LOAD = Attachment.whileRunning();
   private static final Map<String, AtomicLong> BYTES_BY_USER = new ConcurrentHashMap<>();
 
   private record Stored(StructType schema, BlockId[] blocks) {}
@@ -72,24 +71,14 @@ final class Load {
     if (request == null || DriverContext.operationId().isEmpty()) {
       throw Transfers.unavailable("only a running SQL statement can use uploaded_file()");
     }
-    return RUNNING.computeIfAbsent(
-        request,
-        it -> {
-          deleteAfter(request);
-          return new Load(session, request.caller().name());
-        });
-  }
-
-  private static void deleteAfter(RequestContext request) {
-    CompletableFuture.delayedExecutor(500, TimeUnit.MILLISECONDS)
-        .execute(
-            () -> {
-              if (request.hasLiveThread()) {
-                deleteAfter(request);
-              } else {
-                RUNNING.remove(request).delete();
-              }
-            });
+    Operation operation = Operations.ofThread();
+    operation.runWhile(request::hasLiveThread);
+    Load fresh = new Load(session, request.caller().name());
+    Load load = operation.getOrAttach(LOAD, () -> fresh);
+    if (load == fresh) {
+      operation.atEnd(load::delete);
+    }
+    return load;
   }
 
   private synchronized void delete() {

@@ -1,22 +1,21 @@
 package org.libra.spark.authorization.policies.rules;
 
 import java.util.HashSet;
-import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.ExecutePlanResponse;
-import org.apache.spark.connect.proto.ReattachExecuteRequest;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.libra.spark.authorization.RequestContext;
-import org.libra.spark.common.BoundedMaps;
-import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Plans;
+import org.libra.spark.common.operations.Attachment;
+import org.libra.spark.common.operations.Operation;
+import org.libra.spark.common.operations.Operations;
 import org.libra.spark.compat.TableFormats;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -34,16 +33,16 @@ import org.sparkproject.connect.grpc.StatusRuntimeException;
 public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
   private static final Logger LOG = LoggerFactory.getLogger(RedactingServerCall.class);
 
-  /** The operations that create a checkpoint whose scan runs in a later operation. */
-  private static final Map<String, Boolean> LAZY_CHECKPOINTS = BoundedMaps.withMaxSize(100_000);
+  /** Marks an operation that creates a checkpoint whose scan runs in a later operation. */
+  private static final Attachment<Boolean> LAZY_CHECKPOINT = Attachment.whileRunning();
 
   /**
-   * The directories that each operation reads under a policy. The limit is far above the number of
+   * The directories that an operation reads under a policy. The limit is far above the number of
    * operations whose responses Spark keeps.
    */
-  private static final Map<String, Set<String>> DIRECTORIES = BoundedMaps.withMaxSize(100_000);
+  private static final Attachment<Set<String>> DIRECTORIES = Attachment.keptFor(100_000);
 
-  private volatile String operation = "";
+  private volatile Operation operation = Operation.NONE;
 
   public RedactingServerCall(ServerCall<Q, A> call) {
     super(call);
@@ -52,8 +51,8 @@ public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<
   /** Notes that the current thread's operation reads these directories under a policy. */
   static void protect(Set<String> directories) {
     RequestContext.disclosureOfThread().restrict();
-    DIRECTORIES
-        .computeIfAbsent(keyOf(DriverContext.operationId()), id -> ConcurrentHashMap.newKeySet())
+    Operations.ofThread()
+        .getOrAttach(DIRECTORIES, ConcurrentHashMap::newKeySet)
         .addAll(directories);
   }
 
@@ -73,26 +72,19 @@ public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<
     return directories;
   }
 
-  /** A call without an operation, such as AnalyzePlan, runs and ends on one thread. */
-  private static String keyOf(String operation) {
-    return operation.isEmpty() ? "thread " + Thread.currentThread().getName() : operation;
-  }
-
   /** Returns whether the plan of this thread will run in an operation that is not redacted. */
   static boolean isLazyCheckpoint() {
-    return LAZY_CHECKPOINTS.containsKey(DriverContext.operationId());
+    return Operations.findOfThread().get(LAZY_CHECKPOINT) != null;
   }
 
   /** Call this with the request of the call. */
-  public void onRequest(Object request) {
+  public void onRequest(Object request, Operation operation) {
+    this.operation = operation;
     if (request instanceof ExecutePlanRequest execute) {
-      operation = execute.getOperationId();
       org.apache.spark.connect.proto.Command command = execute.getPlan().getCommand();
       if (command.hasCheckpointCommand() && !command.getCheckpointCommand().getEager()) {
-        LAZY_CHECKPOINTS.put(operation, true);
+        operation.attach(LAZY_CHECKPOINT, true);
       }
-    } else if (request instanceof ReattachExecuteRequest reattach) {
-      operation = reattach.getOperationId();
     }
   }
 
@@ -101,7 +93,7 @@ public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<
   public void sendMessage(A message) {
     if (message instanceof ExecutePlanResponse response
         && (response.hasMetrics() || response.hasExecutionProgress())
-        && DIRECTORIES.containsKey(response.getOperationId())) {
+        && operation.get(DIRECTORIES) != null) {
       // The response itself must stay, because a client reattaches by its id.
       ExecutePlanResponse.Builder empty = response.toBuilder().clearMetrics();
       if (response.hasExecutionProgress()) {
@@ -114,8 +106,7 @@ public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<
 
   @Override
   public void close(Status status, Metadata trailers) {
-    Set<String> directories =
-        operation.isEmpty() ? DIRECTORIES.remove(keyOf("")) : DIRECTORIES.get(operation);
+    Set<String> directories = operation.get(DIRECTORIES);
     if (directories == null || status.isOk()) {
       super.close(status, trailers);
       return;
@@ -123,7 +114,9 @@ public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<
     StatusRuntimeException shown = RedactedErrors.redact(status, trailers, directories);
     if (!Objects.equals(shown.getStatus().getDescription(), status.getDescription())) {
       LOG.warn(
-          "the operation {} has failed under a policy: {}", operation, status.getDescription());
+          "the operation {} has failed under a policy: {}",
+          operation.key().id(),
+          status.getDescription());
     }
     super.close(shown.getStatus(), shown.getTrailers());
   }
