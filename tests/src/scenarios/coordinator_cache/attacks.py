@@ -164,6 +164,9 @@ def a_stream_suspends_only_the_cache_entries_of_its_table():
     source, other = Counter("parquet", place), Counter()
     for format in [it for it in FORMATS if it != "partitioned"]:
         sink = Counter(format)
+        if format == "parquet":
+            # A stream is refused if its log would hide the files of the table.
+            admin.sql(f"TRUNCATE TABLE {sink.name}")
         stream = spark.readStream.schema("n long, p long").parquet(place).writeStream.format(format).trigger(processingTime="1 second")
         query = stream.option("checkpointLocation", directory(new_name())).toTable(sink.name)
         try:

@@ -119,6 +119,7 @@ final class ConnectInterceptor implements ServerInterceptor {
     if (SparkEnv.get() != null) {
       RenamedSettings.refuse(SparkEnv.get().conf());
       ConnectToken.takeFromEnvironment(SparkEnv.get().conf());
+      CheckStreamStart.register(SparkEnv.get().conf());
     }
   }
 
@@ -219,7 +220,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         hidingCall.onRequest(message, caller);
         SessionSettings.onRequest(message, headers);
         ResultCache.onRequest(message, operation, headers, pool);
-        super.onMessage(message);
+        super.onMessage((Q) CheckStreamStart.addTo(message));
       }
 
       @Override

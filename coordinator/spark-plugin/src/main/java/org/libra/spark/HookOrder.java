@@ -84,6 +84,7 @@ import org.libra.spark.write.rules.RefuseIncompleteCommits;
 import org.libra.spark.write.rules.RegisterCancellableWrites;
 import org.libra.spark.write.rules.VerifyExecutedWrites;
 import org.libra.spark.write.streams.ManagedCheckpoints;
+import org.libra.spark.write.streams.StreamLog;
 import org.libra.spark.write.streams.StreamWatcher;
 
 /** All hooks of the plug-in, in their order. {@code HookOrderTest} gives the reasons for it. */
@@ -108,12 +109,14 @@ final class HookOrder {
     List<Hook> own =
         List.of(
             beforeAnalysis("SetUser", session -> setUser),
+            beforeAnalysis("StreamLog", it -> observer(plan -> StreamLog.beforeAnalysis(plan, it))),
             beforeAnalysis("CatalogGate", CatalogGate::new),
             beforeAnalysis("ManagedCheckpoints", it -> new ManagedCheckpoints(it, () -> user)),
             beforeAnalysis("Lineage", session -> BatchExtensions.lineage(session, false)),
             checkAnalysis(
                 "StreamWatcher",
                 StreamWatcher.observer(
+                    () -> user,
                     (plan, session) -> BatchExtensions.lineage(session, true).apply(plan),
                     (plan, session) -> before -> Optional.empty(),
                     (operation, progress) -> BatchListener.recordStream(progress))),
@@ -132,6 +135,7 @@ final class HookOrder {
         parser("CheckVariables", CheckVariables::wrapParser),
         parser("CatalogGate", CatalogGate::wrapParser),
         beforeAnalysis("RequireLiveCaller", RequireLiveCaller::new),
+        beforeAnalysis("StreamLog", it -> observer(plan -> StreamLog.beforeAnalysis(plan, it))),
         beforeAnalysis("CatalogGate", CatalogGate::new),
         beforeAnalysis("StatementLookups", StatementLookups::beforeAnalysis),
         beforeAnalysis("EarlyCheck", EarlyCheck::new),
@@ -153,6 +157,7 @@ final class HookOrder {
         checkAnalysis(
             "StreamWatcher",
             StreamWatcher.observer(
+                () -> Caller.current().name(),
                 PrivilegeCheck::recordStream,
                 PrivilegeCheck::checkOfStream,
                 OperationTracker::recordStream)),

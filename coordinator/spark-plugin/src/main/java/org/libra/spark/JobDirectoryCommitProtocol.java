@@ -44,6 +44,8 @@ import org.libra.spark.write.files.WrittenPartitions;
 import org.libra.spark.write.locks.ClusterLock;
 import org.libra.spark.write.locks.LockedCommand;
 import org.libra.spark.write.rules.PassSaveModeToCommit;
+import org.libra.spark.write.rules.RefuseHiddenWrites;
+import org.libra.spark.write.streams.StreamLog;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Tuple2;
@@ -281,6 +283,10 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
         }
         throw Errors.throwUnchecked(
             (Exception) QueryCompilationErrors.outputPathAlreadyExistsError(new Path(table)));
+      }
+      if (!replaced.contains(root) && new StreamLog(root, conf).hidesOtherFiles()) {
+        // A streaming query has started since the statement was planned.
+        throw RefuseHiddenWrites.refusal(table);
       }
       UndoableFiles files =
           new UndoableFiles(fs, root, jobId, isExclusive ? changed : Set.of(), this::beforeStep);

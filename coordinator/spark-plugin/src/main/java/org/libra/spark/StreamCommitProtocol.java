@@ -6,6 +6,9 @@ import org.apache.hadoop.mapreduce.JobContext;
 import org.apache.spark.internal.io.FileCommitProtocol.TaskCommitMessage;
 import org.apache.spark.sql.execution.streaming.ManifestFileCommitProtocol;
 import org.libra.spark.cache.tables.TableVersions;
+import org.libra.spark.common.Errors;
+import org.libra.spark.write.streams.StreamLog;
+import scala.Option;
 import scala.collection.immutable.Seq;
 
 /**
@@ -31,6 +34,16 @@ public final class StreamCommitProtocol extends ManifestFileCommitProtocol {
    */
   private Object writeReplace() {
     return new ManifestFileCommitProtocol(jobId, table);
+  }
+
+  /** An overwrite of the whole table can have removed the log since the last micro-batch. */
+  @Override
+  public void setupJob(JobContext job) {
+    StreamLog log = new StreamLog(new Path(table), job.getConfiguration());
+    if (!Errors.orThrow(log::hidesOtherFiles)) {
+      log.refuseToHideFiles(Option.empty(), null);
+    }
+    super.setupJob(job);
   }
 
   @Override

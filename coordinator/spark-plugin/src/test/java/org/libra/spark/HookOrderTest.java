@@ -39,6 +39,8 @@ class HookOrderTest {
           BEFORE_ANALYSIS | RequireLiveCaller | *
           # Later rules evaluate current_user().
           BEFORE_ANALYSIS | SetUser | *
+          # No refusal leaves the empty log that Spark has created for a stream.
+          BEFORE_ANALYSIS | StreamLog | CatalogGate EarlyCheck ManagedCheckpoints
           # No table is looked up without a privilege.
           BEFORE_ANALYSIS | EarlyCheck | ManagedCheckpoints CheckProcedurePrivileges CheckTableFormatPrivileges InvalidateStaleTables RefreshCachedSnapshots
           # A file gets the present types of its table, and only for a user who may write it.

@@ -3,11 +3,14 @@ package org.libra.spark;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTimeoutPreemptively;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -26,15 +29,18 @@ import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.DataSourceManager$;
 import org.apache.spark.sql.sources.DataSourceRegister;
+import org.apache.spark.sql.streaming.Trigger;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.Operations;
 import org.libra.spark.protocol.ProfileReport;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
 import org.libra.spark.scheduling.usage.ProfileCollector;
+import org.libra.spark.write.WriteAttempts;
 import org.sparkproject.connect.protobuf.Descriptors.Descriptor;
 import scala.Function1;
 import scala.Option;
@@ -209,6 +215,167 @@ class NoEffectsTest {
   void deniedStatementsHaveNoSideEffectsEvenIfTheUserHasOtherPrivileges() {
     test.assertNoFaults("eve", PrivateDirectory.requests("statements.txt"));
     test.assertNoFaults("eve", PrivateDirectory.requests("detours.txt"));
+  }
+
+  private static String startOfStream(String fields) {
+    String input = fields.contains("input {") ? "" : "$STREAM ";
+    return "Command write_stream_operation_start { " + input + fields + " }";
+  }
+
+  private static String streamOf(String query) {
+    return "input { sql { query: '" + query + "' } } once: true ";
+  }
+
+  @Test
+  void aStreamThatAPolicyRefusesCreatesNoLogTableOrCheckpoint() {
+    test.run(
+        "ann",
+        "CREATE TABLE hr.filled USING parquet AS SELECT id value FROM range(2)",
+        "CREATE TABLE hr.unfilled (value BIGINT) USING parquet",
+        "CREATE TABLE hr.unbound (value BIGINT) USING parquet");
+    test.run("eve", "CREATE TABLE own.bound USING parquet AS SELECT 1L value");
+    test.run("eve", "CREATE TABLE own.free USING parquet AS SELECT 1L value");
+    List<String> bound = List.of("hr.filled", "hr.unfilled", "own.bound");
+    bound.forEach(table -> test.server.spark.addPolicy(table, "", "value > 0"));
+    for (String table :
+        List.of("hr.filled", "hr.unfilled", "hr.unbound", "own.bound", "own.free")) {
+      test.server.spark.grant("SELECT", table, "mo");
+      test.server.spark.grant("MODIFY", table, "mo");
+    }
+    test.server.spark.grant("CREATE", "hr", "mo");
+    test.server.spark.grant("PATH", test.expand("$DIR/of_mo"), "mo");
+    String checkpoint = " <checkpointLocation=$DIR/of_mo/checkpoint>";
+    List<String> requests = new ArrayList<>();
+    for (String table : List.of("hr.filled", "hr.unfilled")) {
+      requests.add(startOfStream("table_name: '" + table + "'" + checkpoint));
+    }
+    for (String query :
+        List.of("FROM STREAM own.bound", "FROM STREAM own.free JOIN own.bound USING (value)")) {
+      for (String sink :
+          List.of("table_name: 'hr.unbound'", "table_name: 'hr.made'", "path: '$DIR/of_mo/out'")) {
+        requests.add(startOfStream(streamOf("SELECT * " + query) + sink + checkpoint));
+      }
+    }
+    requests.add("+ SET spark.sql.streaming.checkpointLocation = $DIR/other");
+    requests.add(startOfStream("table_name: 'hr.made'"));
+    try {
+      test.assertNoFaults("mo", requests);
+    } finally {
+      bound.forEach(test.server.spark::prune);
+    }
+    assertEquals(
+        "[0][1][2]", test.run("ann", "INSERT INTO hr.filled VALUES (2)", "TABLE hr.filled"));
+    assertEquals("", test.run("ann", "SHOW TABLES IN hr LIKE 'made'"));
+  }
+
+  /** Sends a request that must fail with this text, change no file, and say so. */
+  private static void assertRefusedWithoutChange(String request, String error) {
+    ConnectServer.Client admin = test.server.client("admin");
+    String operation = UUID.randomUUID().toString();
+    test.effects.take();
+    String answer =
+        admin.execute(
+            "operation_id: '" + operation + "'",
+            request.startsWith("Command ")
+                ? "command { " + test.expand(request.substring("Command ".length())) + " }"
+                : "root { sql { query: '" + test.expand(request) + "' } }");
+    assertTrue(answer.startsWith("ERROR") && answer.contains(error), request + ": " + answer);
+    List<String> effects = test.effects.take();
+    assertEquals(List.of(), effects.stream().filter(it -> it.startsWith("changed")).toList());
+    assertEquals(
+        "none",
+        WriteAttempts.of(admin.session() + "/" + operation).cancelAndGetStatus().changes(),
+        request);
+  }
+
+  @Test
+  void aStreamThatSparkWouldRefuseLaterCreatesNoLogTableOrCheckpoint() {
+    test.run("ann", "CREATE TABLE hr.waiting (n BIGINT) USING parquet");
+    String checkpoint = " <checkpointLocation=$DIR/checkpoint>";
+    String count = streamOf("SELECT count(*) n FROM STREAM hr.staff");
+    for (String sink :
+        List.of("table_name: 'hr.waiting'", "table_name: 'hr.missing'", "path: '$DIR/missing'")) {
+      assertRefusedWithoutChange(startOfStream(count + sink + checkpoint), "watermark");
+      assertRefusedWithoutChange(
+          startOfStream(count + sink + checkpoint + " output_mode: 'complete'"), "omplete");
+      assertRefusedWithoutChange(startOfStream(sink), "checkpointLocation must be specified");
+    }
+    assertEquals("[1]", test.run("ann", "INSERT INTO hr.waiting VALUES (1)", "TABLE hr.waiting"));
+  }
+
+  @Test
+  void aStreamIntoFilesWithoutALogIsRefused() {
+    test.run(
+        "admin",
+        "CREATE TABLE hr.outside (id INT, p INT) USING parquet PARTITIONED BY (p)",
+        "ALTER TABLE hr.outside ADD PARTITION (p = 1) LOCATION '$DIR/hr/staff'");
+    for (String sink :
+        List.of(
+            "table_name: 'hr.staff'",
+            "table_name: 'hr.pay'",
+            "table_name: 'hr.outside'",
+            "table_name: 'hr.external' <path=$DIR/hr/staff>",
+            "path: '$DIR/hr/staff' format: 'json'",
+            "<PATH=$DIR/hr/pay>",
+            "path: '$DIR/hr/pay/r=sesame'")) {
+      assertRefusedWithoutChange(
+          startOfStream(sink + " <checkpointLocation=$DIR/checkpoint>"), "hide the present rows");
+    }
+  }
+
+  /** Streams the rows of {@code hr.staff} as a batch or a pipeline does, without Spark Connect. */
+  private static void streamDirectly(String query, String table, Map<String, String> options) {
+    var admin = test.server.spark.session("admin");
+    admin.as(
+        () ->
+            Errors.orThrow(
+                () -> {
+                  var writer = admin.spark().sql(query + " FROM STREAM hr.staff").writeStream();
+                  writer
+                      .option("checkpointLocation", test.expand("$DIR/checkpoints/" + table))
+                      .options(options)
+                      .trigger(Trigger.AvailableNow())
+                      .toTable(table)
+                      .awaitTermination();
+                  return null;
+                }));
+  }
+
+  private static void assertStartFails(
+      String query, String table, Map<String, String> options, String error) {
+    Exception failure = assertThrows(Exception.class, () -> streamDirectly(query, table, options));
+    assertTrue(failure.toString().contains(error), failure.toString());
+  }
+
+  @Test
+  void aProgramsStreamThatFailsToStartLeavesNoLog() {
+    assertStartFails("SELECT id", "hr.staff", Map.of(), "hide the present rows");
+    assertEquals("[1]", test.run("ann", "TABLE hr.staff"));
+
+    test.run("ann", "CREATE TABLE hr.target (id BIGINT) USING parquet");
+    Path log = Path.of(test.expand("$DIR/hr/target/_spark_metadata"));
+    assertStartFails("SELECT count(*) id", "hr.target", Map.of(), "watermark");
+    assertFalse(Files.exists(log));
+    // Spark refuses this option only after all rules, so the query's watcher removes the log.
+    assertStartFails(
+        "SELECT id", "hr.target", Map.of("asyncProgressTrackingEnabled", "true"), "sync progress");
+    assertTimeoutPreemptively(
+        Duration.ofMinutes(2),
+        () -> {
+          while (Files.exists(log)) {
+            Thread.sleep(10);
+          }
+        });
+    assertEquals("[7]", test.run("ann", "INSERT INTO hr.target VALUES (7)", "TABLE hr.target"));
+  }
+
+  @Test
+  void anInsertFailsAtItsCommitIfAStreamHasStartedMeanwhile() throws IOException {
+    test.run("ann", "CREATE TABLE hr.contested (id BIGINT) USING parquet");
+    StagedJob insert = new StagedJob(test.expand("file:$DIR/hr/contested"), "job", "append", "");
+    streamDirectly("SELECT id", "hr.contested", Map.of());
+    assertEquals("no", insert.commit());
+    assertEquals("[1]", test.run("ann", "TABLE hr.contested"));
   }
 
   @Test

@@ -156,7 +156,8 @@ public final class WriteAttempt {
             REGISTER_FUNCTION,
             REGISTER_TABLE_FUNCTION,
             REGISTER_DATA_SOURCE -> {}
-        case WRITE_STREAM_OPERATION_START -> isInUnseenCommand = true;
+        // The start records its changes itself, once it has passed its checks.
+        case WRITE_STREAM_OPERATION_START -> {}
         case ML_COMMAND ->
             mayHaveChanged =
                 switch (plan.getCommand().getMlCommand().getCommandCase()) {

@@ -38,7 +38,7 @@ import org.sparkproject.connect.protobuf.Message;
  */
 public final class ConnectPlanInspector {
   /** The limits for nesting depth and size of a decompressed plan. They equal Spark's defaults. */
-  private static final int MAX_LEVELS = 1_024;
+  public static final int MAX_LEVELS = 1_024;
 
   private static final int MAX_BYTES = 512 << 20;
 

@@ -120,6 +120,28 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
   }
 
   /**
+   * Checks the privileges and policies for a streaming query whose sink does not exist yet.
+   *
+   * @param table the full name of the table that the query writes, if it writes one
+   * @param checkpoint the checkpoint directory, if the user has chosen it
+   */
+  public static void checkStreamStart(
+      LogicalPlan input,
+      Optional<List<String>> table,
+      Optional<String> checkpoint,
+      SparkSession session) {
+    Grants grants = Grants.current();
+    Caller caller = Caller.current();
+    if (grants.requiresPrivilegeCheck(caller)) {
+      RequiredPrivileges needs = new RequiredPrivileges(session, grants);
+      needs.addWithoutPolicies(input, "in a stream", caller);
+      table.ifPresent(name -> needs.addSinkIfExists(name, caller));
+      checkpoint.ifPresent(directory -> needs.paths().addFile(directory, caller));
+      refuse(needs, grants);
+    }
+  }
+
+  /**
    * Records the tables of a streaming query at its start. Its first micro-batch may be far away.
    */
   public static void recordStream(LogicalPlan plan, SparkSession session) {

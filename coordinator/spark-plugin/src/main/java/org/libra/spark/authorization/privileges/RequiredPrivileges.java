@@ -389,6 +389,13 @@ public final class RequiredPrivileges {
     named(name, new Demand(privilege, false), caller);
   }
 
+  /** Requires the privilege to write a stream to the table with this full name, if it exists. */
+  void addSinkIfExists(List<String> name, Caller caller) {
+    CatalogPlugin catalog = Catalogs.get(name.get(0), session);
+    Demand demand = new Demand(Privilege.MODIFY, false);
+    uses.inStream(() -> named(catalog, Catalogs.identifier(name), demand, caller));
+  }
+
   /** Requires the privilege to create a table with this name, or to replace it if it exists. */
   public void addCreation(List<String> name, Caller caller) {
     named(new ObjectNames(session).fullName(name), new Demand(Privilege.OWN, true), caller);

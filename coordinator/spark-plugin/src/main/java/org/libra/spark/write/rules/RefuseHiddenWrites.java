@@ -26,16 +26,21 @@ public record RefuseHiddenWrites(SparkSession session) implements PlanRule {
             insert.table().isDefined()
                 ? insert.table().get().identifier().unquotedString()
                 : insert.directory().toString();
-        throw Errors.raise(
-            "UNSUPPORTED_INSERT.NOT_ALLOWED",
-            "42809",
-            "A streaming query has written "
-                + target
-                + ". Spark reads only the files in its _spark_metadata log, so queries would"
-                + " not see the new rows. Write the rows to another table, or use a format such"
-                + " as Delta or Iceberg.");
+        throw refusal(target);
       }
     }
     return plan;
+  }
+
+  /** Throws the error for a write to this table or directory. A commit checks for a log again. */
+  public static RuntimeException refusal(String target) {
+    return Errors.raise(
+        "UNSUPPORTED_INSERT.NOT_ALLOWED",
+        "42809",
+        "A streaming query has written "
+            + target
+            + ". Spark reads only the files in its _spark_metadata log, so queries would"
+            + " not see the new rows. Write the rows to another table, or use a format such"
+            + " as Delta or Iceberg.");
   }
 }

@@ -20,6 +20,7 @@ import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.streaming.StreamingRelationV2;
+import org.apache.spark.sql.catalyst.streaming.WriteToStream;
 import org.apache.spark.sql.catalyst.streaming.WriteToStreamStatement;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.Table;
@@ -42,6 +43,7 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
+import scala.jdk.javaapi.OptionConverters;
 
 /**
  * Gives a stream to a table a checkpoint, if it has none: {@code TABLE_ID/QUERY} in the user's
@@ -89,13 +91,10 @@ public record ManagedCheckpoints(SparkSession session, Supplier<String> user) im
             .map(it -> Catalogs.fullName(it._1(), it._2()))
             .getOrElse(() -> nameOf(stream.catalogTable().get()));
     String query =
-        stream
-            .userSpecifiedName()
-            .map(HomeDirectories::directoryName)
-            .getOrElse(() -> "_from-" + digest(sourcesOf(stream.inputQuery())));
+        directoryOfQuery(OptionConverters.toJava(stream.userSpecifiedName()), stream.inputQuery());
     Optional<String> id =
         stream.sink() instanceof FileStreamSink
-            ? Optional.of(claim(stream.catalogTable().get(), root, query))
+            ? Optional.of(idForClaim(stream.catalogTable().get(), root, query))
             : idOf(table);
     if (id.isEmpty()) {
       // Spark asks for a checkpointLocation.
@@ -108,6 +107,16 @@ public record ManagedCheckpoints(SparkSession session, Supplier<String> user) im
     removeAbandoned(root);
     String checkpoint = new Path(directory, query).toString();
     return CaseClass.copy(stream, "userSpecifiedCheckpointLocation", Option.apply(checkpoint));
+  }
+
+  /**
+   * Returns the last part of a query's checkpoint path. Throws if the query has no name, and its
+   * sources do not identify it.
+   */
+  public String directoryOfQuery(Optional<String> queryName, LogicalPlan input) {
+    return queryName
+        .map(HomeDirectories::directoryName)
+        .orElseGet(() -> "_from-" + digest(sourcesOf(input)));
   }
 
   private List<String> nameOf(CatalogTable table) {
@@ -171,42 +180,63 @@ public record ManagedCheckpoints(SparkSession session, Supplier<String> user) im
   }
 
   /**
-   * Reserves a file-based table for one query, and returns an id that lasts as long as its log.
-   * Spark skips each micro-batch whose number is in that log, whichever query has written it.
+   * The reservation of a file-based table for one query. Spark skips each micro-batch whose number
+   * is in the table's log, whichever query has written it.
+   *
+   * @param id the name of the directory with the table's checkpoints. It lasts as long as the log
    */
-  private String claim(CatalogTable table, Path root, String query) throws IOException {
-    Path log = logOf(table);
-    String writer = digest(List.of(user.get(), query));
-    CheckpointLock lock = new CheckpointLock();
-    try {
-      lock.take(log.toString());
-      List<String> entries = namesIn(log);
+  record Claim(CatalogTable table, String id) {
+    /** Returns the claim of a user's query; empty unless the query has a managed checkpoint. */
+    static Optional<Claim> of(WriteToStream stream, String user) {
+      Path checkpoint = new Path(stream.resolvedCheckpointLocation());
+      String id = checkpoint.isRoot() ? "" : checkpoint.getParent().getName();
+      return OptionConverters.toJava(stream.catalogTable())
+          .filter(table -> id.endsWith(writerOf(user, checkpoint.getName())))
+          .map(table -> new Claim(table, id));
+    }
+
+    /** Returns the file that a log with these entries lacks. Throws if it has another claim. */
+    Optional<String> fileToAdd(List<String> entries) {
       Optional<String> known = idInLog(entries);
-      String id = known.orElseGet(() -> UUID.randomUUID() + "-" + writer);
-      // A query with its own checkpointLocation ignores the claim, and may have added batches.
-      if (!id.endsWith(writer)
-          || lastBatch(entries)
-              > lastBatch(namesIn(new Path(root, id + "/" + query + "/offsets")))) {
-        throw Errors.raise(
-            "UNSUPPORTED_FEATURE",
-            "0A000",
-            "A streaming query with another checkpoint has used "
-                + table.qualifiedName()
-                + ". A file-based table takes only one, because Spark would skip the rows of a"
-                + " second. Start the query with the same user, queryName and sources as before, or"
-                + " with its checkpointLocation. Or truncate the table, or use Delta or Iceberg.");
+      if (known.isPresent() && !known.get().equals(id)) {
+        throw usedByAnotherQuery(table);
       }
-      if (known.isEmpty()) {
-        files(log).create(new Path(log, CLAIM + id)).close();
-      }
-      return id;
-    } finally {
-      lock.release();
+      return known.isPresent() ? Optional.empty() : Optional.of(CLAIM + id);
     }
   }
 
+  /**
+   * Returns the id of a query's {@link Claim}. {@link StreamLog} stores it after the last check.
+   */
+  private String idForClaim(CatalogTable table, Path root, String query) throws IOException {
+    String writer = writerOf(user.get(), query);
+    List<String> entries = namesIn(logOf(table));
+    String id = idInLog(entries).orElseGet(() -> UUID.randomUUID() + "-" + writer);
+    // A query with its own checkpointLocation ignores the claim, and may have added batches.
+    if (!id.endsWith(writer)
+        || lastBatch(entries) > lastBatch(namesIn(new Path(root, id + "/" + query + "/offsets")))) {
+      throw usedByAnotherQuery(table);
+    }
+    return id;
+  }
+
+  private static String writerOf(String user, String query) {
+    return digest(List.of(String.valueOf(user), query));
+  }
+
+  private static RuntimeException usedByAnotherQuery(CatalogTable table) {
+    return Errors.raise(
+        "UNSUPPORTED_FEATURE",
+        "0A000",
+        "A streaming query with another checkpoint has used "
+            + table.qualifiedName()
+            + ". A file-based table takes only one, because Spark would skip the rows of a"
+            + " second. Start the query with the same user, queryName and sources as before, or"
+            + " with its checkpointLocation. Or truncate the table, or use Delta or Iceberg.");
+  }
+
   /** Returns the highest number among the files of a log, or -1. */
-  private static long lastBatch(List<String> entries) {
+  static long lastBatch(List<String> entries) {
     return entries.stream()
         .mapToLong(it -> NumberUtils.toLong(it.replace(".compact", ""), -1))
         .max()

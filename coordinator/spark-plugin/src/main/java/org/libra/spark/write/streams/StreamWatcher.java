@@ -7,6 +7,9 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.BiConsumer;
 import java.util.function.Function;
+import java.util.function.Supplier;
+import java.util.stream.Stream;
+import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.streaming.WriteToStream;
 import org.apache.spark.sql.classic.SparkSession;
@@ -30,8 +33,9 @@ import scala.collection.immutable.Map$;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Accompanies one streaming query on a thread of its own: holds the lock of its checkpoint, and
- * reports its progress. It ends the query if a change of privileges or policies forbids it.
+ * Accompanies one streaming query on a thread of its own: holds the lock of its checkpoint, opens
+ * its {@link StreamLog}, and reports its progress. It ends the query if a change of privileges or
+ * policies forbids it.
  *
  * <p>The lock is taken when Spark has analyzed the query, before the first file of the checkpoint
  * is written. It is released when the query's thread has ended, or its start has failed. A listener
@@ -56,6 +60,9 @@ public final class StreamWatcher {
   private volatile boolean isStartOver;
   private volatile StreamExecution query;
 
+  /** Null unless the query writes plain files. */
+  private StreamLog log;
+
   /** Gives a new query of the current caller its check. */
   public interface PrivilegeRecheck {
     /**
@@ -78,12 +85,14 @@ public final class StreamWatcher {
   /**
    * Returns an observer of analyzed plans, which gives each new streaming query a watcher.
    *
+   * @param user returns the user of the current thread
    * @param starts gets the plan of each query that may start
    * @param check is asked for each running query after a change of the grants or policies
    * @param reports gets the id of the query's operation, and its progress: each second, and at the
    *     end
    */
   public static BiConsumer<LogicalPlan, SparkSession> observer(
+      Supplier<String> user,
       BiConsumer<LogicalPlan, SparkSession> starts,
       PrivilegeRecheck check,
       BiConsumer<String, StreamProgress> reports) {
@@ -98,7 +107,7 @@ public final class StreamWatcher {
                     ticket,
                     () -> caller.call(() -> session.withActive(() -> ofPlan.apply(before))));
         new StreamWatcher(session, stream.resolvedCheckpointLocation(), reports, newRefusal)
-            .start(stream);
+            .start(stream, user.get());
         starts.accept(plan, session);
         reportScope(stream);
       } else if (SparkThreads.isOfStream(Thread.currentThread())) {
@@ -115,19 +124,36 @@ public final class StreamWatcher {
     }
   }
 
-  private void start(WriteToStream plan) {
+  /** Refuses a name that is in use, as Spark does, but before the query has had an effect. */
+  public static void refuseNameInUse(String name, SparkSession session) {
+    if (Stream.of(session.streams().active()).anyMatch(query -> name.equals(query.name()))) {
+      throw new IllegalArgumentException(
+          "Cannot start query with name "
+              + name
+              + " as a query with that name is already active in this SparkSession");
+    }
+  }
+
+  private void start(WriteToStream plan, String user) {
+    if (plan.name() != null) {
+      refuseNameInUse(plan.name(), session);
+    }
     for (StreamWatcher earlier : ALL) {
       if (earlier.starter == starter) {
         earlier.isStartOver = true;
       }
       if (earlier.session == session && earlier.checkpoint.equals(checkpoint)) {
-        earlier.stopForRestart(plan.name());
+        earlier.stopForRestart();
       }
     }
     try {
       // Only a temporary checkpoint is deleted, and no other query knows that.
       if (!plan.deleteCheckpointOnStop()) {
         lock.take(checkpoint);
+      }
+      log = StreamLog.of(plan.sink(), session).orElse(null);
+      if (log != null) {
+        log.open(plan.catalogTable(), ManagedCheckpoints.Claim.of(plan, user), session);
       }
       ALL.add(this);
       Thread thread = new Thread(null, this::watch, "libra-stream", 0, false);
@@ -139,12 +165,9 @@ public final class StreamWatcher {
     }
   }
 
-  /**
-   * Does what Spark does when a notebook runs its cell again. Spark refuses a name that is in use.
-   */
-  private void stopForRestart(String newName) {
+  /** Does what Spark does when a notebook runs its cell again. */
+  private void stopForRestart() {
     if (findQuery()
-        && (newName == null || !newName.equals(query.name()))
         && (Boolean)
             session.sessionState().conf().getConf(SQLConf.STREAMING_STOP_ACTIVE_RUN_ON_RESTART())) {
       Errors.orThrow(() -> query.stop());
@@ -239,8 +262,21 @@ public final class StreamWatcher {
         Map$.MODULE$.from(CollectionConverters.asScala(parameters)));
   }
 
+  /** A query can plan a micro-batch and fail between two polls. It must then keep its claim. */
+  private boolean hasPlannedBatch() throws IOException {
+    Path first = new Path(checkpoint, "offsets/0");
+    return first.getFileSystem(session.sessionState().newHadoopConf()).exists(first);
+  }
+
   private void release() {
     ALL.remove(this);
+    try {
+      if (log != null && query == null && !hasPlannedBatch()) {
+        log.closeUnused();
+      }
+    } catch (Exception error) {
+      LOG.warn("cannot remove the log of a streaming query that has not started", error);
+    }
     lock.release();
   }
 }

@@ -1,0 +1,203 @@
+package org.libra.spark.write.streams;
+
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.stream.Stream;
+import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.FileStatus;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.CatalogTablePartition;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.streaming.WriteToStreamStatement;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.Table;
+import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
+import org.apache.spark.sql.internal.SQLConf;
+import org.libra.spark.common.Errors;
+import org.libra.spark.compat.PrivateMembers;
+import org.libra.spark.write.WriteAttempts;
+import org.libra.spark.write.files.Directories;
+import org.libra.spark.write.locks.ClusterLock;
+import scala.Option;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * The directory {@code _spark_metadata}, in which a streaming query lists the files that it has
+ * written. As soon as that log exists, Spark reads no other file of the parent directory.
+ *
+ * <p><b>Invariant:</b> the log of a query that was allowed to start is never empty. Spark creates
+ * an empty log when it builds the sink, before any check. So the plug-in removes an empty log at
+ * once, and {@linkplain #open opens} the log after the last check, under a lock that excludes
+ * commits.
+ */
+public final class StreamLog {
+  /** Begins the name of the empty file that a start adds to a log without micro-batches. */
+  private static final String START_MARKER = "_start-";
+
+  private final Path directory;
+  private final Path log;
+  private final Configuration conf;
+  private final FileSystem files;
+
+  /** The file that {@link #open} has added; null if there is none. */
+  private Path marker;
+
+  /** Describes the log of an output directory. Neither of them need exist. */
+  public StreamLog(Path directory, Configuration conf) {
+    this.conf = conf;
+    files = Errors.orThrow(() -> directory.getFileSystem(conf));
+    this.directory = files.makeQualified(directory);
+    log = new Path(this.directory, FileStreamSink.metadataDir());
+  }
+
+  /** Returns the log of a sink that writes plain files; empty for all other sinks. */
+  static Optional<StreamLog> of(Table sink, SparkSession session) {
+    return sink instanceof FileStreamSink fileSink
+        ? Optional.of(
+            new StreamLog(
+                new Path(PrivateMembers.directoryOf(fileSink)),
+                session.sessionState().newHadoopConf()))
+        : Optional.empty();
+  }
+
+  /**
+   * Removes the empty log that Spark has just created for a new query, and refuses the query if a
+   * log would hide files. This is the first hook that sees the query of a batch or a pipeline.
+   */
+  public static void beforeAnalysis(LogicalPlan plan, SparkSession session) {
+    if (plan instanceof WriteToStreamStatement stream) {
+      of(stream.sink(), session)
+          .ifPresent(
+              log -> {
+                Errors.orThrow(() -> Directories.removeIfEmpty(log.files, log.log));
+                log.refuseToHideFiles(stream.catalogTable(), session);
+              });
+    }
+  }
+
+  /** Returns whether the log exists, and makes Spark ignore the files that it does not list. */
+  public boolean hidesOtherFiles() throws IOException {
+    return !isIgnored() && files.exists(log);
+  }
+
+  private boolean isIgnored() {
+    return conf.getBoolean(SQLConf.FILESTREAM_SINK_METADATA_IGNORED().key(), false);
+  }
+
+  /**
+   * Throws {@code UNSUPPORTED_FEATURE} if a new log would hide data files.
+   *
+   * @param table the table of the directory, whose partitions can lie elsewhere
+   * @param session may be null if there is no table
+   */
+  public void refuseToHideFiles(Option<CatalogTable> table, SparkSession session) {
+    if (!isIgnored() && Errors.orThrow(() -> entries().isEmpty() && hasDataFiles(table, session))) {
+      throw Errors.raise(
+          "UNSUPPORTED_FEATURE",
+          "0A000",
+          "A streaming query cannot write to "
+              + (table.isDefined() ? table.get().qualifiedName() : directory)
+              + ", because it has files that no streaming query has written. Spark would then read"
+              + " only the files in the query's _spark_metadata log, and hide the present rows."
+              + " Write to an empty table or directory, or use a format such as Delta or Iceberg.");
+    }
+  }
+
+  private boolean hasDataFiles(Option<CatalogTable> table, SparkSession session)
+      throws IOException {
+    if (hasDataFiles(directory)) {
+      return true;
+    }
+    if (table.exists(
+        it -> it.tracksPartitionsInCatalog() && it.partitionColumnNames().nonEmpty())) {
+      for (CatalogTablePartition partition :
+          CollectionConverters.asJava(
+              session
+                  .sessionState()
+                  .catalog()
+                  .listPartitions(table.get().identifier(), Option.empty()))) {
+        Path location = new Path(partition.location());
+        if (!Directories.isSameOrAncestor(directory, location) && hasDataFiles(location)) {
+          return true;
+        }
+      }
+    }
+    return false;
+  }
+
+  private boolean hasDataFiles(Path parent) throws IOException {
+    List<FileStatus> entries = List.of(Directories.list(parent.getFileSystem(conf), parent));
+    List<String> names = entries.stream().map(it -> it.getPath().getName()).toList();
+    // Many programs keep their checkpoint in the output directory.
+    if (!parent.equals(directory) && names.containsAll(Set.of("metadata", "offsets"))) {
+      return false;
+    }
+    for (FileStatus entry : entries) {
+      String name = entry.getPath().getName();
+      if (!Directories.isHidden(name)
+          && (entry.isFile() || hasDataFiles(Directories.child(parent, name)))) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  /** Returns the names of the files in the log. */
+  List<String> entries() throws IOException {
+    return Stream.of(Directories.list(files, log)).map(it -> it.getPath().getName()).toList();
+  }
+
+  /**
+   * Creates the log of a query that has passed all checks, unless it exists. Throws if it would
+   * hide files, such as those of an INSERT that has committed since the first check.
+   *
+   * @param claim the reservation of the table for a managed checkpoint; empty for other checkpoints
+   */
+  void open(
+      Option<CatalogTable> table, Optional<ManagedCheckpoints.Claim> claim, SparkSession session)
+      throws IOException {
+    try (ClusterLock lock = lock()) {
+      refuseToHideFiles(table, session);
+      List<String> entries = entries();
+      List<String> added = new ArrayList<>();
+      claim.flatMap(it -> it.fileToAdd(entries)).ifPresent(added::add);
+      if (ManagedCheckpoints.lastBatch(entries) < 0) {
+        marker = new Path(log, START_MARKER + UUID.randomUUID());
+        added.add(marker.getName());
+      }
+      WriteAttempts.awaitGrantForLocks(ClusterLock.inRegistry(List.of(lock)));
+      for (String name : added) {
+        Directories.create(files, log);
+        files.create(new Path(log, name)).close();
+      }
+    }
+  }
+
+  /** Undoes {@link #open} for a query that has failed to start. Another query may keep the log. */
+  void closeUnused() throws IOException {
+    if (marker == null) {
+      return;
+    }
+    try (ClusterLock lock = lock()) {
+      files.delete(marker, false);
+      List<String> entries = entries();
+      if (ManagedCheckpoints.lastBatch(entries) < 0
+          && entries.stream().noneMatch(name -> name.startsWith(START_MARKER))
+          && !hasDataFiles(directory)) {
+        lock.checkStillHeld();
+        files.delete(log, true);
+      }
+    }
+  }
+
+  private ClusterLock lock() throws IOException {
+    String name = Directories.nameInRegistry(directory);
+    return ClusterLock.takeDirectories(name, List.of(name), true);
+  }
+}
