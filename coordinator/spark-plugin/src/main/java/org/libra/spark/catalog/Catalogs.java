@@ -18,7 +18,7 @@ import org.apache.spark.sql.connector.catalog.CatalogManager;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.internal.SQLConf;
-import org.libra.spark.common.Plans;
+import org.libra.spark.common.NodeField;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.SparkClasses;
 import scala.Option;
@@ -118,10 +118,11 @@ public final class Catalogs {
 
   /** Returns the catalog of the object that a command changes; null if the command has none. */
   public static CatalogPlugin ofTarget(LogicalPlan command) {
-    for (String field : List.of("table", "name", "namespace", "child")) {
-      if (Plans.field(command, field) instanceof LogicalPlan target) {
+    for (NodeField field :
+        List.of(NodeField.TABLE, NodeField.NAME, NodeField.NAMESPACE, NodeField.CHILD)) {
+      if (field.of(command) instanceof LogicalPlan target) {
         Object catalog =
-            Plans.field(target instanceof SubqueryAlias alias ? alias.child() : target, "catalog");
+            NodeField.CATALOG.of(target instanceof SubqueryAlias alias ? alias.child() : target);
         return (catalog instanceof Option<?> option ? option.getOrElse(() -> null) : catalog)
                 instanceof CatalogPlugin it
             ? it

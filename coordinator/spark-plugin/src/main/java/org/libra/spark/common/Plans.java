@@ -33,7 +33,6 @@ import org.apache.spark.sql.execution.datasources.PartitionDirectory;
 import org.apache.spark.sql.types.DataTypes;
 import org.apache.spark.sql.types.StructType;
 import scala.Option;
-import scala.Product;
 import scala.collection.immutable.Map$;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
@@ -164,16 +163,6 @@ public final class Plans {
     return List.of(
         session.withActive(
             () -> session.sessionState().planner().plan(command).next().executeCollectPublic()));
-  }
-
-  /** Returns a field of a node, or null if the node has no field of this name. */
-  public static Object field(Product node, String name) {
-    for (int i = 0; i < node.productArity(); i++) {
-      if (node.productElementName(i).equals(name)) {
-        return node.productElement(i);
-      }
-    }
-    return null;
   }
 
   /** Splits a condition at each AND. */

@@ -12,7 +12,7 @@ import scala.Product;
 
 /**
  * Creates and copies Spark's case classes by reflection, because their constructors differ between
- * Spark versions.
+ * Spark versions. A name that is no field of the class causes an {@link IllegalStateException}.
  */
 public final class CaseClass {
   private CaseClass() {}
@@ -45,6 +45,12 @@ public final class CaseClass {
             .map(Field::getName)
             .toList();
     Object[] arguments = new Object[constructor.getParameterCount()];
+    // A renamed field would otherwise keep its old value, or get its default value.
+    for (String field : fields.keySet()) {
+      if (!names.subList(0, arguments.length).contains(field)) {
+        throw Reflection.unknownVersion(type, new NoSuchFieldException(field));
+      }
+    }
     try {
       for (int i = 0; i < arguments.length; i++) {
         arguments[i] =

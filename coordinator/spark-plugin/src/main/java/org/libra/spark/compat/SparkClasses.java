@@ -13,7 +13,10 @@ import org.apache.spark.sql.execution.SparkPlan;
  */
 public final class SparkClasses {
 
-  /** Nodes and expressions that run user code. */
+  /**
+   * Nodes, expressions, sources and sinks that run user code. {@code UserCodeNodesTest} finds the
+   * candidates in Spark's jars.
+   */
   public static final Set<String> USER_CODE_NODES =
       Set.of(
           "AppendColumns",
@@ -21,12 +24,18 @@ public final class SparkClasses {
           "CallMethodViaReflection",
           "CoGroup",
           "ComplexTypedAggregateExpression",
+          "ExternalUserDefinedFunction",
+          "FlatMapGroupsInR",
+          "FlatMapGroupsInRWithArrow",
           "FlatMapGroupsWithState",
           "ForeachBatchSink",
           "ForeachWriterTable",
           "MapElements",
           "MapGroups",
           "MapPartitions",
+          "MapPartitionsExternalUDF",
+          "MapPartitionsInR",
+          "MapPartitionsInRWithArrow",
           "PythonTable",
           "PythonUDAF",
           "PythonUDF",
@@ -39,7 +48,8 @@ public final class SparkClasses {
           "TransformWithState",
           "TryReflect",
           "TypedFilter",
-          "UnresolvedPolymorphicPythonUDTF");
+          "UnresolvedPolymorphicPythonUDTF",
+          "UserDefinedGenerator");
 
   /**
    * The leaves of plans that need no privilege. They have their rows in the plan, take them from a

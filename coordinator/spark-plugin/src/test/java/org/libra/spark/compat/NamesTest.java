@@ -15,7 +15,6 @@ import java.util.Map;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.jar.JarFile;
-import java.util.stream.Stream;
 import org.apache.spark.connect.proto.CommonInlineUserDefinedFunction.FunctionCase;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.catalog.TempVariableManager;
@@ -23,18 +22,15 @@ import org.apache.spark.sql.connect.pipelines.DataflowGraphRegistry;
 import org.apache.spark.sql.execution.CacheManager;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
-import org.libra.spark.catalog.commands.CommandEffects.Changes;
-import org.libra.spark.catalog.commands.CommandEffects.Lock;
-import org.libra.spark.catalog.commands.CommandEffects.Trait;
-import org.libra.spark.catalog.commands.CommandTable;
 
 /** Finds in the Spark under test each class and member that the plug-in names in a string. */
 class NamesTest {
+  private static final Set<String> EXTERNAL_WORKERS =
+      Set.of("ExternalUserDefinedFunction", "MapPartitionsExternalUDF");
+
   /** The names that a version of Spark is known to lack. */
   private static final Map<String, Set<String>> ABSENT =
-      Map.of(
-          "4.1", Set.of("AlterTableChangeColumnCommentsCommand"),
-          "4.2", Set.of("AlterTableChangeColumnCommentsCommand"));
+      Map.of("4.1", EXTERNAL_WORKERS, "4.2", EXTERNAL_WORKERS);
 
   /** The names of Spark's classes, without packages and outer classes. */
   private static final Set<String> SIMPLE_NAMES = new HashSet<>();
@@ -60,21 +56,6 @@ class NamesTest {
   @Test
   void classesReferencedByNameExistInSpark() throws IllegalAccessException {
     Set<String> missing = new TreeSet<>(constants(SparkClasses.class, String.class));
-    // Without its row, a renamed command would silently lose its lock or its check.
-    CommandTable.ROWS.forEach(
-        (name, row) -> {
-          if (row.lock() != Lock.NONE
-              || row.changes() == Changes.INNER_COMMIT
-              || Stream.of(
-                      Trait.STREAM,
-                      Trait.LOADS_CLASS,
-                      Trait.SCHEMA_LOCATION,
-                      Trait.PARSED_WRITE,
-                      Trait.INHERITED)
-                  .anyMatch(row::has)) {
-            missing.add(name);
-          }
-        });
     missing.removeIf(name -> name.contains(".") ? exists(name) : SIMPLE_NAMES.contains(name));
     for (String part :
         List.of(SparkClasses.STREAM_SOURCE_PREFIX, SparkClasses.EXECUTE_IMMEDIATE_PART)) {

@@ -41,7 +41,7 @@ import org.libra.spark.authorization.privileges.RequiredPrivileges;
 import org.libra.spark.catalog.commands.CommandTable;
 import org.libra.spark.catalog.sources.Source;
 import org.libra.spark.catalog.sources.SourceAdapter;
-import org.libra.spark.common.Plans;
+import org.libra.spark.common.NodeField;
 import org.libra.spark.compat.Reflection;
 import scala.Some;
 import scala.collection.immutable.Seq;
@@ -107,7 +107,7 @@ final class UnresolvedPlan {
     for (int i = 0; i < node.productArity(); i++) {
       // The target of a write, and a table with a version, are not children.
       if (node.productElement(i) instanceof LogicalPlan table
-          && RequiredPrivileges.isTarget(node.productElementName(i))
+          && RequiredPrivileges.isTarget(NodeField.at(node, i))
           && (inputs.removeIf(it -> it == table) || table instanceof LeafNode)) {
         add(table, privilegeOnTarget(node, privilege));
       }
@@ -176,7 +176,7 @@ final class UnresolvedPlan {
       }
     } else if (node instanceof UnresolvedTableValuedFunction function) {
       addChangeFeed(function);
-    } else if (Plans.field(node, "tableSpec") instanceof TableSpecBase table) {
+    } else if (NodeField.TABLE_SPEC.of(node) instanceof TableSpecBase table) {
       addProvider(table.provider().getOrElse(SQLConf.get()::defaultDataSourceName));
     } else if (node instanceof CreateTable create && create.tableDesc().schema().isEmpty()) {
       // The analysis asks Hive for the columns, which may be in a file.
@@ -186,8 +186,8 @@ final class UnresolvedPlan {
             .forEach((key, value) -> paths.addReferences(key, String.valueOf(value), user));
       }
     } else if (node.nodeName().startsWith("UnresolvedPathBased")) {
-      paths.addRead("delta", List.of((String) Plans.field(node, "path")), Map.of(), user);
-    } else if (Plans.field(node, "targetLocation") instanceof Some<?> ofClone) {
+      paths.addRead("delta", List.of((String) NodeField.PATH.of(node)), Map.of(), user);
+    } else if (NodeField.TARGET_LOCATION.of(node) instanceof Some<?> ofClone) {
       paths.addPath((String) ofClone.get(), user);
     }
   }

@@ -20,7 +20,7 @@ import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.common.Errors;
-import org.libra.spark.common.Plans;
+import org.libra.spark.common.NodeField;
 import scala.jdk.javaapi.CollectionConverters;
 
 /** Qualifies partial names with the session's current catalog and schema, as Spark does. */
@@ -115,8 +115,8 @@ public final class ObjectNames {
 
   /** Returns the table or view that a RENAME renames; empty for a temporary view. */
   public Optional<Securable> oldName(RenameTable rename) {
-    return Plans.field(rename.child(), "catalog") instanceof CatalogPlugin catalog
-            && Plans.field(rename.child(), "identifier") instanceof Identifier name
+    return NodeField.CATALOG.of(rename.child()) instanceof CatalogPlugin catalog
+            && NodeField.IDENTIFIER.of(rename.child()) instanceof Identifier name
         ? Optional.of(Securable.table(catalog, name, null))
         : Optional.empty();
   }

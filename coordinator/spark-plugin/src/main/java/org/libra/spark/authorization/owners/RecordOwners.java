@@ -24,6 +24,7 @@ import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.CatalogAdapter.Owners;
 import org.libra.spark.catalog.UserCatalogs;
+import org.libra.spark.common.NodeField;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CaseClass;
@@ -41,8 +42,8 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 public record RecordOwners(SparkSession session) implements PlanRule {
   /** The names that commands have for {@code IF NOT EXISTS}. */
-  private static final List<String> IF_NOT_EXISTS =
-      List.of("allowExisting", "ifNotExists", "ignoreIfExists");
+  private static final List<NodeField> IF_NOT_EXISTS =
+      List.of(NodeField.ALLOW_EXISTING, NodeField.IF_NOT_EXISTS, NodeField.IGNORE_IF_EXISTS);
 
   /** Prevents recursion: Spark applies this rule to the wrapped command too. */
   private static final ThreadLocal<Boolean> IS_RUNNING = ThreadLocal.withInitial(() -> false);
@@ -84,14 +85,11 @@ public record RecordOwners(SparkSession session) implements PlanRule {
           ? null
           : () -> rename(plan, old, names.newName(rename, old));
     }
-    Object target =
-        Objects.requireNonNullElse(
-            Plans.field(
-                plan,
-                plan instanceof V2CreateTablePlan || plan.nodeName().equals("CreateTableLike")
-                    ? "name"
-                    : "child"),
-            plan);
+    NodeField field =
+        plan instanceof V2CreateTablePlan || plan.nodeName().equals("CreateTableLike")
+            ? NodeField.NAME
+            : NodeField.CHILD;
+    Object target = Objects.requireNonNullElse(field.of(plan), plan);
     if (!(target instanceof ResolvedIdentifier name)
         || TableObjects.directory(name.catalog(), name.identifier()) != null
         || UserCatalogs.isUserCatalog(name.catalog().name())) {
@@ -120,8 +118,7 @@ public record RecordOwners(SparkSession session) implements PlanRule {
   private void create(LogicalPlan command, Securable object) {
     Optional<CatalogEntry> old = CatalogEntry.find(object, session);
     boolean replaces =
-        Plans.field(command, "orCreate") != null
-            || Boolean.TRUE.equals(Plans.field(command, "replace"));
+        NodeField.OR_CREATE.of(command) != null || NodeField.REPLACE.isSetIn(command);
     if (old.isPresent() && !replaces) {
       run(command);
       return;
@@ -131,7 +128,7 @@ public record RecordOwners(SparkSession session) implements PlanRule {
     }
     // Take a view's id from the command. Another user may replace the view before it is loaded.
     String viewId =
-        Plans.field(command, "queryText") instanceof String query
+        NodeField.QUERY_TEXT.of(command) instanceof String query
             ? IcebergViews.idOf(query, currentContext())
             : null;
     String owner =
@@ -151,7 +148,8 @@ public record RecordOwners(SparkSession session) implements PlanRule {
   /** Returns the field by which a command says IF NOT EXISTS; empty if it does not say so. */
   public static Optional<String> ifNotExistsFlag(LogicalPlan command) {
     return IF_NOT_EXISTS.stream()
-        .filter(it -> Boolean.TRUE.equals(Plans.field(command, it)))
+        .filter(it -> it.isSetIn(command))
+        .map(it -> it.nameInSpark)
         .findFirst();
   }
 

@@ -21,7 +21,7 @@ import org.apache.spark.sql.types.StructType;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.catalog.commands.CommandEffects.Trait;
 import org.libra.spark.catalog.commands.CommandTable;
-import org.libra.spark.common.Plans;
+import org.libra.spark.common.NodeField;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.TableFormats;
 import scala.Tuple2;
@@ -52,13 +52,13 @@ public final class UsesUnderPolicies {
     if (!CommandTable.named(name).has(Trait.UNDER_POLICIES)) {
       return "with " + name;
     }
-    if (Plans.field(command, "partitionSpec") instanceof scala.collection.Map<?, ?> partition
+    if (NodeField.PARTITION_SPEC.of(command) instanceof scala.collection.Map<?, ?> partition
         && partition.nonEmpty()) {
       return "with DESCRIBE PARTITION";
     }
     boolean overwrites =
-        Boolean.TRUE.equals(Plans.field(command, "overwrite"))
-            || (Plans.field(command, "mode") instanceof SaveMode mode && mode != SaveMode.Append)
+        NodeField.OVERWRITE.isSetIn(command)
+            || (NodeField.MODE.of(command) instanceof SaveMode mode && mode != SaveMode.Append)
             || (command instanceof AppendData append
                 && append.writeOptions().keys().exists(key -> key.matches("(?is)replace.*")));
     return overwrites ? "with an overwrite" : null;

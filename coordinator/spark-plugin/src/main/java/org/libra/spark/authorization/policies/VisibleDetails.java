@@ -10,7 +10,7 @@ import org.apache.spark.sql.Row;
 import org.apache.spark.sql.RowFactory;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.libra.spark.common.Errors;
-import org.libra.spark.common.Plans;
+import org.libra.spark.common.NodeField;
 import org.libra.spark.protocol.Json;
 
 /**
@@ -57,8 +57,7 @@ public final class VisibleDetails {
 
   /** Returns whether a plan is a form of DESCRIBE EXTENDED. */
   public static boolean isDescription(LogicalPlan plan) {
-    return plan.nodeName().startsWith("Describe")
-        && Boolean.TRUE.equals(Plans.field(plan, "isExtended"));
+    return plan.nodeName().startsWith("Describe") && NodeField.IS_EXTENDED.isSetIn(plan);
   }
 
   /** Returns the visible part of the result of DESCRIBE EXTENDED, for a table or a column. */

@@ -43,7 +43,7 @@ import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.sources.Source;
 import org.libra.spark.catalog.sources.SourceAdapter;
 import org.libra.spark.common.Errors;
-import org.libra.spark.common.Plans;
+import org.libra.spark.common.NodeField;
 import scala.Product;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -276,8 +276,9 @@ public final class CatalogRules {
       return;
     }
     List<Object> maps = new ArrayList<>();
-    Stream.of("writeOptions", "properties").forEach(field -> maps.add(Plans.field(command, field)));
-    if (Plans.field(command, "tableSpec") instanceof TableSpec table) {
+    Stream.of(NodeField.WRITE_OPTIONS, NodeField.PROPERTIES)
+        .forEach(field -> maps.add(field.of(command)));
+    if (NodeField.TABLE_SPEC.of(command) instanceof TableSpec table) {
       maps.addAll(List.of(table.properties(), table.options()));
     }
     Set<String> keys = new HashSet<>();

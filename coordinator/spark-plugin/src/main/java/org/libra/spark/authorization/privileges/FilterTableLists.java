@@ -40,6 +40,7 @@ import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.NodeField;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
@@ -56,7 +57,7 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
   public LogicalPlan apply(LogicalPlan plan) {
     boolean isInUserCatalog =
         plan instanceof Command
-            && Plans.field(plan, "namespace") instanceof ResolvedNamespace it
+            && NodeField.NAMESPACE.of(plan) instanceof ResolvedNamespace it
             && UserCatalogs.isUserCatalog(it.catalog().name());
     if (isInUserCatalog ? !loadsEachTable(plan) : seesAll()) {
       return plan;

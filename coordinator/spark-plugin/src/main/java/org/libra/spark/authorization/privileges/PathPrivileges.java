@@ -50,7 +50,7 @@ import org.libra.spark.catalog.sources.Globs;
 import org.libra.spark.catalog.sources.Source;
 import org.libra.spark.catalog.sources.SourceAdapter;
 import org.libra.spark.common.Errors;
-import org.libra.spark.common.Plans;
+import org.libra.spark.common.NodeField;
 import org.libra.spark.session.settings.Environment;
 import org.libra.spark.session.settings.SettingRules;
 import scala.Function1;
@@ -130,10 +130,8 @@ public final class PathPrivileges {
     } else if (CommandTable.named(command.nodeName()).has(Trait.SCHEMA_LOCATION)) {
       locations = Locations.below(new Path(session.sessionState().conf().warehousePath()));
     }
-    for (int i = 0; i < command.productArity(); i++) {
-      if (command.productElementName(i).equals("isLocal") && (Boolean) command.productElement(i)) {
-        locations = Locations.LOCAL;
-      }
+    if (NodeField.IS_LOCAL.isSetIn(command)) {
+      locations = Locations.LOCAL;
     }
     if (partitioned != null) {
       try {
@@ -336,8 +334,8 @@ public final class PathPrivileges {
     } else if (node instanceof CreateTempViewUsing view && view.userSpecifiedSchema().isDefined()) {
       addColumns(view.userSpecifiedSchema().get(), caller);
     } else if (node instanceof Command) {
-      for (String field : List.of("query", "source", "sourceTable")) {
-        if (Plans.field(node, field) instanceof LogicalPlan rows && rows.resolved()) {
+      for (NodeField field : List.of(NodeField.QUERY, NodeField.SOURCE, NodeField.SOURCE_TABLE)) {
+        if (field.of(node) instanceof LogicalPlan rows && rows.resolved()) {
           addColumns(rows.schema(), caller);
         }
       }

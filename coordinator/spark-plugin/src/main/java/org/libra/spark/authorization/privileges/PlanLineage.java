@@ -14,7 +14,7 @@ import org.libra.spark.authorization.owners.RecordOwners;
 import org.libra.spark.catalog.commands.CommandEffects;
 import org.libra.spark.catalog.commands.CommandEffects.Trait;
 import org.libra.spark.catalog.commands.CommandTable;
-import org.libra.spark.common.Plans;
+import org.libra.spark.common.NodeField;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.protocol.OperationsReport.LifecycleChange.Kind;
 import org.libra.spark.scheduling.usage.UsedTables;
@@ -122,7 +122,7 @@ public final class PlanLineage {
     if (effects.has(Trait.DROPS)) {
       return Kind.DROP;
     } else if (effects.has(Trait.TRUNCATES)) {
-      return Plans.field(use.command(), "partitionSpec") instanceof Some ? null : Kind.TRUNCATE;
+      return NodeField.PARTITION_SPEC.of(use.command()) instanceof Some ? null : Kind.TRUNCATE;
     } else if (use.privilege() != Privilege.OWN) {
       return null;
     } else if (effects.privilege() == Privilege.CREATE) {
@@ -138,7 +138,7 @@ public final class PlanLineage {
     LogicalPlan create = use.command();
     if (use.privilege() != Privilege.CREATE
         || create == null
-        || (Plans.field(create, "mode") != SaveMode.Ignore
+        || (NodeField.MODE.of(create) != SaveMode.Ignore
             && RecordOwners.ifNotExistsFlag(create).isEmpty())) {
       return false;
     }

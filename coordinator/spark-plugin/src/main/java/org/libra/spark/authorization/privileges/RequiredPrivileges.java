@@ -88,6 +88,7 @@ import org.libra.spark.catalog.commands.CommandTable;
 import org.libra.spark.catalog.commands.FileInsert;
 import org.libra.spark.catalog.sources.Source;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.NodeField;
 import org.libra.spark.common.Plans;
 import org.libra.spark.common.ViewScope;
 import org.libra.spark.compat.CallStack;
@@ -113,23 +114,23 @@ import scala.jdk.javaapi.CollectionConverters;
 public final class RequiredPrivileges {
 
   /**
-   * The names of the fields in which Spark's commands hold their target, such as the table to
-   * change. Plans in other fields are treated as inputs.
+   * The fields in which Spark's commands hold their target, such as the table to change. Plans in
+   * other fields are treated as inputs.
    */
-  private static final Set<String> TARGETS =
+  private static final Set<NodeField> TARGETS =
       Set.of(
-          "child",
-          "ident",
-          "logicalRelation",
-          "name",
-          "namespace",
-          "originalTable",
-          "relation",
-          "table",
-          "target",
-          "targetTable");
+          NodeField.CHILD,
+          NodeField.IDENT,
+          NodeField.LOGICAL_RELATION,
+          NodeField.NAME,
+          NodeField.NAMESPACE,
+          NodeField.ORIGINAL_TABLE,
+          NodeField.RELATION,
+          NodeField.TABLE,
+          NodeField.TARGET,
+          NodeField.TARGET_TABLE);
 
-  private static final Set<String> PATHS = Set.of("location", "path");
+  private static final Set<NodeField> PATHS = Set.of(NodeField.LOCATION, NodeField.PATH);
 
   /**
    * The properties that determine what an Iceberg view reads, and with whose privileges. Only
@@ -318,8 +319,8 @@ public final class RequiredPrivileges {
     return paths;
   }
 
-  /** Returns whether a command has its target in the field of this name. */
-  public static boolean isTarget(String field) {
+  /** Returns whether a command has its target in this field. */
+  public static boolean isTarget(NodeField field) {
     return TARGETS.contains(field);
   }
 
@@ -793,10 +794,10 @@ public final class RequiredPrivileges {
     PathPrivileges outer = paths;
     paths = outer.forCommand(command);
     for (int i = 0; i < command.productArity(); i++) {
-      String name = command.productElementName(i);
+      NodeField field = NodeField.at(command, i);
       // In SHOW COLUMNS, the schema is only a part of the table's name.
-      if (!(command instanceof ShowColumnsCommand && name.equals("databaseName"))) {
-        element(name, command.productElement(i), demand, caller);
+      if (!(command instanceof ShowColumnsCommand && field == NodeField.DATABASE_NAME)) {
+        element(field, command.productElement(i), demand, caller);
       }
     }
     paths = outer;
@@ -846,14 +847,14 @@ public final class RequiredPrivileges {
         if (!Reflection.<Boolean>callGetterChain(command, "tableByPath")) {
           identifier(table.identifier(), demand, caller);
         }
-        element("query", Reflection.callGetterChain(command, "query"), demand, caller);
+        element(NodeField.QUERY, Reflection.callGetterChain(command, "query"), demand, caller);
       }
       case "DeltaInsertReplaceOnOrUsingCommand" -> {
         TableFormats.DeltaTable table =
             TableFormats.deltaTable(Reflection.callGetterChain(command, "deltaTable"));
         table(table, Privilege.MODIFY, caller);
         table(table, Privilege.SELECT, caller);
-        element("query", Reflection.callGetterChain(command, "query"), demand, caller);
+        element(NodeField.QUERY, Reflection.callGetterChain(command, "query"), demand, caller);
       }
       case "ConvertToDeltaCommand" -> {
         // Delta looks the name up in Spark's own catalog, and ignores temporary views.
@@ -954,15 +955,15 @@ public final class RequiredPrivileges {
     Privilege ifExists = null;
     for (int i = 0; i < command.productArity(); i++) {
       Object value = command.productElement(i);
-      String name = command.productElementName(i);
+      NodeField field = NodeField.at(command, i);
       boolean isTemporary =
-          (name.equals("isTemp") && value.equals(true))
-              || (name.equals("viewType") && value.toString().contains("Temp"));
+          (field == NodeField.IS_TEMP && value.equals(true))
+              || (field == NodeField.VIEW_TYPE && value.toString().contains("Temp"));
       if (isTemporary) {
         return Demand.NONE;
       }
-      if (name.equals("orCreate")
-          || (name.equals("replace") && value.equals(true))
+      if (field == NodeField.OR_CREATE
+          || (field == NodeField.REPLACE && value.equals(true))
           || value == SaveMode.Overwrite) {
         ifExists = Privilege.OWN;
       } else if (value == SaveMode.Append) {
@@ -975,13 +976,13 @@ public final class RequiredPrivileges {
   /**
    * Adds the privileges required by one field of a command, such as its target table or its query.
    */
-  private void element(String name, Object value, Demand demand, Caller caller) {
+  private void element(NodeField field, Object value, Demand demand, Caller caller) {
     if (value instanceof Option<?> option) {
       if (option.isDefined()) {
-        element(name, option.get(), demand, caller);
+        element(field, option.get(), demand, caller);
       }
     } else if (value instanceof LogicalPlan plan) {
-      if (TARGETS.contains(name) && !demand.equals(Demand.NONE)) {
+      if (TARGETS.contains(field) && !demand.equals(Demand.NONE)) {
         target(plan, demand, caller);
       } else {
         add(plan, caller);
@@ -990,14 +991,14 @@ public final class RequiredPrivileges {
       table(TableFormats.deltaTable(value), demand.privilege(), caller);
     } else if (value instanceof Expression expression) {
       add(expression, caller);
-    } else if (value instanceof String text && PATHS.contains(name)) {
+    } else if (value instanceof String text && PATHS.contains(field)) {
       paths.addPath(text, caller);
-    } else if (value instanceof String schema && name.equals("databaseName")) {
+    } else if (value instanceof String schema && field == NodeField.DATABASE_NAME) {
       schema(schema, demand, caller);
     } else if (value instanceof TableIdentifier table) {
       // The new name in a RENAME needs no privilege, because the table stays in its schema.
-      if (!name.equals("newName")) {
-        identifier(table, name.equals("sourceTable") ? Demand.READ : demand, caller);
+      if (field != NodeField.NEW_NAME) {
+        identifier(table, field == NodeField.SOURCE_TABLE ? Demand.READ : demand, caller);
       }
     } else if (value instanceof CatalogTable table) {
       definition(table, demand, caller);
@@ -1010,34 +1011,36 @@ public final class RequiredPrivileges {
     } else if (value instanceof CatalogStorageFormat storage) {
       paths.addStorage(storage, CatalogStorageFormat.empty(), caller);
     } else if (value instanceof TableSpec table) {
-      element("location", table.location(), demand, caller);
-      element("provider", table.provider(), demand, caller);
-      element("properties", table.properties(), demand, caller);
+      element(NodeField.LOCATION, table.location(), demand, caller);
+      element(NodeField.PROVIDER, table.provider(), demand, caller);
+      element(NodeField.PROPERTIES, table.properties(), demand, caller);
       paths.addTableOptions(table.options(), caller);
-    } else if (value instanceof String provider && name.equals("provider") && demand.creates()) {
+    } else if (value instanceof String provider
+        && field == NodeField.PROVIDER
+        && demand.creates()) {
       paths.addProvider(provider, caller);
-    } else if (value instanceof Map<?, ?> properties && name.equals("serdeProperties")) {
+    } else if (value instanceof Map<?, ?> properties && field == NodeField.SERDE_PROPERTIES) {
       paths.addSourceOptions(properties, caller);
-    } else if (value instanceof Map<?, ?> options && name.equals("writeOptions")) {
+    } else if (value instanceof Map<?, ?> options && field == NodeField.WRITE_OPTIONS) {
       paths.addNewOptions(options, Option.empty(), caller);
     } else if (value instanceof Map<?, ?> properties
-        && (name.equals("properties") || name.equals("props"))) {
+        && (field == NodeField.PROPERTIES || field == NodeField.PROPS)) {
       paths.addProperties(properties, Option.empty(), caller);
     } else if (value instanceof Seq<?> parts
-        && name.equals("table")
+        && field == NodeField.TABLE
         && parts.nonEmpty()
         && parts.head() instanceof String) {
       // Iceberg's commands hold only the name of their table, and not a resolved plan.
       List<String> table =
           CollectionConverters.asJava(parts).stream().map(Object::toString).toList();
       named(new ObjectNames(session).fullName(table), demand, caller);
-    } else if (value instanceof Tuple2<?, ?> pair && name.equals("partitionSpecsAndLocs")) {
-      element("location", pair._2(), demand, caller);
-    } else if (value instanceof Tuple2<?, ?> pair && name.equals("catalogAndIdent")) {
+    } else if (value instanceof Tuple2<?, ?> pair && field == NodeField.PARTITION_SPECS_AND_LOCS) {
+      element(NodeField.LOCATION, pair._2(), demand, caller);
+    } else if (value instanceof Tuple2<?, ?> pair && field == NodeField.CATALOG_AND_IDENT) {
       named((CatalogPlugin) pair._1(), (Identifier) pair._2(), demand, caller);
     } else if (value instanceof Iterable<?> elements && !(value instanceof Map)) {
       CollectionConverters.asJava(elements)
-          .forEach(element -> element(name, element, demand, caller));
+          .forEach(element -> element(field, element, demand, caller));
     }
   }
 
@@ -1199,7 +1202,7 @@ public final class RequiredPrivileges {
       paths.addProperties(table.properties(), Option.apply(known), caller);
     }
     if (known == null || !known.provider().equals(table.provider())) {
-      element("provider", table.provider(), demand, caller);
+      element(NodeField.PROVIDER, table.provider(), demand, caller);
     }
     identifier(name, demand, caller);
   }

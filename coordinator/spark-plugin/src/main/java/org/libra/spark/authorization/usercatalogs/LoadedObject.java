@@ -32,7 +32,7 @@ import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.catalog.sources.Source;
 import org.libra.spark.catalog.sources.SourceAdapter;
 import org.libra.spark.common.Errors;
-import org.libra.spark.common.Plans;
+import org.libra.spark.common.NodeField;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.TableFormats;
 import scala.jdk.javaapi.CollectionConverters;
@@ -80,7 +80,7 @@ record LoadedObject(LogicalPlan node, CatalogPlugin catalog, Identifier name, Ob
           .findFirst();
     }
     Table table =
-        node instanceof LeafNode && Plans.field(node, "table") instanceof Table it ? it : null;
+        node instanceof LeafNode && NodeField.TABLE.of(node) instanceof Table it ? it : null;
     return Optional.ofNullable(table)
         .filter(TableFormats::isIcebergObject)
         .map(it -> StringUtils.substringBefore(it.name(), "."))

@@ -13,6 +13,7 @@ import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.SparkStrategy;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.NodeField;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.ForwardingProxy;
@@ -35,8 +36,6 @@ import scala.collection.immutable.Seq;
  * locked.
  */
 public final class IcebergCommits extends SparkStrategy {
-  private static final String WRITE_FIELD = "write";
-
   /** The errors with which Iceberg says that a commit has certainly not happened. */
   private static final Set<String> REFUSALS =
       Set.of(
@@ -59,15 +58,13 @@ public final class IcebergCommits extends SparkStrategy {
     List<SparkPlan> plans = List.of();
     if (plan instanceof V2WriteCommand command
         && command.table() instanceof DataSourceV2Relation relation) {
-      int field = plan.productElementNames().indexOf(WRITE_FIELD);
       // Wrap the Write only if its class is in Iceberg's package. An already wrapped Write fails
       // this test, so Spark's built-in strategy handles the rewritten plan.
-      if (field >= 0
-          && plan.productElement(field) instanceof Some<?> write
+      if (NodeField.WRITE.of(plan) instanceof Some<?> write
           && write.get().getClass().getName().startsWith(TableSettings.ICEBERG_PACKAGE)) {
         Object wrapped = wrap(write.get(), write.get(), relation);
         WRAPPED.add(wrapped);
-        plans = List.of(planLater(CaseClass.copy(plan, WRITE_FIELD, Option.apply(wrapped))));
+        plans = List.of(planLater(CaseClass.copy(plan, "write", Option.apply(wrapped))));
       }
     }
     return Plans.seq(plans);

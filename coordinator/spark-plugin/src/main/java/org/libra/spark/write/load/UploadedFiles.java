@@ -18,6 +18,7 @@ import org.apache.spark.sql.types.StructType;
 import org.libra.spark.authorization.owners.ObjectNames;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.NodeField;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
@@ -61,18 +62,18 @@ public record UploadedFiles(SparkSession session) implements PlanRule {
 
   /** Returns the table's columns for {@code INSERT … BY NAME SELECT * FROM uploaded_file()}. */
   private StructType columnsOfTarget(LogicalPlan plan) throws NoSuchTableException {
-    if (Boolean.TRUE.equals(Plans.field(plan, "byName"))
-        && Plans.field(plan, "query") instanceof Project query
+    if (NodeField.BY_NAME.isSetIn(plan)
+        && NodeField.QUERY.of(plan) instanceof Project query
         && query.projectList().forall(it -> it instanceof UnresolvedStar)
         && isCall(query.child())
-        && Plans.field(plan, "table") instanceof LogicalPlan target) {
+        && NodeField.TABLE.of(plan) instanceof LogicalPlan target) {
       return columnsOf(target);
     }
     return new StructType();
   }
 
   private StructType columnsOf(LogicalPlan target) throws NoSuchTableException {
-    if (Plans.field(target, "multipartIdentifier") instanceof Seq<?> parts) {
+    if (NodeField.MULTIPART_IDENTIFIER.of(target) instanceof Seq<?> parts) {
       List<String> written =
           CollectionConverters.asJava(parts).stream().map(Object::toString).toList();
       List<String> name = new ObjectNames(session).fullName(written);

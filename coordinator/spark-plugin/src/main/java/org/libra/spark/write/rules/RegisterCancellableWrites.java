@@ -19,6 +19,7 @@ import org.libra.spark.catalog.commands.CommandEffects.Changes;
 import org.libra.spark.catalog.commands.CommandEffects.Trait;
 import org.libra.spark.catalog.commands.CommandTable;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.NodeField;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.DeltaLogStore;
@@ -33,8 +34,8 @@ import scala.Option;
  */
 public final class RegisterCancellableWrites {
   /** The fields in which the write commands of Spark and Delta name their table. */
-  private static final List<String> TARGET_FIELDS =
-      List.of("catalogTable", "table", "tableDesc", "target");
+  private static final List<NodeField> TARGET_FIELDS =
+      List.of(NodeField.CATALOG_TABLE, NodeField.TABLE, NodeField.TABLE_DESC, NodeField.TARGET);
 
   private RegisterCancellableWrites() {}
 
@@ -139,7 +140,7 @@ public final class RegisterCancellableWrites {
 
   /** Returns whether a write changes a table of a catalog whose commits Libra cannot guard. */
   static boolean hasUnguardedCatalog(LogicalPlan command) {
-    return TARGET_FIELDS.stream().anyMatch(it -> isInUnguardedCatalog(Plans.field(command, it)));
+    return TARGET_FIELDS.stream().anyMatch(it -> isInUnguardedCatalog(it.of(command)));
   }
 
   private static boolean isInUnguardedCatalog(Object target) {

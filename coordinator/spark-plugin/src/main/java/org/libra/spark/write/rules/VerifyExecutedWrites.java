@@ -23,6 +23,7 @@ import org.apache.spark.sql.execution.datasources.v2.V2ExistingTableWriteExec;
 import org.libra.spark.catalog.commands.FileInsert;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.NodeField;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.SparkClasses;
@@ -101,7 +102,7 @@ public final class VerifyExecutedWrites {
       // These run a nested write, which gets its own check.
       return command instanceof V2CreateTableAsSelectPlan create
           && create.name() instanceof ResolvedIdentifier name
-          && name.catalog() == Plans.field(operator, "catalog");
+          && name.catalog() == NodeField.CATALOG.of(operator);
     }
     return operator instanceof V2CommandExec
         && RecordVisibleChanges.changesOnlySessionCatalog(command);
