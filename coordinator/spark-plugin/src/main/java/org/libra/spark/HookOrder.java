@@ -41,6 +41,7 @@ import org.libra.spark.authorization.privileges.CheckProcedurePrivileges;
 import org.libra.spark.authorization.privileges.CheckTableFormatPrivileges;
 import org.libra.spark.authorization.privileges.FilterTableLists;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
+import org.libra.spark.authorization.privileges.RecheckOwnership;
 import org.libra.spark.authorization.privileges.RefuseNestedCommands;
 import org.libra.spark.authorization.python.RestrictPython;
 import org.libra.spark.authorization.python.ViewBarrier;
@@ -78,6 +79,7 @@ import org.libra.spark.write.load.UploadedFiles;
 import org.libra.spark.write.locks.AddTableLocks;
 import org.libra.spark.write.rules.GuardWrites;
 import org.libra.spark.write.rules.PassSaveModeToCommit;
+import org.libra.spark.write.rules.RecordTargetReads;
 import org.libra.spark.write.rules.RecordVisibleChanges;
 import org.libra.spark.write.rules.RefuseHiddenWrites;
 import org.libra.spark.write.rules.RefuseIncompleteCommits;
@@ -97,6 +99,9 @@ final class HookOrder {
       hooks.add(afterOptimization("TimeTravel", PrivilegeCheck::checkTimeTravelSubquery));
       hooks.add(afterOptimization("ReloadKeptTables", ReloadKeptTables::checkTimeTravelSubquery));
     }
+    hooks.addAll(forLocks());
+    hooks.add(beforeExecution("RecheckOwnership", RecheckOwnership::new));
+    hooks.add(beforeExecution("RecordOwners", RecordOwners::new));
     hooks.addAll(forSharedTables());
     hooks.addAll(forFinalPlan());
     return hooks;
@@ -122,7 +127,7 @@ final class HookOrder {
                     (operation, progress) -> BatchListener.recordStream(progress))),
             beforeExecution("SetUser", session -> setUser),
             beforeExecution("Lineage", session -> BatchExtensions.lineage(session, true)));
-    return Stream.concat(own.stream(), forSharedTables().stream()).toList();
+    return Stream.of(own, forLocks(), forSharedTables()).flatMap(List::stream).toList();
   }
 
   private static List<Hook> forUsers() {
@@ -177,7 +182,6 @@ final class HookOrder {
             "RegisterCancellableWrites",
             session -> observer(RegisterCancellableWrites::beforeExecution)),
         beforeExecution("GuardWrites", session -> new GuardWrites()),
-        beforeExecution("RecordOwners", RecordOwners::new),
         optimizer("WatchOptimizer", VerifyBarriers.WatchOptimizer::new),
         optimizer("OptimizeBarriers", () -> new OptimizeBarriers().forSpark()),
         planner("PlanBarriers", session -> new VerifyBarriers.PlanBarriers()),
@@ -187,6 +191,13 @@ final class HookOrder {
         adaptivePlan("VerifyBarriers", (plan, session) -> VerifyBarriers.checkExecuted(plan)),
         columnar("CoreScheduling", HookOrder::rulesForCores),
         executedPlan("VerifyBarriers", (plan, session) -> VerifyBarriers.checkExecuted(plan)));
+  }
+
+  /** Later rules see a command only while it holds its table locks. */
+  private static List<Hook> forLocks() {
+    return List.of(
+        beforeExecution("RefuseHiddenWrites", RefuseHiddenWrites::new),
+        beforeExecution("AddTableLocks", AddTableLocks::new));
   }
 
   private static List<Hook> forSharedTables() {
@@ -200,8 +211,6 @@ final class HookOrder {
         afterAnalysis("RefreshFileLists", RefreshFileLists::afterAnalysis),
         beforeExecution("RecordUserInTableFormats", RecordUserInTableFormats::new),
         beforeExecution("KeepOwnerOnReplace", KeepOwnerOnReplace::new),
-        beforeExecution("RefuseHiddenWrites", RefuseHiddenWrites::new),
-        beforeExecution("AddTableLocks", AddTableLocks::new),
         beforeExecution("RecordVisibleChanges", RecordVisibleChanges::new),
         beforeExecution("PassSaveModeToCommit", PassSaveModeToCommit::new),
         beforeExecution(
@@ -210,7 +219,9 @@ final class HookOrder {
         beforeExecution("RefreshFileLists", RefreshFileLists::beforeExecution),
         beforeExecution("InlineCurrentUser", InlineCurrentUser::new),
         beforeExecution("RefreshCachedSnapshots", it -> new RefreshCachedSnapshots(it, true)),
+        beforeExecution("RecordTargetReads", RecordTargetReads::new),
         beforeExecution("RefreshStaleCacheEntries", RefreshStaleCacheEntries::new),
+        afterOptimization("RecordTargetReads", RecordTargetReads::afterOptimization),
         planner("IcebergCommits", session -> new IcebergCommits()),
         adaptivePlan("VerifyExecutedWrites", VerifyExecutedWrites::check),
         executedPlan("VerifyExecutedWrites", VerifyExecutedWrites::check));

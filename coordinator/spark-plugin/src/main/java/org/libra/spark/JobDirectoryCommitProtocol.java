@@ -34,6 +34,7 @@ import org.libra.spark.common.ParallelCalls;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.write.WriteAttempts;
+import org.libra.spark.write.conflicts.FilesRead;
 import org.libra.spark.write.files.Committers;
 import org.libra.spark.write.files.Directories;
 import org.libra.spark.write.files.JobDirectory;
@@ -63,7 +64,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>An OVERWRITE deletes the old files when it commits the new ones, not before it begins. So the
  * table stays unchanged if the query fails. A commit that fails is undone, see {@link
  * UndoableFiles}. A commit locks only the partitions that it changes, and {@link StagedFiles} moves
- * them in parallel.
+ * them in parallel. An OVERWRITE that has read its own table first checks its {@link FilesRead}.
  *
  * <p>All this applies only to the committers of Hadoop, Parquet and s3a. Other committers work as
  * in plain Spark, except that the table's directory is locked during the commit.
@@ -269,7 +270,16 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
     }
     boolean isExclusive =
         mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions || hasCloudCommitter;
-    takeLock(root, changed, isExclusive);
+    // An unknown committer has deleted the old files already, so they cannot be compared.
+    List<FilesRead> reads =
+        command == null || directory == null
+            ? List.of()
+            : command.filesRead().stream().filter(it -> it.isCheckedBy(root)).toList();
+    Set<Path> locked = new HashSet<>(changed);
+    reads.forEach(it -> locked.addAll(it.directoriesToLock()));
+    // The root of a job of Hive's writer is only a staging directory.
+    Path lockedRoot = reads.isEmpty() ? root : reads.get(0).overwrite().directory();
+    takeLock(lockedRoot, locked, isExclusive || !reads.isEmpty());
     try {
       if (directory == null) {
         publish(root, changed, conf, undo -> super.commitJob(job, tasks));
@@ -288,6 +298,7 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
         // A streaming query has started since the statement was planned.
         throw RefuseHiddenWrites.refusal(table);
       }
+      reads.forEach(it -> it.checkUnchanged(replacesPartitions ? changed : replaced));
       UndoableFiles files =
           new UndoableFiles(fs, root, jobId, isExclusive ? changed : Set.of(), this::beforeStep);
       publish(
@@ -303,10 +314,15 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
               partitions.addMissing();
             }
           });
+      if (command != null) {
+        command.filesRead().forEach(it -> it.recordOwnCommit(changed));
+      }
     } finally {
-      if (command != null && command.isSingleInsertIntoPartitions()) {
+      if (command != null
+          && (command.isSingleInsertIntoPartitions()
+              || reads.stream().anyMatch(it -> it.overwrite().usesHiveWriter()))) {
         // The metastore creates the directory of a partition that Spark adds. That must not happen
-        // while the next job replaces it.
+        // while the next job replaces it. Hive's writer moves its files only after this commit.
         command.runAfterStatement(lock::close);
       } else {
         lock.close();

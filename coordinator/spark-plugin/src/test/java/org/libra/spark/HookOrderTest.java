@@ -88,6 +88,13 @@ class HookOrderTest {
           BEFORE_EXECUTION | Lineage | KeepOwnerOnReplace AddTableLocks
           # These see a command only under its locks.
           BEFORE_EXECUTION | AddTableLocks | RecordVisibleChanges PassSaveModeToCommit IgnoreCommitProtocolSetting RefuseIncompleteCommits RefreshFileLists InlineCurrentUser RefreshCachedSnapshots
+          # An owner that is read before the lock could be outdated when it is stored again.
+          BEFORE_EXECUTION | AddTableLocks | RecheckOwnership RecordOwners RecordUserInTableFormats KeepOwnerOnReplace
+          # A wrapper hides the command.
+          BEFORE_EXECUTION | RecheckOwnership | RecordOwners KeepOwnerOnReplace
+          # It records the files and snapshots that the query gets. Cached rows must not be older.
+          BEFORE_EXECUTION | RefreshFileLists RefreshCachedSnapshots | RecordTargetReads
+          BEFORE_EXECUTION | RecordTargetReads | RefreshStaleCacheEntries
           # It needs the plan that Spark looks up in its cache.
           BEFORE_EXECUTION | ApplyPolicies RefreshFileLists InlineCurrentUser RefreshCachedSnapshots | RefreshStaleCacheEntries
           # A result key describes the final plan.

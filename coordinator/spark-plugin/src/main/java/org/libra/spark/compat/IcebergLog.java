@@ -8,6 +8,7 @@ import java.util.Objects;
 import java.util.Set;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.Table;
+import org.apache.spark.sql.internal.SQLConf;
 
 /** The snapshots of an Iceberg table at one moment, read by reflection. */
 public final class IcebergLog {
@@ -33,6 +34,16 @@ public final class IcebergLog {
     return new IcebergLog(callGetterChain(table, "table"), "refresh");
   }
 
+  /** Like {@link #ofTable}, for the table of a write. */
+  public static IcebergLog refreshedForWrite(Object write) {
+    return new IcebergLog(Reflection.read(write, "table"), "refresh");
+  }
+
+  /** Makes the abort of a write delete its files. Iceberg keeps them after an unknown error. */
+  public static void deleteFilesOnAbort(Object write) {
+    Reflection.write(write, "cleanupOnAbort", true);
+  }
+
   public static String branchOf(Object write) {
     return Objects.requireNonNullElse(Reflection.read(write, "branch"), "main");
   }
@@ -48,6 +59,41 @@ public final class IcebergLog {
 
   public String uuid() {
     return callGetterChain(metadata, "uuid");
+  }
+
+  public String tableName() {
+    return callGetterChain(table, "name");
+  }
+
+  public Map<String, String> properties() {
+    return callGetterChain(metadata, "properties");
+  }
+
+  /**
+   * Returns the id of the snapshot on which a write to the branch builds; null if there is none.
+   */
+  public Long headOf(String branch) {
+    Map<String, Object> references = callGetterChain(metadata, "refs");
+    Object reference = references.getOrDefault(branch, references.get("main"));
+    return reference == null ? null : callGetterChain(reference, "snapshotId");
+  }
+
+  /**
+   * Throws Iceberg's ValidationException if a commit to the branch has added or deleted rows that
+   * may match the filter. This runs the validation of an overwrite that is never committed.
+   *
+   * @param since only later snapshots count; null means all
+   */
+  public void validateUnchanged(String branch, Long since, Object filter) {
+    Object overwrite = callGetterChain(table, "newOverwrite");
+    Reflection.call(overwrite, "caseSensitive", SQLConf.get().caseSensitiveAnalysis());
+    Reflection.call(overwrite, "overwriteByRowFilter", filter);
+    if (since != null) {
+      Reflection.call(overwrite, "validateFromSnapshot", since);
+    }
+    callGetterChain(overwrite, "validateNoConflictingData", "validateNoConflictingDeletes");
+    Object head = Reflection.call(metadata, "snapshot", headOf(branch));
+    Reflection.callProtected(overwrite, "validate", metadata, head);
   }
 
   public String location() {

@@ -48,6 +48,17 @@ public final class Reflection {
     return invoke(method, target, arguments);
   }
 
+  /** Like {@link #call}, for a method that may be protected. */
+  public static Object callProtected(Object target, String name, Object... arguments) {
+    Method method =
+        MethodUtils.getMatchingMethod(target.getClass(), name, ClassUtils.toClass(arguments));
+    if (method == null) {
+      throw unknownVersion(target.getClass(), new NoSuchMethodException(name));
+    }
+    method.setAccessible(true);
+    return invoke(method, target, arguments);
+  }
+
   /** Creates an object of a class that the plug-in's own class loader may not see. */
   @SuppressWarnings("unchecked")
   static <T> T construct(String name, Object... arguments) {

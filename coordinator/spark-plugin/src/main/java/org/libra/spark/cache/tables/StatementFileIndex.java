@@ -73,6 +73,11 @@ public final class StatementFileIndex extends CatalogFileIndex {
     this.validity = validity;
   }
 
+  /** Returns an index that asks the catalog and the file system anew. */
+  public static StatementFileIndex withoutSharedListings(SparkSession session, CatalogTable table) {
+    return new StatementFileIndex(session, table, 0, Validity.unique(), Validity.unique());
+  }
+
   boolean isFor(Validity otherRequest, Validity otherValidity) {
     return request.equals(otherRequest) && validity.equals(otherValidity);
   }

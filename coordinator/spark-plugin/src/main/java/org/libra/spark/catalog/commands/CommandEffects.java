@@ -25,8 +25,17 @@ public record CommandEffects(
     /** The table that it defines, unless it appends to an existing one. */
     NEW_TABLE,
     NEW_TABLE_LIKE,
+    /** The table that it replaces, shared, so that the owner cannot change meanwhile. */
+    REPLACED_TABLE,
+    /** The persistent view that it defines or redefines. */
+    VIEW,
     /** All tables in its fields, exclusively: an INSERT relies on the partitions that it saw. */
-    TABLES
+    TABLES;
+
+    /** Returns whether the command reads the owner of its target, and later stores it again. */
+    public boolean keepsOwner() {
+      return this == REPLACED_TABLE || this == VIEW;
+    }
   }
 
   /** When a command's changes become visible. This decides its outcome after a failure. */

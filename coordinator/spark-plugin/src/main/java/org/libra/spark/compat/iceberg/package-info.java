@@ -1,2 +1,2 @@
-/** The parts of Iceberg's REST client through which the plug-in authenticates its requests. */
+/** Internals of Iceberg: how its REST client authenticates requests, and what its scans read. */
 package org.libra.spark.compat.iceberg;

@@ -10,6 +10,7 @@ import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.files.Directories;
 import org.libra.spark.write.locks.ClusterLock;
+import org.libra.spark.write.locks.LockedCommand;
 
 /**
  * Keeps servers from overwriting each other's Delta commits, and tells {@link WriteAttempts} when a
@@ -48,6 +49,11 @@ public final class DeltaCommits {
       if (!name.startsWith("file:")) {
         ClusterLock.inRegistry(locks)
             .forEach(it -> it.outlastTerminationBy(Receipt.lateRequestMs(file)));
+      }
+      // REPLACE TABLE relies on its table lock to keep the owner.
+      LockedCommand command = LockedCommand.current();
+      if (command != null) {
+        command.checkLocksStillHeld();
       }
       WriteAttempts.awaitGrant(
           ClusterLock.inRegistry(locks),

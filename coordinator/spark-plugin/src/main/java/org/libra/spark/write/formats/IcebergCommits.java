@@ -7,7 +7,9 @@ import java.util.Set;
 import java.util.UUID;
 import org.apache.spark.SparkException;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.OverwriteByExpression;
 import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
+import org.apache.spark.sql.connector.catalog.StagedTable;
 import org.apache.spark.sql.connector.write.Write;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.SparkStrategy;
@@ -17,10 +19,14 @@ import org.libra.spark.common.NodeField;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.ForwardingProxy;
+import org.libra.spark.compat.IcebergLog;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.write.WriteAttempts;
+import org.libra.spark.write.conflicts.ReplacedTable;
+import org.libra.spark.write.conflicts.SnapshotRead;
 import org.libra.spark.write.files.TableSettings;
 import org.libra.spark.write.locks.ClusterLock;
+import org.libra.spark.write.locks.LockedCommand;
 import org.sparkproject.guava.collect.MapMaker;
 import scala.Option;
 import scala.Some;
@@ -33,7 +39,7 @@ import scala.collection.immutable.Seq;
  * <p>Iceberg relies on its catalog to reject the second of two concurrent commits, but some
  * catalogs accept both and lose one. Even with a correct catalog, competing writers can run out of
  * retries. The lock prevents both problems. It can time out, so a dead server cannot keep the table
- * locked.
+ * locked. Under the lock, an overwrite first checks that what it has read is unchanged.
  */
 public final class IcebergCommits extends SparkStrategy {
   /** The errors with which Iceberg says that a commit has certainly not happened. */
@@ -62,7 +68,12 @@ public final class IcebergCommits extends SparkStrategy {
       // this test, so Spark's built-in strategy handles the rewritten plan.
       if (NodeField.WRITE.of(plan) instanceof Some<?> write
           && write.get().getClass().getName().startsWith(TableSettings.ICEBERG_PACKAGE)) {
-        Object wrapped = wrap(write.get(), write.get(), relation);
+        ReplacedTable replaced =
+            plan instanceof OverwriteByExpression && relation.table() instanceof StagedTable
+                ? new ReplacedTable(relation)
+                : null;
+        Object wrapped =
+            wrap(write.get(), new Commit(write.get(), relation, SnapshotRead.of(plan), replaced));
         WRAPPED.add(wrapped);
         plans = List.of(planLater(CaseClass.copy(plan, "write", Option.apply(wrapped))));
       }
@@ -71,25 +82,52 @@ public final class IcebergCommits extends SparkStrategy {
   }
 
   /** Wraps a Write and the BatchWrite that it creates, to intercept the commit. */
-  private static Object wrap(Object target, Object write, DataSourceV2Relation relation) {
+  private static Object wrap(Object target, Commit commit) {
     return ForwardingProxy.create(
         target,
         (method, arguments, original) ->
             switch (method.getName()) {
-              case "toBatch" -> wrap(original.run(), write, relation);
-              case "commit" -> commit(original, write, relation);
+              case "toBatch" -> wrap(original.run(), commit);
+              case "commit" -> commit.run(original);
               default -> original.run();
             });
   }
 
-  @SuppressWarnings("try")
-  private static Object commit(
-      ForwardingProxy.OriginalCall original, Object write, DataSourceV2Relation relation)
-      throws Throwable {
-    String name = "commit of " + relation.table().name().toLowerCase(Locale.ROOT);
-    String id = UUID.randomUUID().toString();
-    try (ClusterLock lock = ClusterLock.take(name, true)) {
-      WriteAttempts.awaitGrant(List.of(), () -> IcebergReceipt.of(relation, write, id, name));
+  /**
+   * The commit of one write.
+   *
+   * @param write Iceberg's implementation of Spark's Write
+   * @param read null unless the write is an overwrite that has read its target
+   * @param replaced null unless the write is part of a REPLACE TABLE
+   */
+  private record Commit(
+      Object write, DataSourceV2Relation relation, SnapshotRead read, ReplacedTable replaced) {
+
+    Object run(ForwardingProxy.OriginalCall original) throws Throwable {
+      String table = replaced == null ? relation.table().name() : replaced.name();
+      String name = "commit of " + table.toLowerCase(Locale.ROOT);
+      try {
+        ClusterLock lock = ClusterLock.take(name, true);
+        LockedCommand command = LockedCommand.current();
+        if (replaced != null && command != null) {
+          // This commit is only staged. Spark publishes it afterwards, and that needs the lock too.
+          command.runAfterStatement(lock::close);
+          command.checkLocksStillHeld();
+          return runLocked(original, name);
+        }
+        try (lock) {
+          return runLocked(original, name);
+        }
+      } catch (SparkException refused) {
+        // A proxy would wrap this checked exception, and hide its error class.
+        throw Errors.asUnchecked(refused);
+      }
+    }
+
+    private Object runLocked(ForwardingProxy.OriginalCall original, String lock) throws Throwable {
+      checkForConflicts();
+      String id = UUID.randomUUID().toString();
+      WriteAttempts.awaitGrant(List.of(), () -> IcebergReceipt.of(relation, write, id, lock));
       Runnable undo = WriteAttempts.beginCommit();
       TableFormats.setIcebergSnapshotProperty(IcebergReceipt.ATTEMPT_PROPERTY, id);
       try {
@@ -100,13 +138,26 @@ public final class IcebergCommits extends SparkStrategy {
         if (REFUSALS.contains(error.getClass().getName())) {
           undo.run();
         }
-        throw error;
+        throw read == null || replaced != null
+            ? error
+            : read.explain(error, IcebergLog.ofWrite(write), IcebergLog.branchOf(write));
       } finally {
         TableFormats.setIcebergSnapshotProperty(IcebergReceipt.ATTEMPT_PROPERTY, null);
       }
-    } catch (SparkException refused) {
-      // A proxy would wrap this checked exception, and hide its error class.
-      throw Errors.asUnchecked(refused);
+    }
+
+    private void checkForConflicts() {
+      try {
+        IcebergLog present = replaced == null ? null : replaced.checkUnchanged();
+        if (read != null) {
+          read.checkUnchanged(
+              present == null ? IcebergLog.refreshedForWrite(write) : present,
+              IcebergLog.branchOf(write));
+        }
+      } catch (RuntimeException error) {
+        IcebergLog.deleteFilesOnAbort(write);
+        throw error;
+      }
     }
   }
 }

@@ -6,6 +6,7 @@ import java.util.Locale;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.analysis.PersistedView$;
 import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
 import org.apache.spark.sql.catalyst.catalog.CatalogStorageFormat;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
@@ -15,6 +16,7 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.errors.QueryCompilationErrors;
 import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
+import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.command.DDLUtils;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.RefreshResource;
@@ -34,6 +36,7 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
+import org.libra.spark.write.conflicts.FileOverwrite;
 import org.libra.spark.write.files.Directories;
 import org.libra.spark.write.files.HiveInsert;
 import org.libra.spark.write.files.TableSettings;
@@ -69,6 +72,9 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
     }
     LockedCommand locked = new LockedCommand(session, plan);
     commands.forEach(command -> add(command, locked));
+    if (FileOverwrite.readsItsTarget(plan)) {
+      locked.isNeededByCommit();
+    }
     if (locked.changesNothing() || isExplained()) {
       return plan;
     }
@@ -92,6 +98,10 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
 
   private void add(LogicalPlan command, LockedCommand locked) {
     CommandEffects effects = CommandTable.of(command);
+    if (effects.lock().keepsOwner()) {
+      addReplacement(command, effects.lock(), locked);
+      return;
+    }
     boolean beginsWithJob =
         command instanceof V1WriteCommand || effects.changes() == Changes.FILE_CTAS;
     if (!beginsWithJob || !TableSettings.usesLibraCommitProtocol()) {
@@ -124,6 +134,34 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
       }
     } else if (lock == Lock.TABLES) {
       addTables(command, locked);
+    }
+  }
+
+  /**
+   * Adds the lock that keeps {@code OWNER TO} away from a command that reads the owner, and later
+   * stores it again. The catalog or the table format commits such a command atomically. So the lock
+   * gets no commit grant, and a dead server cannot keep it.
+   */
+  private void addReplacement(LogicalPlan command, Lock lock, LockedCommand locked) {
+    // Replacements of a table share the lock: with Delta's saveAsTable, each can be one partition.
+    boolean isExclusive = lock == Lock.VIEW;
+    if (lock == Lock.REPLACED_TABLE) {
+      locked.isNeededByCommit();
+    }
+    for (ResolvedIdentifier resolved : fields(command, ResolvedIdentifier.class)) {
+      if (!UserCatalogs.isUserCatalog(resolved.catalog().name())) {
+        locked.needs(
+            name(Catalogs.fullName(resolved.catalog(), resolved.identifier())), isExclusive);
+      }
+    }
+    for (TableIdentifier view : fields(command, TableIdentifier.class)) {
+      boolean isTemporary =
+          command instanceof CreateViewCommand create
+              ? create.viewType() != PersistedView$.MODULE$
+              : catalog().isTempView(view);
+      if (!isTemporary) {
+        locked.needs(name(view), isExclusive);
+      }
     }
   }
 

@@ -32,12 +32,14 @@ import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.cache.tables.TableVersions;
+import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.commands.FileInsert;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.write.WriteAttempts;
+import org.libra.spark.write.conflicts.FilesRead;
 import org.libra.spark.write.files.HiveInsert;
 import org.libra.spark.write.files.JobDirectory;
 import org.libra.spark.write.files.WrittenPartitions;
@@ -91,6 +93,12 @@ public final class LockedCommand implements Plans.Wrapper {
 
   private volatile WrittenPartitions writtenPartitions;
 
+  /** What the statement's overwrites of plain files read of their own targets. */
+  private final List<FilesRead> filesRead = new CopyOnWriteArrayList<>();
+
+  /** Whether the statement's commit must find this object, even if there are no table locks. */
+  private boolean isNeededByCommit;
+
   private final List<ClusterLock> held = new CopyOnWriteArrayList<>();
 
   /**
@@ -116,6 +124,15 @@ public final class LockedCommand implements Plans.Wrapper {
 
   void needsGrantAtOnce() {
     needsGrantAtOnce = true;
+  }
+
+  void isNeededByCommit() {
+    isNeededByCommit = true;
+  }
+
+  /** Returns the list itself. The planning of the statement fills it, and its commits check it. */
+  public List<FilesRead> filesRead() {
+    return filesRead;
   }
 
   void writesWithHive(HiveInsert insert) {
@@ -208,7 +225,8 @@ public final class LockedCommand implements Plans.Wrapper {
   }
 
   boolean changesNothing() {
-    return needed.isEmpty()
+    return !isNeededByCommit
+        && needed.isEmpty()
         && assumed.isEmpty()
         && changedTables.isEmpty()
         && changedDirectories.isEmpty();
@@ -381,8 +399,11 @@ public final class LockedCommand implements Plans.Wrapper {
   private ClusterLock take(String table, boolean isExclusive) throws IOException {
     // A lock name that ends with a slash means a directory. A partition value can end with one too.
     String name = table.endsWith("/") ? table + "." : table;
-    return session.conf().get("spark.sql.catalogImplementation").equals("hive")
-        ? ClusterLock.take(name, isExclusive)
-        : ClusterLock.takeInProcess(name, isExclusive);
+    boolean isInMemory =
+        name.startsWith(Catalogs.SESSION_CATALOG + ".")
+            && !session.conf().get("spark.sql.catalogImplementation").equals("hive");
+    return isInMemory
+        ? ClusterLock.takeInProcess(name, isExclusive)
+        : ClusterLock.take(name, isExclusive);
   }
 }

@@ -1,0 +1,84 @@
+package org.libra.spark.compat.iceberg;
+
+import static org.libra.spark.compat.Reflection.callGetterChain;
+
+import java.util.Objects;
+import org.apache.spark.sql.connector.catalog.StagedTable;
+import org.apache.spark.sql.connector.catalog.Table;
+import org.apache.spark.sql.connector.read.Scan;
+import org.apache.spark.util.Utils;
+import org.libra.spark.compat.Reflection;
+import org.libra.spark.compat.TableFormats;
+
+/** Finds by reflection which snapshot and which rows of an Iceberg table a query reads. */
+public final class IcebergReads {
+  private static final String ICEBERG = "org.apache.iceberg.";
+
+  private IcebergReads() {}
+
+  /** Returns whether this is a present or staged table of Iceberg, and no metadata table. */
+  public static boolean isDataTable(Table table) {
+    return table instanceof StagedTable
+        ? table.getClass().getName().equals(ICEBERG + "spark.source.StagedSparkTable")
+        : !TableFormats.icebergSnapshotVersion(table).isEmpty();
+  }
+
+  /**
+   * Returns whether {@code read} has the latest rows of a branch of {@code target}, under any name.
+   * Time travel reads rows that never change.
+   */
+  public static boolean follows(Table read, Table target) {
+    return isDataTable(read)
+        && Reflection.read(read, "timeTravel") == null
+        && identityOf(read).equals(identityOf(target));
+  }
+
+  /** Early tables of format 1 have no UUID. */
+  private static String identityOf(Table table) {
+    Object metadata = callGetterChain(table, "table", "operations", "current");
+    String uuid = callGetterChain(metadata, "uuid");
+    return uuid != null ? uuid : callGetterChain(metadata, "location");
+  }
+
+  public static boolean haveSameBranch(Table one, Table other) {
+    return branchOf(one).equals(branchOf(other));
+  }
+
+  private static String branchOf(Table table) {
+    return Objects.requireNonNullElse(callGetterChain(table, "branch"), "main");
+  }
+
+  /** Returns the snapshot that scans of this object read; null if the table had none. */
+  public static Long snapshotId(Table table) {
+    return callGetterChain(table, "snapshotId");
+  }
+
+  /** Returns the time of {@link #snapshotId}, in milliseconds since 1970; 0 if there is none. */
+  public static long snapshotTimeMs(Table table) {
+    Object snapshot = Reflection.read(table, "snapshot");
+    return snapshot == null ? 0 : Reflection.<Long>callGetterChain(snapshot, "timestampMillis");
+  }
+
+  /** Returns Iceberg's expression for the rows of a scan. An unknown scan reads all rows. */
+  public static Object filterOf(Scan scan) {
+    return scan.getClass().getName().equals(ICEBERG + "spark.source.SparkBatchQueryScan")
+        ? Reflection.callProtected(scan, "filter")
+        : allRows();
+  }
+
+  /** Returns Iceberg's expression that is true for all rows. */
+  public static Object allRows() {
+    try {
+      ClassLoader loader = Utils.getContextOrSparkClassLoader();
+      return Class.forName(ICEBERG + "expressions.Expressions", true, loader)
+          .getMethod("alwaysTrue")
+          .invoke(null);
+    } catch (ReflectiveOperationException error) {
+      throw new IllegalStateException("this version of Iceberg has other expressions", error);
+    }
+  }
+
+  public static boolean isValidationError(Throwable error) {
+    return error.getClass().getName().equals(ICEBERG + "exceptions.ValidationException");
+  }
+}

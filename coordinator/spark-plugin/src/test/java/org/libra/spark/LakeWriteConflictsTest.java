@@ -1,0 +1,194 @@
+package org.libra.spark;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.libra.spark.FailedWrites.changesOf;
+import static org.libra.spark.write.conflicts.WriteConflict.ERROR_CLASS;
+
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+import java.util.function.Supplier;
+import org.apache.spark.sql.functions;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.libra.spark.Overlap.Background;
+import org.libra.spark.ServerWithAuthorization.Session;
+import org.libra.spark.common.Errors;
+import org.libra.spark.common.NeedsLake;
+import org.libra.spark.protocol.GrantMessages;
+import org.libra.spark.write.locks.ClusterLock;
+
+/** Like {@link WriteConflictsTest}. Each case has a new Iceberg table {@code $t}. */
+@NeedsLake
+@Timeout(300)
+class LakeWriteConflictsTest {
+  private static final String MODE = "SET spark.sql.sources.partitionOverwriteMode = ";
+  private static final String REPLACE = "CREATE OR REPLACE TABLE $t AS SELECT hold(2) AS id";
+  private static ServerWithAuthorization server;
+  private static Session writer;
+  private static Session other;
+  private static int tables;
+  private String table;
+
+  @BeforeAll
+  static void start(@TempDir Path warehouse) {
+    server =
+        new ServerWithAuthorization(
+            warehouse,
+            Map.of(
+                "spark.master", "local[2]",
+                "spark.sql.extensions",
+                    "io.delta.sql.DeltaSparkSessionExtension,"
+                        + "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions",
+                "spark.sql.catalog.spark_catalog",
+                    "org.apache.spark.sql.delta.catalog.DeltaCatalog",
+                "spark.sql.catalog.ice", "org.apache.iceberg.spark.SparkCatalog",
+                "spark.sql.catalog.ice.type", "hadoop",
+                "spark.sql.catalog.ice.cache-enabled", "false",
+                "spark.sql.catalog.ice.warehouse", warehouse.resolve("ice").toString(),
+                "spark.databricks.delta.snapshotPartitions", "1",
+                "spark.sql.codegen.wholeStage", "false",
+                "spark.sql.codegen.factoryMode", "NO_CODEGEN"));
+    writer = Overlap.withHold(server.session("admin"));
+    other = server.session("admin");
+  }
+
+  @AfterAll
+  static void stop() {
+    server.close();
+  }
+
+  @BeforeEach
+  void createTable() {
+    table = "ice.db.t" + tables++;
+    run(writer, MODE + "dynamic");
+    run(other, "CREATE TABLE $t PARTITIONED BY (p) AS VALUES (1, 1), (2, 2) AS v(id, p)");
+  }
+
+  private String run(Session session, String statements) {
+    return session.run(statements.replace("$t", table).split(";"));
+  }
+
+  private void assertConflict(String first, String second) {
+    Overlap overlap =
+        Overlap.of(
+            () -> changesOf(writer, first.replace("$t", table), ERROR_CLASS),
+            () -> run(other, second));
+    assertEquals(new Overlap("none", "", false), overlap);
+  }
+
+  /** Each row has a preparation, and an overwrite that would lose a new row of partition 1. */
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      textBlock =
+          """
+          SELECT 1 | INSERT OVERWRITE $t SELECT hold(id), p FROM $t
+          SET spark.sql.sources.partitionOverwriteMode = static | INSERT OVERWRITE $t SELECT hold(id), p FROM $t
+          SELECT 1 | REPLACE TABLE $t AS SELECT hold(id) AS id, p FROM $t
+          SELECT 1 | INSERT OVERWRITE $t SELECT hold((SELECT max(id) FROM $t)), 1 FROM range(1)
+          CACHE TABLE c AS SELECT * FROM $t | INSERT OVERWRITE $t SELECT hold(id), p FROM c
+          # It only reads the partition, or only replaces it.
+          SELECT 1 | INSERT OVERWRITE $t SELECT hold(id), 2 FROM $t WHERE p = 1
+          SELECT 1 | INSERT OVERWRITE $t SELECT hold(id), 1 FROM $t WHERE p = 2
+          """)
+  void anOverwriteFailsIfWhatItHasReadHasChanged(String preparation, String overwrite) {
+    run(writer, preparation);
+    assertConflict(overwrite, "INSERT INTO $t VALUES (3, 1)");
+    assertEquals("[1,1][2,2][3,1]", run(other, "SELECT * FROM $t"));
+    run(writer, overwrite + "; CLEAR CACHE");
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"overwrite", "overwritePartitions", "replace"})
+  void aDataFrameThatOverwritesItsOwnTableLosesNoRow(String method) {
+    Supplier<String> overwrite =
+        () -> {
+          var rows = writer.spark().table(table).selectExpr("hold(id) AS id", "p").writeTo(table);
+          Errors.orThrow(
+              () -> {
+                switch (method) {
+                  case "overwrite" -> rows.overwrite(functions.expr("p > 0"));
+                  case "overwritePartitions" -> rows.overwritePartitions();
+                  default -> rows.replace();
+                }
+              });
+          return "";
+        };
+    Overlap overlap =
+        Overlap.of(() -> writer.as(overwrite), () -> run(other, "INSERT INTO $t VALUES (3, 1)"));
+    assertTrue(overlap.first().contains(ERROR_CLASS), overlap.first());
+    assertEquals("[1,1][2,2][3,1]", run(other, "SELECT * FROM $t"));
+  }
+
+  @Test
+  void anOverwriteOfABranchConflictsOnlyWithThatBranch() {
+    String overwrite = "INSERT OVERWRITE $t.branch_b SELECT hold(id), p FROM $t.branch_b";
+    run(other, "ALTER TABLE $t CREATE BRANCH b");
+    assertConflict(overwrite, "INSERT INTO $t.branch_b VALUES (3, 1)");
+    assertEquals(
+        new Overlap("", "", false),
+        Overlap.of(() -> run(writer, overwrite), () -> run(other, "DELETE FROM $t")));
+  }
+
+  @Test
+  void anOverwriteDoesNotRestoreDeletedRows() {
+    assertConflict("INSERT OVERWRITE $t SELECT hold(id), p FROM $t", "DELETE FROM $t WHERE p = 1");
+  }
+
+  @Test
+  void aReplacementUndoesNeitherNewPropertiesNorANewTable() {
+    assertConflict(REPLACE, "ALTER TABLE $t SET TBLPROPERTIES (a = 'b')");
+    table += "_new";
+    assertConflict(REPLACE, "CREATE TABLE $t (id INT)");
+  }
+
+  @Test
+  void backfillsOfDifferentPartitionsRunInParallel() {
+    String backfill = "INSERT OVERWRITE $t PARTITION (p = %1$d) SELECT %2$s FROM $t WHERE p = %1$d";
+    Overlap overlap =
+        Overlap.of(
+            () -> run(writer, backfill.formatted(1, "hold(id) + 10")),
+            () -> run(other, backfill.formatted(2, "id + 20")));
+    assertEquals(new Overlap("", "", false), overlap);
+    assertEquals("[11,1][22,2]", run(other, "SELECT * FROM $t"));
+  }
+
+  @Test
+  void aReplacementThatHasWaitedIsRefusedIfAnotherUserNowOwnsTheTable() throws IOException {
+    server.grant(new GrantMessages.Grant("CREATE", "CATALOG", List.of("ice"), "ann"));
+    table += "_new";
+    Background replacement;
+    try (ClusterLock lock = ClusterLock.take(table, true)) {
+      Session ann = server.session("ann");
+      replacement = new Background(() -> run(ann, "CREATE OR REPLACE TABLE $t AS SELECT 1 AS id"));
+      assertTrue(replacement.waitsForLock());
+      run(other, "CREATE TABLE $t (id INT)");
+      lock.checkStillHeld();
+    }
+    assertTrue(replacement.result().contains(ServerWithAuthorization.DENIED), replacement.result());
+  }
+
+  @ParameterizedTest
+  @CsvSource({"iceberg, ice.db.owned", "delta, owned"})
+  void aRunningReplacementDoesNotUndoAChangeOfTheOwner(String format, String name) {
+    table = name;
+    run(other, "CREATE TABLE $t (id INT) USING " + format + "; ALTER TABLE $t OWNER TO ann");
+    Overlap overlap =
+        Overlap.of(
+            () -> run(writer, REPLACE.replace(" AS SELECT", " USING " + format + " AS SELECT")),
+            () -> run(other, "ALTER TABLE $t OWNER TO bob"));
+    assertEquals("", overlap.first());
+    String description = run(other, "DESCRIBE EXTENDED $t");
+    assertTrue(description.contains("[Owner,bob,]"), overlap + description);
+  }
+}
