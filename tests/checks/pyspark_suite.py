@@ -100,10 +100,10 @@ def cases_of(suite):
 
 
 def run_here(names, port, results, omit):
-    """Runs modules or tests, whose names are separated by commas, in this process."""
+    """Runs modules or tests, whose names are separated by commas, in this process. A short name is one below `TESTS`."""
     pretend_local(int(port))
     with unittest.mock.patch("pyspark.util.is_remote_only", lambda: False):
-        tests = unittest.defaultTestLoader.loadTestsFromNames([TESTS + name for name in names.split(",")])
+        tests = unittest.defaultTestLoader.loadTestsFromNames([name if name.startswith("pyspark.") else TESTS + name for name in names.split(",")])
     unittest.TestSuite(it for it in cases_of(tests) if not re.search(omit, it.id())).run(Report(results))
 
 

@@ -64,7 +64,10 @@ pub use pushed_state::{
     PushedPool, PushedPrivileges, PushedRanger, PushedState, PushedUser, Revision, Sender,
     StateSource, TicketScope,
 };
-pub use session::{POOL_HEADER, SparkSession, USER_HEADER};
+pub use session::{
+    NEEDS_STATEMENT_TRAILER, NO_JOBS_HEADER, OPERATION_HEADER, POOL_HEADER, SparkSession,
+    USER_HEADER,
+};
 pub use session_state::{Restored, unknown_changes};
 pub use stream::{Body, Response, ResponseStream};
 pub use streaming::{StreamState, started};

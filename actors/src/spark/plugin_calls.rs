@@ -661,7 +661,10 @@ mod tests {
     use super::super::plugin_protocol::{CALL_HEADER, CALL_KEY, RESULT_KEY, StatementKey};
     use super::super::pushed_state::{CALLER_HEADER, PushedPool, PushedPrivileges, Revision};
     use super::super::sender::TICKET_HEADER;
-    use super::super::session::{CANCEL_JOBS_HEADER, POOL_HEADER, STATEMENT_HEADER, USER_HEADER};
+    use super::super::session::{
+        CANCEL_JOBS_HEADER, NEEDS_STATEMENT_TRAILER, NO_JOBS_HEADER, OPERATION_HEADER, POOL_HEADER,
+        STATEMENT_HEADER, USER_HEADER,
+    };
     use super::super::session_messages as session;
     use super::*;
 
@@ -686,7 +689,7 @@ mod tests {
             "keys": [CALL_KEY, RESULT_KEY],
             "headers": [CALL_HEADER, REVISION_HEADER, BEHIND_TRAILER, POOL_HEADER, USER_HEADER, CALLER_HEADER,
                 CANCEL_JOBS_HEADER, DEFAULTS_HEADER, REGISTRY_HEADER, CACHE_HEADER, STATEMENT_HEADER, SETTINGS_HEADER,
-                TICKET_HEADER],
+                TICKET_HEADER, OPERATION_HEADER, NO_JOBS_HEADER, NEEDS_STATEMENT_TRAILER],
         });
         assert_eq!(names, example("names"));
         check::<OwnedObjects>("owned");

@@ -29,6 +29,12 @@ use super::ui;
 pub const POOL_HEADER: &str = "libra-pool";
 /// The request header with the user of a statement, for Libra's plug-in in Spark's driver.
 pub const USER_HEADER: &str = "libra-user";
+/// The request header with the operation id of an `AnalyzePlan` that is a statement. Spark's message has no such field.
+pub const OPERATION_HEADER: &str = "libra-operation";
+/// The request header that makes the plug-in refuse the Spark jobs of a user's request that is no statement.
+pub const NO_JOBS_HEADER: &str = "libra-no-jobs";
+/// The trailer with which the plug-in ends a request with [`NO_JOBS_HEADER`] that needed a job.
+pub const NEEDS_STATEMENT_TRAILER: &str = "libra-needs-statement";
 /// The request header with the id of a statement, which the plug-in adds to Spark's log lines.
 pub(super) const STATEMENT_HEADER: &str = "libra-statement";
 

@@ -1,5 +1,6 @@
 //! Tests of coordinators as processes, on real Spark. `tests/run` installs and starts what they need.
 
+mod analyses;
 mod batches;
 mod browser;
 mod budgets;

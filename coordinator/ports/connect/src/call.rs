@@ -11,7 +11,8 @@ use http::{HeaderMap, HeaderName, HeaderValue, header};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use libra_actors::spark::{
-    POOL_HEADER, Sender, SparkErrorKind, TicketScope, USER_HEADER, classify,
+    NO_JOBS_HEADER, OPERATION_HEADER, POOL_HEADER, Sender, SparkErrorKind, TicketScope,
+    USER_HEADER, classify,
 };
 use libra_middleware::{
     Access, Failure, Middleware, SESSION, claimed_user, named_pool, parse_header, until_sent,
@@ -566,8 +567,8 @@ impl Call {
         self.send(parts, None).await
     }
 
-    /// Sends a request to Spark. `parts` = the parts of the request's message, `pool` = the pool of the operation that
-    /// the request starts, if any.
+    /// Sends a request to Spark. `parts` = the parts of the request's message, `pool` = the pool of the statement that
+    /// the request starts. A plan without a statement may start no Spark job (I33).
     pub(super) async fn send(
         &self,
         parts: Vec<Bytes>,
@@ -634,7 +635,12 @@ impl Call {
         if let Some(state) = self.upstream.client.state() {
             headers.extend([state.caller_header(&self.privileges)]);
         }
+        let is_analysis = self.method == Method::AnalyzePlan;
+        let has_plan = is_analysis || self.method == Method::ExecutePlan;
+        let operation = self.ids.operation_id.as_deref().filter(|_| is_analysis);
         let named = [
+            (NO_JOBS_HEADER, (has_plan && pool.is_none()).then_some("1")),
+            (OPERATION_HEADER, operation),
             (POOL_HEADER, pool),
             (USER_HEADER, Some(self.upstream.user.as_str())),
         ];
@@ -706,6 +712,7 @@ mod tests {
             "libra-pool",
             "libra-ticket",
             "libra-cancel-jobs",
+            "libra-operation",
         ] {
             for name in [name.to_owned(), name.to_uppercase(), format!("{name}-bin")] {
                 let name = HeaderName::from_bytes(name.as_bytes()).unwrap();

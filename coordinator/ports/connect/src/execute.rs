@@ -8,7 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use http_body_util::BodyExt as _;
-use libra_actors::spark::{MAX_OPERATION_START_TIME, SparkError, SparkErrorKind, classify};
+use libra_actors::spark::{
+    MAX_OPERATION_START_TIME, NEEDS_STATEMENT_TRAILER, SparkError, SparkErrorKind, classify,
+};
 use libra_middleware::{Failure, named_pool, statement_tags};
 use libra_proto::registry::{StatementRecord, StatementState, Written};
 use libra_proto::spark::release_execute_request::Release;
@@ -28,6 +30,8 @@ use super::operations::{
     starts_stream,
 };
 use super::plan::{Execution, Kind};
+use super::recorded::is_unknown_to_spark;
+use super::request::Method;
 use super::status::{self, malformed};
 use super::upstreams::Upstream;
 use super::watched::{
@@ -61,7 +65,8 @@ impl Connect {
         let max = self.services.core.config().limits.code_bytes;
         let execution = Execution::read(&message, max);
         let operation_id = call.ids.operation_id.clone().unwrap_or_default();
-        if call.upstream.statement(&operation_id).is_none() {
+        let is_new = call.upstream.statement(&operation_id).is_none();
+        if is_new {
             self.services
                 .operations
                 .check_operation_id(&call.caller, &operation_id)?;
@@ -70,6 +75,8 @@ impl Connect {
         let kind = match execution.kind {
             // The query may name what is lost. As a statement, it is refused with that reason.
             Kind::Analysis if self.has_unreported_loss(&call) => Kind::Work,
+            // The client repeats a request that has become a statement.
+            Kind::Analysis | Kind::Housekeeping | Kind::Cleanup if !is_new => Kind::Work,
             kind => kind,
         };
         let mut operation = self.operation(&call, execution, operation_id)?;
@@ -83,67 +90,75 @@ impl Connect {
             return Err(status::ended(&refused).into());
         }
         match kind {
-            Kind::Waiting => call.send(plan, None).await,
-            Kind::Housekeeping | Kind::Cleanup => self.send_unrecorded(&call, plan).await,
+            Kind::Waiting => return call.send(plan, None).await,
+            Kind::Housekeeping | Kind::Cleanup => {
+                if let Some(response) = self.send_unrecorded(&call, plan.clone()).await? {
+                    return Ok(response);
+                }
+            }
             Kind::Analysis => {
                 let _turn = call.upstream.analyses.acquire().await;
-                let response = self.send_unrecorded(&call, plan).await?;
-                let analysis = Analysis {
-                    services: self.services.clone(),
-                    caller: call.caller,
-                    operation: Some(operation),
-                    upstream: Arc::clone(&call.upstream),
-                };
-                let early_end = pending().boxed();
-                Ok(WatchedBody::response(response, analysis, early_end, None))
+                if let Some(response) = self.send_unrecorded(&call, plan.clone()).await? {
+                    let analysis = Analysis {
+                        services: self.services.clone(),
+                        caller: call.caller,
+                        operation: Some(operation),
+                        upstream: Arc::clone(&call.upstream),
+                    };
+                    let early_end = pending().boxed();
+                    return Ok(WatchedBody::response(response, analysis, early_end, None));
+                }
             }
             Kind::ResourceProfile if self.services.core.config().limits_exclusive_servers() => {
                 let allowed = "a DataFrame without a resource profile; a profile could bypass spark.launch.limits";
-                Err(ServiceError::invalid("resource profile", "of a DataFrame", allowed).into())
+                let error = ServiceError::invalid("resource profile", "of a DataFrame", allowed);
+                return Err(error.into());
             }
-            Kind::Work | Kind::ResourceProfile => {
-                self.check_server(&call, &operation).await?;
-                if !operation.forwarded.starts_stream && call.upstream.keeps_state {
-                    call.query = Some(message);
-                }
-                if operation.forwarded.only_reads && operation.forwarded.reattachable {
-                    let is_allowed = |others| {
-                        self.services.operations.may_send_before_commit(
-                            &call.caller,
-                            &operation,
-                            others,
-                        )
-                    };
-                    if let Some(permit) = self.operations.send_before_commit(is_allowed) {
-                        return self
-                            .execute_before_commit(call, operation, plan, permit)
-                            .await;
-                    }
-                }
-                let (record, stream) = self.begin_operation(&call, operation, plan.clone()).await?;
-                match stream {
-                    Some(stream) => self.run(call, &record, stream).await,
-                    None => self.replay(&call, &record, plan).await,
-                }
+            Kind::Work | Kind::ResourceProfile => {}
+        }
+        self.check_server(&call, &operation).await?;
+        if !operation.forwarded.starts_stream && call.upstream.keeps_state {
+            call.query = Some(message);
+        }
+        if operation.forwarded.only_reads && operation.forwarded.reattachable {
+            let operations = &self.services.operations;
+            let is_allowed =
+                |others| operations.may_send_before_commit(&call.caller, &operation, others);
+            if let Some(permit) = self.operations.send_before_commit(is_allowed) {
+                return self
+                    .execute_before_commit(call, operation, plan, permit)
+                    .await;
             }
+        }
+        let (record, stream) = self.begin_operation(&call, operation, plan.clone()).await?;
+        match stream {
+            Some(stream) => self.run(call, &record, stream).await,
+            None => self.replay(&call, &record, plan).await,
         }
     }
 
-    /// Sends a short call that is no statement, and waits for its whole response. A move does not wait for such a call,
-    /// and Spark cancels it with the old Spark session. Then this fails, so that the call is repeated on the next server.
+    /// Sends a short call that is no statement, and waits for its whole response. Returns `None` if the call needs a
+    /// Spark job: the plug-in has refused the job, and the call must be sent again as a statement.
+    ///
+    /// A move does not wait for such a call, and Spark cancels it with the old Spark session. Then this fails, so that
+    /// the call is repeated on the next server.
     pub(super) async fn send_unrecorded(
         &self,
         call: &Call,
         plan: Vec<Bytes>,
-    ) -> Result<http::Response<Body>, Failure> {
+    ) -> Result<Option<http::Response<Body>>, Failure> {
         let (parts, mut body) = call.send(plan, None).await?.into_parts();
         let mut end = Status::from_header_map(&parts.headers);
-        let upstream = &call.upstream;
-        if end.is_none() && upstream.keeps_state {
+        if end.is_none() {
             let whole = body.collect().await?;
             end = whole.trailers().and_then(Status::from_header_map);
             body = Body::new(whole);
         }
+        let needs_statement = |end: &Status| end.metadata().contains_key(NEEDS_STATEMENT_TRAILER);
+        if end.as_ref().is_some_and(needs_statement) {
+            return Ok(None);
+        }
+        let upstream = &call.upstream;
         if upstream.keeps_state && end.is_none_or(|it| it.code() != Code::Ok) {
             // Another node may have moved the session. Without a leader, this node uses what it knows.
             let _ = self.services.core.read_index(&call.caller).await;
@@ -151,7 +166,7 @@ impl Connect {
                 return Err(status::session_moves().into());
             }
         }
-        Ok(http::Response::from_parts(parts, body))
+        Ok(Some(http::Response::from_parts(parts, body)))
     }
 
     /// Fails if the operation is new and its Spark server is gone. The call then waits for the next server. If the
@@ -273,12 +288,18 @@ impl Connect {
         let operations = self.operations.clone();
         let (caller, upstream) = (call.caller.clone(), Arc::clone(&call.upstream));
         let query = call.query.clone();
+        let is_execution = call.method == Method::ExecutePlan;
         let begun = tokio::spawn(async move {
             let record = upstream
                 .services
                 .operations
                 .begin_operation(&caller, operation)
                 .await?;
+            // Spark would run the plan although the statement has ended, or the plan's end would end the statement.
+            if is_execution && is_unknown_to_spark(&record) {
+                let (id, allowed) = (&record.operation_id, "a new random UUID");
+                return Err(ServiceError::invalid("operation_id", id, allowed));
+            }
             let is_open = !record.state().has_ended();
             if let Some(query) = query.filter(|_| is_open && is_reattachable(&record)) {
                 let (job, upstream) = (JobId(record.job), Arc::clone(&upstream));

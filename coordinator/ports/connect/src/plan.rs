@@ -22,6 +22,9 @@ const MAX_DECOMPRESSED: usize = 16 << 20;
 /// Deeper levels of a plan are not read.
 const MAX_LEVELS: usize = 10_000;
 
+/// The description of an analysis begins with this name.
+pub(super) const ANALYSIS_NAME: &str = "AnalyzePlan";
+
 const MAX_NAMES: usize = 5;
 const MAX_TAGS: usize = 100;
 const MAX_TAG_BYTES: usize = 256;
@@ -115,7 +118,7 @@ impl Execution {
         }
     }
 
-    /// Reads an AnalyzePlan request. Clients can neither interrupt an analysis nor reattach to it.
+    /// Reads an AnalyzePlan request. Clients can neither tag an analysis nor reattach to it.
     pub(crate) fn read_analysis(message: &[u8], max_code_bytes: usize) -> Self {
         let analysis = only(message, |number| ANALYSES.contains(&number));
         let plan = analysis.and_then(|(_, analysis)| only_bytes(analysis.bytes()?, 1));
@@ -125,7 +128,7 @@ impl Execution {
             _ => plan.into(),
         });
         let steps = Steps {
-            names: vec!["AnalyzePlan".into()],
+            names: vec![ANALYSIS_NAME.into()],
             sql: None,
         };
         let steps = steps.then(relation.as_deref().unwrap_or_default());

@@ -3,6 +3,8 @@
 //! An analysis can write too, because Spark runs some commands while it analyses a plan: scripts, CALL, EXECUTE
 //! IMMEDIATE, catalog operations, and commands below relations such as `describe()`.
 //!
+//! Whether a request starts Spark jobs cannot be seen in its plan. The plug-in finds that out.
+//!
 //! PURE: no runtime, no clock, no network. The field numbers are those of Spark 4.3.
 //!
 //! **Invariant:** a plan counts as writing unless it is known to only read.

@@ -1,10 +1,11 @@
-//! Calls that may write, although Spark does not treat them as operations. Libra makes each of them a statement with a
-//! slot, a pool and an entry in the history. Spark cannot interrupt them.
+//! Calls that may write or start Spark jobs, although Spark does not treat them as operations. Libra makes each of them a
+//! statement with a slot, a pool and an entry in the history. To stop an analysis, the plug-in cancels its jobs.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use libra_middleware::Failure;
+use libra_proto::registry::StatementRecord;
 use libra_proto::renamed::new_spark_key;
 use libra_proto::spark::ConfigRequest;
 use libra_proto::spark::config_request::operation::OpType;
@@ -16,7 +17,8 @@ use uuid::Uuid;
 
 use super::call::{Call, Connect};
 use super::frames::Messages;
-use super::plan::Execution;
+use super::operations::is_reattachable;
+use super::plan::{ANALYSIS_NAME, Execution};
 use super::reads::{analysis_only_reads, copied_to};
 use super::status::{self, malformed};
 use super::wire::only_bytes;
@@ -25,41 +27,78 @@ use super::wire::only_bytes;
 const MAX_INLINE_BYTES: usize = 1 << 20;
 /// The fields `persist` and `unpersist` of an AnalyzePlan request.
 const CACHE_FIELDS: [u32; 2] = [14, 15];
+/// The description of a copy to Spark's file system begins with this name.
+const COPY_NAME: &str = "copyFromLocalToFs";
+
+/// Whether a statement was made by this module, so that Spark does not know its operation id.
+pub(super) fn is_unknown_to_spark(record: &StatementRecord) -> bool {
+    let description = record.description.as_ref().unwrap_or(&record.code);
+    let names = [ANALYSIS_NAME, COPY_NAME];
+    !is_reattachable(record) && names.iter().any(|name| description.starts_with(name))
+}
 
 impl Connect {
-    /// Forwards a plan for analysis. The call becomes a statement only if the analysis may write, or if it fails after
-    /// the session has lost state. The registry then refuses the statement, and names what is lost.
+    /// Forwards a plan for analysis. The call becomes a statement only if the analysis may write, if it needs a Spark
+    /// job, or if it fails after the session has lost state. In the last case, the registry refuses the statement, and
+    /// names what is lost.
     pub(super) async fn analyze(
         &self,
         call: Call,
         message: Bytes,
     ) -> Result<http::Response<Body>, Failure> {
-        if only_reads(message.clone()).await {
-            let _turn = call.upstream.analyses.acquire().await;
-            if self.services.privileges.checks_privileges(&call.caller) {
-                // An analysis reveals columns, so it needs the latest grants. The analysis commits nothing, so this
-                // node may not know these grants yet.
-                self.services.core.read_index(&call.caller).await?;
-            }
-            let response = self
-                .send_unrecorded(&call, call.with_spark_user(&message, None)?)
-                .await?;
-            if CACHE_FIELDS
-                .iter()
-                .any(|it| only_bytes(&message, *it).is_some())
-            {
-                self.note_state(&call).await?;
-            }
+        let only_reads = only_reads(message.clone()).await;
+        let unrecorded = if only_reads {
+            self.analyze_without_statement(&call, &message).await?
+        } else {
+            None
+        };
+        let response = match unrecorded {
+            Some(response) => response,
+            None => Box::pin(self.analyze_as_statement(call.clone(), &message, only_reads)).await?,
+        };
+        // The end of a statement that may write records the session's changes itself.
+        let is_cache_field = |number: &u32| only_bytes(&message, *number).is_some();
+        if only_reads && CACHE_FIELDS.iter().any(is_cache_field) {
+            self.note_state(&call).await?;
+        }
+        Ok(response)
+    }
+
+    /// Returns `None` if the analysis must become a statement.
+    async fn analyze_without_statement(
+        &self,
+        call: &Call,
+        message: &Bytes,
+    ) -> Result<Option<http::Response<Body>>, Failure> {
+        let _turn = call.upstream.analyses.acquire().await;
+        if self.services.privileges.checks_privileges(&call.caller) {
+            // An analysis reveals columns, so it needs the latest grants. The analysis commits nothing, so this
+            // node may not know these grants yet.
+            self.services.core.read_index(&call.caller).await?;
+        }
+        let plan = call.with_spark_user(message, None)?;
+        let response = self.send_unrecorded(call, plan).await?;
+        Ok(response.filter(|response| {
             let status = Status::from_header_map(response.headers());
             let has_failed = status.is_some_and(|status| status.code() != Code::Ok);
-            if !has_failed || !self.has_unreported_loss(&call) {
-                return Ok(response);
-            }
-        }
+            !has_failed || !self.has_unreported_loss(call)
+        }))
+    }
+
+    async fn analyze_as_statement(
+        &self,
+        mut call: Call,
+        message: &Bytes,
+        only_reads: bool,
+    ) -> Result<http::Response<Body>, Failure> {
         let max = self.services.core.config().limits.code_bytes;
-        let analysis = Execution::read_analysis(&message, max);
-        let plan = call.with_spark_user(&message, None)?;
-        let operation = self.operation(&call, analysis, Uuid::new_v4().to_string())?;
+        let mut analysis = Execution::read_analysis(message, max);
+        analysis.forwarded.only_reads = only_reads;
+        analysis.forwarded.leaves_session_unchanged = only_reads;
+        let plan = call.with_spark_user(message, None)?;
+        let id = Uuid::new_v4().to_string();
+        let operation = self.operation(&call, analysis, id.clone())?;
+        call.ids.operation_id = Some(id);
         let (record, stream) = self.begin_operation(&call, operation, plan).await?;
         match stream {
             Some(stream) => self.run(call, &record, stream).await,
@@ -81,7 +120,7 @@ impl Connect {
             return Ok(response);
         };
         let copy = Execution {
-            code: format!("copyFromLocalToFs {path}"),
+            code: format!("{COPY_NAME} {path}"),
             ..Execution::default()
         };
         let operation = self.operation(&call, copy, Uuid::new_v4().to_string())?;

@@ -3,7 +3,6 @@ package org.libra.spark;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import java.util.UUID;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
@@ -154,14 +153,15 @@ final class ConnectInterceptor implements ServerInterceptor {
     String user = headers.get(Protocol.USER_HEADER);
     boolean cancelJobs = headers.containsKey(Protocol.CANCEL_JOBS_ONLY_HEADER);
     PoolSettingsCall poolSettings = new PoolSettingsCall(call, headers);
-    HideCatalogSettings.InResponses<Q, A> hidingCall = new HideCatalogSettings.InResponses<>(call);
+    OperationCall<Q, A> operationCall = new OperationCall<>(call, headers);
+    HideCatalogSettings.InResponses<Q, A> hidingCall =
+        new HideCatalogSettings.InResponses<>(operationCall);
     RedactingServerCall<Q, A> redactingCall = new RedactingServerCall<>(hidingCall);
     CauseRecordingCall<Q, A> recordingCall = new CauseRecordingCall<>(redactingCall);
     RefusalReportingCall<Q, A> refusalCall = new RefusalReportingCall<>(recordingCall);
     IgnoreCommitProtocolSetting.WarningServerCall<Q, A> notingCall =
         new IgnoreCommitProtocolSetting.WarningServerCall<>(refusalCall);
     return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
-      private final OperationCall operationCall = new OperationCall();
       private Q received;
       private ExecutePlanRequest execution;
       private ConfigRequest config;
@@ -173,7 +173,7 @@ final class ConnectInterceptor implements ServerInterceptor {
       @Override
       @SuppressWarnings("unchecked")
       public void onMessage(Q message) {
-        if (isRefused || operationCall.openOrFail(call, message, user)) {
+        if (isRefused || operationCall.openOrFail(message, user)) {
           isRefused = true;
           return;
         }
@@ -285,28 +285,21 @@ final class ConnectInterceptor implements ServerInterceptor {
       }
 
       private boolean failCallIfDenied(Q message) {
-        return Ticket.callWith(ticket, () -> RequestCheck.failCallIfDenied(call, message, caller));
+        return Ticket.callWith(
+            ticket,
+            () -> RequestCheck.failCallIfDenied(call, message, operationCall.operation(), caller));
       }
 
       private RequestContext createContext() {
         Map<String, String> properties = emptyProperties();
-        operationCall.addProperties(properties);
+        operationCall.addProperties(received, properties);
         properties.put(POOL, pool);
         properties.put(LockRegistries.ID_PROPERTY, headers.get(Protocol.REGISTRY_ID_HEADER));
         properties.put(DriverContext.OPERATION_START_PROPERTY, String.valueOf(System.nanoTime()));
         if (execution != null) {
-          properties.put(GROUP, execution.getOperationId());
           // The registry counts a second attempt as guarded from its start.
           properties.put(
               DriverContext.GUARDED_PROPERTY, caller.retriedAfterServerLoss() ? "true" : null);
-          properties.put(DriverContext.OPERATION_ID_PROPERTY, execution.getOperationId());
-          // The query of a Spark Connect client can arrive before its statement has an id.
-          properties.put(
-              DriverContext.STATEMENT_PROPERTY,
-              Objects.toString(headers.get(Protocol.STATEMENT_HEADER), execution.getOperationId()));
-          properties.put(DriverContext.SESSION_ID_PROPERTY, execution.getSessionId());
-          properties.put(
-              DriverContext.SESSION_USER_PROPERTY, execution.getUserContext().getUserId());
         }
         if (stream == null) {
           return new RequestContext(caller, user, properties);
@@ -332,8 +325,10 @@ final class ConnectInterceptor implements ServerInterceptor {
    */
   private static boolean cancel(InterruptRequest request, boolean onlyJobs, boolean isFromLibra) {
     if (request.hasOperationId()) {
+      String session = request.getSessionId();
+      boolean isAnalysis = OperationCall.cancelIfAnalysis(session, request.getOperationId());
       return WriteAttempts.cancelOperation(
-          request.getSessionId(), request.getOperationId(), onlyJobs);
+          session, request.getOperationId(), onlyJobs || isAnalysis);
     }
     // This request interrupts all operations, or all with a given tag, so it could hit a commit.
     // Ignore it while a write is running. Nothing is lost, because Libra also interrupts each

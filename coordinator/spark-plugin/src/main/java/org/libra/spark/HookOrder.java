@@ -56,6 +56,7 @@ import org.libra.spark.cache.results.ResultCache;
 import org.libra.spark.cache.tables.InlineCurrentUser;
 import org.libra.spark.cache.tables.InvalidateCatalogFunctions;
 import org.libra.spark.cache.tables.InvalidateStaleTables;
+import org.libra.spark.cache.tables.ProtectCachesFromRefusals;
 import org.libra.spark.cache.tables.ReadsInAnalysis;
 import org.libra.spark.cache.tables.RefreshCachedSnapshots;
 import org.libra.spark.cache.tables.RefreshFileLists;
@@ -237,7 +238,12 @@ final class HookOrder {
         beforeExecution("KeepLockedSettings", KeepLockedSettings::new),
         beforeExecution("ClearOwnCache", ClearOwnCache::new),
         beforeExecution("ListOwnUploads", ListOwnUploads::new),
+        beforeExecution(
+            "ProtectCachesFromRefusals",
+            session -> observer(plan -> ProtectCachesFromRefusals.beforeExecution(plan, session))),
         beforeExecution("NoteCachedPlans", NoteCachedPlans::new),
+        afterOptimization(
+            "ProtectCachesFromRefusals", ProtectCachesFromRefusals::afterOptimization),
         afterOptimization("ResultCache", ResultCache::afterOptimization));
   }
 

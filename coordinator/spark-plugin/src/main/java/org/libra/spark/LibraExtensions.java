@@ -12,6 +12,7 @@ import org.libra.spark.authorization.python.RestrictPython;
 import org.libra.spark.cache.listings.ListingHook;
 import org.libra.spark.cache.tables.ReadsInAnalysis;
 import org.libra.spark.common.StoreCredentials;
+import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkThreads;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
@@ -68,6 +69,7 @@ final class LibraExtensions {
     RestrictPython.useArrowByDefault(context.conf());
     SessionSettings.findExtensions(context);
     HideCatalogSettings.redactUrls(context.conf());
+    JobGate.install(context);
     OperationTracker.startListening(context);
     ProfileCollector.startListening(context);
     Diagnostics.collectLogs(context);

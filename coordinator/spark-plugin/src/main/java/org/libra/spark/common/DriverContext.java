@@ -60,7 +60,7 @@ public final class DriverContext {
   /** The local property with a statement's id. Executors put it into their logging context. */
   public static final String STATEMENT_PROPERTY = "mdc.libra.statement";
 
-  /** The local property with a random id for a request that has no operation id. */
+  /** The local property with the random id of an operation that is only one request. */
   public static final String UNNAMED_OPERATION_PROPERTY = "libra.operation.unnamed";
 
   /** The local properties that tie a thread and its jobs to one operation. */

@@ -55,6 +55,16 @@ public final class Protocol {
   /** The gRPC header with the id of a statement, such as {@code job-17}, for Spark's log. */
   public static final Metadata.Key<String> STATEMENT_HEADER = textKey("libra-statement");
 
+  /** The gRPC header with the operation id of an AnalyzePlan request that is a statement. */
+  public static final Metadata.Key<String> OPERATION_HEADER = textKey("libra-operation");
+
+  /** The gRPC header of a user's request that is no statement, and so may start no Spark job. */
+  public static final Metadata.Key<String> NO_JOBS_HEADER = textKey("libra-no-jobs");
+
+  /** The gRPC trailer that says that a request with {@link #NO_JOBS_HEADER} needed a job. */
+  public static final Metadata.Key<String> NEEDS_STATEMENT_TRAILER =
+      textKey("libra-needs-statement");
+
   /** The gRPC header with the name of the user who runs a statement. */
   public static final Metadata.Key<String> USER_HEADER = textKey("libra-user");
 

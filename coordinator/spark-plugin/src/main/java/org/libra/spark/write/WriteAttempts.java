@@ -5,7 +5,9 @@ import java.util.List;
 import java.util.Objects;
 import java.util.concurrent.Callable;
 import org.apache.spark.SparkContext$;
+import org.apache.spark.connect.proto.AnalyzePlanRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
+import org.apache.spark.connect.proto.Plan;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.operations.Attachment;
@@ -44,6 +46,11 @@ public final class WriteAttempts {
   public static void onRequest(Object message, Operation operation) {
     if (message instanceof ExecutePlanRequest request) {
       operation.getOrAttach(ATTEMPT, () -> new WriteAttempt(request.getPlan()));
+    } else if (message instanceof AnalyzePlanRequest && operation.isNamed()) {
+      // Like a script, an analysis can run several commands, and is never repeated.
+      operation
+          .getOrAttach(ATTEMPT, () -> new WriteAttempt(Plan.getDefaultInstance()))
+          .noteScript();
     }
   }
 

@@ -134,7 +134,10 @@ class ProtocolTest {
             Protocol.CACHE_HEADER.name(),
             Protocol.STATEMENT_HEADER.name(),
             Protocol.POOL_SETTINGS_HEADER.name(),
-            Protocol.TICKET_HEADER.name());
+            Protocol.TICKET_HEADER.name(),
+            Protocol.OPERATION_HEADER.name(),
+            Protocol.NO_JOBS_HEADER.name(),
+            Protocol.NEEDS_STATEMENT_TRAILER.name());
     assertEquals(
         example("names"),
         TREES.valueToTree(Map.of("protocol", Protocol.VERSION, "keys", keys, "headers", headers)));

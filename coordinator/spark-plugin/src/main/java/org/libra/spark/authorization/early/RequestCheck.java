@@ -23,6 +23,7 @@ import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.operations.Operation;
 import org.libra.spark.session.settings.Environment;
 import org.sparkproject.connect.grpc.ServerCall;
 import scala.Option;
@@ -40,7 +41,8 @@ public final class RequestCheck {
   /**
    * Fails the gRPC call and returns true, if a privilege is missing and privileges are enforced.
    */
-  public static boolean failCallIfDenied(ServerCall<?, ?> call, Object request, Caller caller) {
+  public static boolean failCallIfDenied(
+      ServerCall<?, ?> call, Object request, Operation operation, Caller caller) {
     Grants grants = Grants.current();
     if (!grants.requiresPrivilegeCheck(caller)
         || (caller.isAdmin() && !caller.hasReadOnlyToken())
@@ -50,10 +52,7 @@ public final class RequestCheck {
     }
     // The statement's record gets the missing privileges.
     DriverContext.setLocalProperty(
-        DriverContext.OPERATION_ID_PROPERTY,
-        request instanceof ExecutePlanRequest it && it.hasOperationId()
-            ? it.getOperationId()
-            : null);
+        DriverContext.OPERATION_ID_PROPERTY, operation.isNamed() ? operation.key().id() : null);
     try {
       List<RequiredPrivilege> missing = new ArrayList<>(caller.call(() -> needs(request, caller)));
       missing.removeIf(grants::allows);

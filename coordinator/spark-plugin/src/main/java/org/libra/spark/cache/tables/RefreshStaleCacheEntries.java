@@ -36,6 +36,7 @@ import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
+import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.TableFormats;
@@ -135,6 +136,8 @@ public record RefreshStaleCacheEntries(SparkSession session) implements PlanRule
     if (cache.isEmpty() || isRebuilding() || outdated(plan, cache).isEmpty()) {
       return plan;
     }
+    // Planning can need a job. If that job were refused, the removed entries would be lost.
+    JobGate.requireStatement();
     synchronized (REBUILD) {
       // Find the stale entries again under the lock, because another statement may have just
       // replaced them.

@@ -121,6 +121,11 @@ public final class Operation {
     }
   }
 
+  /** Removes all attachments, so that the next request with this id begins afresh. */
+  public void detachAll() {
+    attachments.keySet().forEach(kind -> attach(kind, null));
+  }
+
   void set(Attachment<?> kind, Object value) {
     Map<Attachment<?>, Object> changed = new HashMap<>(attachments);
     changed.compute(kind, (same, before) -> value);

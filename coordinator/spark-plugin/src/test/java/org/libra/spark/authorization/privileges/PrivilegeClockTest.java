@@ -21,6 +21,7 @@ import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.early.RequestCheck;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.LocalSpark;
+import org.libra.spark.common.operations.Operation;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
@@ -113,7 +114,7 @@ class PrivilegeClockTest {
     for (int i = 0; i < WARM_UP; i++) {
       PrivilegeCheck.checkAnalyzedPlan(plan, session);
       check.apply(plan);
-      RequestCheck.failCallIfDenied(null, request, Caller.current());
+      RequestCheck.failCallIfDenied(null, request, Operation.NONE, Caller.current());
     }
   }
 
@@ -124,7 +125,7 @@ class PrivilegeClockTest {
     for (int i = 0; i < STATEMENTS_PER_TURN; i++) {
       nanos = 0;
       long began = System.nanoTime();
-      timed(() -> RequestCheck.failCallIfDenied(null, request, Caller.current()));
+      timed(() -> RequestCheck.failCallIfDenied(null, request, Operation.NONE, Caller.current()));
       session.sql(QUERY).queryExecution().executedPlan();
       timings.add(new Timing(nanos / 1e6, (System.nanoTime() - began) / 1e6));
     }

@@ -1,0 +1,145 @@
+package org.libra.spark.common.operations;
+
+import java.time.Duration;
+import java.util.Objects;
+import java.util.Properties;
+import java.util.function.UnaryOperator;
+import org.apache.spark.SparkContext;
+import org.apache.spark.errors.SparkCoreErrors;
+import org.apache.spark.scheduler.DAGScheduler;
+import org.apache.spark.scheduler.DAGSchedulerEvent;
+import org.apache.spark.scheduler.DAGSchedulerEventProcessLoop;
+import org.apache.spark.scheduler.JobListener;
+import org.apache.spark.scheduler.JobSubmitted;
+import org.apache.spark.scheduler.MapStageSubmitted;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
+
+/**
+ * Refuses the jobs of a request that is no statement (I33). The coordinator then sends the request
+ * again, as a statement.
+ *
+ * <p>Each job enters Spark's scheduler as an event in one queue. This class stands before that
+ * queue, so a refused job has no stage and no task, and no listener hears of it. Spark's own list
+ * of cancelled job groups would not do: it forgets groups, and ignores the shuffles of adaptive
+ * execution.
+ */
+public final class JobGate extends DAGSchedulerEventProcessLoop {
+  /** The error class of a refused job. */
+  public static final String NEEDS_STATEMENT = "LIBRA_NEEDS_STATEMENT";
+
+  /** Other threads of a failed query can submit jobs after the end of its request. */
+  private static final Duration LATE_JOBS = Duration.ofMinutes(1);
+
+  private enum Ban {
+    NO_STATEMENT,
+    /** Like {@link #NO_STATEMENT}, after the first refusal. */
+    HAS_REFUSED,
+    CANCELLED
+  }
+
+  private static final Attachment<Ban> BAN = Attachment.whileRunning();
+
+  private final DAGSchedulerEventProcessLoop queue;
+
+  private JobGate(DAGScheduler scheduler) {
+    super(scheduler);
+    queue = scheduler.eventProcessLoop();
+  }
+
+  /** Puts the gate before the scheduler, unless it is there. */
+  public static void install(SparkContext context) {
+    DAGScheduler scheduler = context.dagScheduler();
+    if (!(scheduler.eventProcessLoop() instanceof JobGate)) {
+      scheduler.setEventProcessLoop(new JobGate(scheduler));
+    }
+  }
+
+  /** Refuses the jobs that name this operation in their {@code UNNAMED_OPERATION_PROPERTY}. */
+  public static void forbidJobs(Operation request) {
+    request.attach(BAN, Ban.NO_STATEMENT);
+  }
+
+  /** Like {@link #forbidJobs}, but the jobs fail as cancelled. */
+  public static void cancelFutureJobs(Operation request) {
+    request.attach(BAN, Ban.CANCELLED);
+    outlastLateJobs(request);
+  }
+
+  /** Returns whether a request was refused, also if Spark or a library has swallowed the error. */
+  public static boolean hasRefused(Operation request) {
+    return request.get(BAN) == Ban.HAS_REFUSED;
+  }
+
+  /** Returns this thread's request if it is no statement, and otherwise {@link Operation#NONE}. */
+  public static Operation requestWithoutStatement() {
+    Operation request = requestOf(DriverContext::localProperty);
+    Ban ban = request.get(BAN);
+    return ban == null || ban == Ban.CANCELLED ? Operation.NONE : request;
+  }
+
+  /** Throws if this thread may start no job. Call this before work that must not fail midway. */
+  public static void requireStatement() {
+    Operation request = requestWithoutStatement();
+    if (request != Operation.NONE) {
+      throw refuse(request);
+    }
+  }
+
+  private static Operation requestOf(UnaryOperator<String> properties) {
+    String id = properties.apply(DriverContext.UNNAMED_OPERATION_PROPERTY);
+    return id == null ? Operation.NONE : Operations.find(Operation.Key.unnamed(id));
+  }
+
+  /** The error is no SparkException, after which Delta Lake would try older checkpoints. */
+  private static RuntimeException refuse(Operation request) {
+    if (!hasRefused(request)) {
+      request.attach(BAN, Ban.HAS_REFUSED);
+      outlastLateJobs(request);
+    }
+    return Errors.unchecked(
+        NEEDS_STATEMENT,
+        "55000",
+        "A request that is no statement needed a Spark job, and Libra has refused the job."
+            + " Send the request again.");
+  }
+
+  private static void outlastLateJobs(Operation request) {
+    long end = System.nanoTime() + LATE_JOBS.toNanos();
+    request.runWhile(() -> System.nanoTime() - end < 0);
+  }
+
+  @Override
+  public void post(DAGSchedulerEvent event) {
+    boolean isRefused =
+        (event instanceof JobSubmitted job
+                && failIfBanned(job.jobId(), job.properties(), job.listener()))
+            || (event instanceof MapStageSubmitted shuffle
+                && failIfBanned(shuffle.jobId(), shuffle.properties(), shuffle.listener()));
+    if (!isRefused) {
+      queue.post(event);
+    }
+  }
+
+  private static boolean failIfBanned(int jobId, Properties job, JobListener listener) {
+    Operation request = job == null ? Operation.NONE : requestOf(job::getProperty);
+    Ban ban = request.get(BAN);
+    if (ban == Ban.CANCELLED) {
+      String group = Objects.toString(job.getProperty(DriverContext.JOB_GROUP_PROPERTY), "");
+      listener.jobFailed(SparkCoreErrors.sparkJobCancelledAsPartOfJobGroupError(jobId, group));
+    } else if (ban != null) {
+      listener.jobFailed(refuse(request));
+    }
+    return ban != null;
+  }
+
+  @Override
+  public void stop() {
+    queue.stop();
+  }
+
+  @Override
+  public boolean isActive() {
+    return queue.isActive();
+  }
+}

@@ -1,0 +1,2 @@
+/** The private state of Spark Connect's sessions and operations. */
+package org.libra.spark.compat.connect;

@@ -1,0 +1,116 @@
+package org.libra.spark;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.libra.spark.AnalysisRequests.pivotOf;
+import static org.libra.spark.AnalysisRequests.schemaOf;
+import static org.libra.spark.AnalysisRequests.sql;
+import static org.libra.spark.AnalysisRequests.succeeded;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.Map;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
+import org.apache.spark.connect.proto.InterruptRequest;
+import org.apache.spark.connect.proto.SparkConnectServiceGrpc;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.libra.spark.protocol.Protocol;
+
+/** A request that is no statement starts no job, and succeeds when it comes again as one. */
+class JobGateTest {
+  private static final String PIVOT = schemaOf(pivotOf("SELECT 'v' || id AS k FROM range(2)"));
+
+  private static AnalysisRequests requests;
+  private static Path file;
+
+  @BeforeAll
+  static void start(@TempDir Path directory) throws IOException {
+    requests = new AnalysisRequests(directory.resolve("warehouse"), Map.of());
+    file = Files.writeString(directory.resolve("rows"), "{\"found\": 1}\n");
+  }
+
+  @AfterAll
+  static void stop() {
+    requests.close();
+  }
+
+  @Test
+  void anAnalysisWithoutAJobIsAnsweredAtOnce() {
+    succeeded(requests.withoutJobs.analyze(schemaOf(sql("SELECT count(*) FROM range(9)"))));
+  }
+
+  @Test
+  void theShuffleOfAPivotNeedsAStatement() {
+    assertTrue(requests.analyzeAtSecondTry(PIVOT).contains("v1"));
+    // The session has kept the plan.
+    assertTrue(requests.withoutJobs.analyze(PIVOT).contains("v1"));
+  }
+
+  @Test
+  void aRequestWithoutTheHeaderMayStartJobs() {
+    requests.takeJobs();
+    assertTrue(requests.server.client("admin").analyze(PIVOT).contains("v1"));
+    assertEquals(Set.of(""), requests.takeJobs());
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"json", "csv"})
+  void schemaInferenceNeedsAStatement(String format) {
+    String read = "read { data_source { format: '%s' paths: '%s' } }".formatted(format, file);
+    String schema = requests.analyzeAtSecondTry(schemaOf("common { plan_id: 2 } " + read));
+    assertTrue(schema.contains(format.equals("json") ? "found" : "_c0"), schema);
+  }
+
+  @Test
+  void aQueryThatIsOnlyCheckedRunsAgainWithTheSameId() {
+    requests.checkQueryAtSecondTry("SELECT * FROM json.`" + file + "`");
+  }
+
+  @Test
+  void aRefusalLeavesNoFailedBroadcastInACachedPlan() {
+    // Spark itself replaces a failed plan only if it is adaptive.
+    succeeded(requests.client.sql("SET spark.sql.adaptive.enabled = false"));
+    try {
+      succeeded(
+          requests.client.sql(
+              "CACHE LAZY TABLE joined AS SELECT /*+ BROADCAST(b) */ 'v' || id AS k"
+                  + " FROM range(2) AS a JOIN range(2) AS b USING (id)"));
+      succeeded(
+          requests.withoutJobs.analyze(
+              "explain { explain_mode: EXPLAIN_MODE_SIMPLE plan { root { "
+                  + sql("TABLE joined")
+                  + " } } }"));
+      assertTrue(requests.analyzeAtSecondTry(schemaOf(pivotOf("TABLE joined"))).contains("v1"));
+    } finally {
+      requests.client.sql("RESET spark.sql.adaptive.enabled");
+    }
+  }
+
+  @Test
+  void anInterruptCancelsTheJobsOfAnAnalysis() throws Exception {
+    String id = UUID.randomUUID().toString();
+    String endless = "SELECT reflect('java.lang.Thread', 'sleep', 600000L) AS k FROM range(1)";
+    var statement = requests.with(Protocol.OPERATION_HEADER, id);
+    requests.takeJobs();
+    var answer = CompletableFuture.supplyAsync(() -> statement.analyze(schemaOf(pivotOf(endless))));
+    assertEquals(id, requests.jobs.poll(120, TimeUnit.SECONDS));
+    var interrupt =
+        InterruptRequest.newBuilder()
+            .setSessionId(statement.session())
+            .setInterruptType(InterruptRequest.InterruptType.INTERRUPT_TYPE_OPERATION_ID)
+            .setOperationId(id);
+    interrupt.getUserContextBuilder().setUserId("u");
+    SparkConnectServiceGrpc.newBlockingStub(requests.client.channel()).interrupt(interrupt.build());
+    String error = answer.get(120, TimeUnit.SECONDS);
+    assertTrue(error.contains("SPARK_JOB_CANCELLED"), error);
+  }
+}

@@ -1,0 +1,123 @@
+"""An analysis that needs a Spark job is a statement of Alice's pool. Each case builds on the one before it."""
+
+import tempfile
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+
+from libra_kit import equal, fails, run_cases, wait_until
+from libra_kit.users import api, session, shell
+
+# Other tests use the same Spark.
+TABLE = f"pay_{uuid.uuid4().hex}"
+admin, alice = api("admin"), api("alice")
+spark = session("alice")
+background = ThreadPoolExecutor()
+file = tempfile.NamedTemporaryFile("w", suffix=".json")
+print('{"found": 1}', file=file, flush=True)
+
+
+def set_pool(options):
+    shell(f"libra admin pools set analysts --users alice --default-for-users alice {options}")
+
+
+def history():
+    return alice.call("GET", "statements")["statements"]
+
+
+def pivot(key="name"):
+    return spark.table(TABLE).selectExpr(f"{key} AS k").groupBy().pivot("k").count().columns
+
+
+def endless_pivot():
+    return pivot("reflect('java.lang.Thread', 'sleep', 600000L)")
+
+
+def an_analysis_without_a_job_is_no_statement():
+    set_pool("--max-core-seconds-per-day 360000")
+    admin.sql(f"CREATE TABLE {TABLE} USING parquet AS SELECT /*+ COALESCE(1) */ * FROM VALUES ('ann'), ('bob') AS t(name)")
+    equal(spark.table(TABLE).columns, ["name"])
+    equal(spark.sql(f"SELECT count(*) AS n FROM {TABLE}").columns, ["n"])
+    equal(history(), [])
+
+
+def a_pivot_is_in_the_history_with_its_table_and_usage():
+    equal(pivot(), ["ann", "bob"])
+    [statement] = history()
+    statement = alice.ended(statement)
+    equal((statement["state"], statement["pool"]), ("succeeded", "analysts"))
+    wait_until("its table", lambda: statement["jobId"] in shell(f"libra admin statements list --table {TABLE}").split())
+    wait_until("its usage", lambda: alice.current(statement).get("usage", {}).get("coreSeconds"))
+
+
+def no_plan_runs_under_the_id_of_an_analysis():
+    from pyspark.sql.connect import proto
+
+    request = spark.client._execute_plan_request_with_metadata(history()[0]["operationId"])
+    request.plan.root.range.CopyFrom(proto.Range(end=1, step=1))
+    fails(lambda: list(spark.client._stub.ExecutePlan(request, metadata=spark.client._builder.metadata())), "a new random UUID")
+
+
+def schema_inference_is_a_statement():
+    before = len(history())
+    equal(spark.read.json(file.name).columns, ["found"])
+    equal(len(history()), before + 1)
+    query = f"SELECT * FROM json.`{file.name}`"
+    spark.sql(query)
+    checked = alice.ended(history()[0])
+    equal((checked["code"], checked["state"]), (query, "succeeded"))
+
+
+def it_waits_in_a_paused_pool():
+    shell("libra admin pools pause analysts")
+    columns = background.submit(pivot)
+    [queued] = wait_until("it is queued", lambda: alice.statements("queued"))
+    equal(queued["waitingFor"]["reason"], "pool-paused")
+    equal(spark.table(TABLE).columns, ["name"])
+    shell("libra admin pools resume analysts")
+    equal(columns.result(), ["ann", "bob"])
+
+
+def it_can_be_cancelled():
+    wait_until("the earlier statements have ended", lambda: not alice.statements("running"))
+    columns = background.submit(endless_pivot)
+    [running] = wait_until("it runs", lambda: alice.statements("running"))
+    wait_until("its task runs", lambda: alice.current(running).get("usage", {}).get("coreSeconds"))
+    equal(alice.ended(alice.cancel(running))["state"], "cancelled")
+    fails(lambda: columns.result(120), "CANCEL")
+
+
+def it_is_stopped_after_max_run_seconds():
+    set_pool("--max-run-seconds 1")
+    fails(lambda: background.submit(endless_pivot).result(120), "maxRunSeconds")
+    equal(alice.ended(history()[0])["state"], "failed")
+
+
+def it_is_refused_beyond_the_budget():
+    def used():
+        [pool] = [it for it in alice.call("GET", "pools")["pools"] if it["name"] == "analysts"]
+        return pool.get("coreSecondsToday", 0)
+
+    set_pool("--max-run-seconds 600")
+    columns = background.submit(endless_pivot)
+    wait_until("the analyses have used a second", lambda: used() >= 1 and alice.statements("running"))
+    spark.interruptAll()
+    fails(lambda: columns.result(120), "CANCEL")
+    set_pool("--max-core-seconds-per-day 1")
+    for analyze in (pivot, lambda: spark.read.json(file.name).columns, lambda: spark.sql(f"FROM json.`{file.name}` SELECT *")):
+        fails(analyze, "resets at 00:00 UTC")
+    equal(spark.table(TABLE).columns, ["name"])
+    admin.sql(f"DROP TABLE {TABLE}")
+
+
+run_cases(
+    [
+        an_analysis_without_a_job_is_no_statement,
+        a_pivot_is_in_the_history_with_its_table_and_usage,
+        no_plan_runs_under_the_id_of_an_analysis,
+        schema_inference_is_a_statement,
+        it_waits_in_a_paused_pool,
+        it_can_be_cancelled,
+        it_is_stopped_after_max_run_seconds,
+        it_is_refused_beyond_the_budget,
+    ]
+)
