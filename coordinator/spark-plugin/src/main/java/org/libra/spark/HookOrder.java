@@ -234,6 +234,7 @@ final class HookOrder {
         beforeAnalysis("ResultCache", session -> observer(ResultCache::beforeAnalysis)),
         beforeAnalysis("UploadedFiles", UploadedFiles::new),
         beforeExecution("ResultCache", session -> observer(ResultCache::beforeExecution)),
+        beforeExecution("UploadedFiles", session -> observer(UploadedFiles::refuseInStoredText)),
         beforeExecution("HideCatalogSettings", HideCatalogSettings::new),
         beforeExecution("KeepLockedSettings", KeepLockedSettings::new),
         beforeExecution("ClearOwnCache", ClearOwnCache::new),

@@ -17,6 +17,7 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.ServerWithAuthorization.Session;
 import org.libra.spark.authorization.Caller;
@@ -171,6 +172,16 @@ class GlobalTempViewsTest {
     assertEquals("[secret]", ann.run(READ));
     admin.run("DROP VIEW global_temp.seed", "DROP VIEW global_temp.seed");
     assertHas(NOT_FOUND, ann.attempt(READ));
+  }
+
+  @Test
+  void theResultCacheGivesNoOtherUserTheRowsOfAView() {
+    ann.run("CREATE GLOBAL TEMP VIEW seed AS TABLE pay");
+    var first = CountedQuery.cached(connect.client("ann"), READ, true).report();
+    assertHas("global temporary view", first.entryTerms().refusal());
+    assertTrue(CountedQuery.cached(connect.client("ann"), READ, first.key()).report().isSkipped());
+    Executable ofBob = () -> CountedQuery.cached(connect.client("bob"), READ, first.key());
+    assertHas(NOT_FOUND, assertThrows(Exception.class, ofBob).getMessage());
   }
 
   @Test

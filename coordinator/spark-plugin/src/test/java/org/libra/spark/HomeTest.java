@@ -113,6 +113,11 @@ class HomeTest {
       test.run("ann", "CREATE OR REPLACE POLICY p ON hr.files ROW FILTER (" + condition + ")");
       assertEquals("[bob]", test.run("bob", "SELECT name FROM hr.files"), condition);
     }
+    String query = "SELECT concat('<<', name, '>>') AS n FROM hr.files";
+    String key = CountedQuery.cached(test.server.client("bob"), query).report().key();
+    assertTrue(CountedQuery.cached(test.server.client("bob"), query, key).report().isSkipped());
+    assertEquals("eve", CountedQuery.cached(test.server.client("eve"), query, key).value());
+
     test.run("bob", "CACHE TABLE hr.files");
     assertEquals("[eve]", test.run("eve", "SELECT name FROM hr.files"));
     test.run("bob", "UNCACHE TABLE hr.files");

@@ -89,6 +89,15 @@ class LakeListingsTest {
     assertEquals(Calls.of(() -> warehouse.plain.sql(sql)), own);
   }
 
+  /** {@link LakeResultCacheTest} has the other forms, and runs VACUUM. */
+  @Test
+  void timeTravelOnDeltaIsNotCached() {
+    CountedQuery query =
+        cached(warehouse.server.client("admin"), sumOf("of_delta VERSION AS OF 0"));
+    assertEquals("3", query.value());
+    assertTrue(query.report().refusal().contains("VACUUM"), query.toString());
+  }
+
   @Test
   void aQueryLoadsNoMoreThanInPlainSparkAndAHitChecksOneFile() {
     var admin = warehouse.server.client("admin");

@@ -108,6 +108,21 @@ class LakePoliciesTest extends PolicyFixture {
   }
 
   @Test
+  void aTableWithAVersionIsInTheSchemaOfThePolicy() {
+    alice.run("CREATE TABLE visible USING delta AS SELECT 2 AS visible_id");
+    filter("id IN (SELECT visible_id FROM visible VERSION AS OF 0)");
+    assertEquals("[2]", bob.run(IDS));
+  }
+
+  @Test
+  void aViewOfIcebergCannotReadAnUploadedFile() {
+    assertHas(
+        new StagedFile("f.csv", "a\n1")
+            .attempt(session("admin"), "CREATE VIEW ice.hr.v AS SELECT * FROM $file"),
+        "a view cannot read");
+  }
+
+  @Test
   void aRowFilteredDeltaTableStaysReadableAfterSettingsAreReset() {
     filter("id = 1");
     assertEquals("[1]", bob.run("RESET", IDS));

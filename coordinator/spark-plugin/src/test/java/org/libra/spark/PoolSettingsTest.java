@@ -4,11 +4,15 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.UUID;
+import org.apache.commons.lang3.StringUtils;
 import org.apache.spark.connect.proto.CloneSessionRequest;
 import org.apache.spark.connect.proto.SparkConnectServiceGrpc;
 import org.junit.jupiter.api.AfterAll;
@@ -34,6 +38,7 @@ import org.sparkproject.connect.grpc.stub.MetadataUtils;
 class PoolSettingsTest {
   private static final String ZONE = "spark.sql.session.timeZone";
   private static final String RECORD = "spark.sql.columnNameOfCorruptRecord";
+  private static final String HOUR = "hour(timestamp_seconds(0))";
   private static final SettingsOfPool TOKYO = pool(Map.of(ZONE, "Asia/Tokyo", "team.a", "1"));
   private static final SettingsOfPool LIMA = pool(Map.of(ZONE, "America/Lima"));
   private static final SettingsOfPool LOCKED =
@@ -151,6 +156,65 @@ class PoolSettingsTest {
     run(in(pool(Map.of(RECORD, "bad")), open("ann", List.of())), "DESCRIBE one");
     String answer = in(TOKYO, open("eve", List.of())).sql("SET " + RECORD + " = bad");
     assertTrue(answer.contains("LIBRA_PERMISSION_DENIED"), answer);
+  }
+
+  @Test
+  void aUsersOwnViewsAndFunctionsStoreTheLockedValue() {
+    Client client = in(LOCKED, open("admin", List.of()));
+    String stored = "'view.sqlConfig." + ZONE + "'";
+    run(
+        client,
+        "CREATE VIEW own TBLPROPERTIES (" + stored + " = 'UTC') AS SELECT " + HOUR + " AS h",
+        "CREATE FUNCTION own_hour() RETURN " + HOUR,
+        "CREATE TEMP FUNCTION temporary_hour() RETURN " + HOUR);
+    for (String sql :
+        List.of(
+            "ALTER VIEW own SET TBLPROPERTIES (" + stored + " = 'UTC')",
+            "ALTER VIEW own UNSET TBLPROPERTIES (" + stored + ")")) {
+      String answer = client.sql(sql);
+      assertTrue(answer.contains("The pool sales locks"), sql + ": " + answer);
+    }
+    assertEquals("9 9 9", valuesOf(client, "h, own_hour(), temporary_hour()", "own"));
+  }
+
+  @Test
+  void viewsAndFunctionsKeepTheSettingsWithWhichTheyWereCreated() {
+    Client client = open("admin", List.of());
+    run(
+        in(LIMA, client),
+        "CREATE VIEW of_lima AS SELECT " + HOUR + " AS h",
+        "CREATE FUNCTION lima_hour() RETURN " + HOUR,
+        "CREATE TEMP FUNCTION earlier_hour() RETURN " + HOUR);
+    assertEquals(
+        "9 19 19 19",
+        valuesOf(in(LOCKED, client), HOUR + ", h, lima_hour(), earlier_hour()", "of_lima"));
+  }
+
+  @Test
+  void aLockDoesNotCoverOptionsAndHints(@TempDir Path files) throws IOException {
+    Files.writeString(files.resolve("in.csv"), "1970-01-01 00:00:00");
+    Client client = in(LOCKED, open("admin", List.of()));
+    String create = "CREATE %s (t TIMESTAMP) USING csv OPTIONS (path '%s/in.csv', timeZone 'UTC')";
+    run(
+        client,
+        create.formatted("TABLE in_utc", files),
+        create.formatted("TEMP VIEW read_in_utc", files),
+        "INSERT OVERWRITE DIRECTORY '%s/out' USING csv OPTIONS (timeZone 'UTC') TABLE in_utc"
+            .formatted(files));
+    assertEquals("0", valuesOf(client, "unix_seconds(t)", "in_utc"));
+    assertEquals("0", valuesOf(client, "unix_seconds(t)", "read_in_utc"));
+    assertEquals("1970-01-01T00:00:00.000Z", valuesOf(client, "value", "text.`" + files + "/out`"));
+    String plan = client.sql("EXPLAIN SELECT /*+ REPARTITION(7, id) */ * FROM range(9)");
+    assertTrue(plan.matches("(?s).*hashpartitioning\\(id#\\w+, 7\\).*"), plan);
+  }
+
+  /** Returns the values of these expressions in a source's only row, with spaces between them. */
+  private static String valuesOf(Client client, String expressions, String source) {
+    String answer =
+        client.sql(
+            "SELECT concat('<<', concat_ws(' ', %s), '>>') AS v FROM %s"
+                .formatted(expressions, source));
+    return Objects.requireNonNullElse(StringUtils.substringBetween(answer, "<<", ">>"), answer);
   }
 
   @Test

@@ -7,10 +7,12 @@ import java.io.InputStream;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.util.List;
+import org.apache.spark.SparkContext;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.grants.HomeDirectories;
 import org.libra.spark.common.NeedsLake;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
 
@@ -65,13 +67,26 @@ class RangerMeaningTest extends PolicyFixture {
     assertEquals("[%1$s,of_eve,false][%1$s,v,false]".formatted(schema), eve.run("SHOW TABLES"));
   }
 
+  @Test
+  void inAFilterTheHomeDirectoryIsTheReaders(@TempDir Path homes) throws IOException {
+    SparkContext context = bob.spark().sparkContext();
+    context.conf().set(HomeDirectories.KEY, homes.toString());
+    HomeDirectories.configure(context);
+    useRanger("id = 1 AND home_directory() LIKE '%/bob'");
+    assertEquals("[1]", bob.run(IDS));
+  }
+
   private void useRanger() throws IOException {
+    useRanger(MAPPED);
+  }
+
+  private void useRanger(String filter) throws IOException {
     try (InputStream hive =
         getClass().getResourceAsStream("/service-defs/ranger-servicedef-hive.json")) {
       String select = "\"accesses\": [{\"type\": \"select\", \"isAllowed\": true}]";
       String policies =
           POLICIES.formatted(
-              new String(hive.readAllBytes(), StandardCharsets.UTF_8), select, MAPPED);
+              new String(hive.readAllBytes(), StandardCharsets.UTF_8), select, filter);
       var copy = new PoolsAndPrivilegesUpdate.RangerCopy("hive", policies, null, null);
       Grants.update(
           new PoolsAndPrivilegesUpdate.Privileges(

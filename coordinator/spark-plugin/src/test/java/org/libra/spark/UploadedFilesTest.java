@@ -23,8 +23,10 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.compat.CaseClass;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.load.Transfers;
+import scala.Option;
 
 /** How {@code uploaded_file()} reads each format. In the tables, a slash is a line break. */
 class UploadedFilesTest {
@@ -205,11 +207,79 @@ class UploadedFilesTest {
 
   @Test
   void aViewCannotReadAFile() {
-    for (String start : List.of("CREATE VIEW", "CREATE TEMP VIEW", "CACHE TABLE")) {
+    alice.run("CREATE VIEW altered AS SELECT 1 AS a");
+    for (String start :
+        List.of(
+            "CREATE VIEW v",
+            "CREATE TEMP VIEW v",
+            "CREATE GLOBAL TEMP VIEW v",
+            "CREATE VIEW IDENTIFIER('v' || 1)",
+            "CREATE TEMP VIEW IDENTIFIER('v' || 1)",
+            "ALTER VIEW altered",
+            "CACHE TABLE v")) {
+      for (String query :
+          List.of(
+              "SELECT * FROM $file",
+              "SELECT (SELECT max(a) FROM $file) AS a",
+              "WITH c AS (SELECT * FROM $file) SELECT a FROM kept WHERE a IN (TABLE c)",
+              "SELECT 1 AS a WHERE EXISTS (WITH c AS (SELECT * FROM $file) TABLE c)",
+              "SELECT f.a FROM kept, LATERAL (SELECT * FROM $file) AS f")) {
+        String sql = start + " AS " + query;
+        String answer = new StagedFile("f.csv", "a\n1").attempt(alice, sql);
+        assertTrue(answer.contains("a view cannot read"), sql + ": " + answer);
+      }
+    }
+  }
+
+  @Test
+  void aFunctionAMetricViewOrAPolicyCannotReadAFile() {
+    var file = new StagedFile("f.csv", "a\n1");
+    for (String sql :
+        List.of(
+            "CREATE FUNCTION f() RETURN (SELECT max(a) FROM $file)",
+            "CREATE FUNCTION IDENTIFIER('f' || 1)() RETURN SELECT max(a) FROM $file",
+            "CREATE TEMP FUNCTION f() RETURNS TABLE RETURN WITH c AS (SELECT * FROM $file)"
+                + " TABLE c")) {
+      assertHas("a function cannot read", file.attempt(alice, sql));
+    }
+    assertHas(
+        "it uses an uploaded file",
+        file.attempt(alice, "CREATE POLICY p ON kept ROW FILTER (a IN (SELECT f.a FROM $file f))"));
+    if (ViewPrivilegesTest.isNewerThan41()) {
+      String yaml =
+          "{version: 0.1, source: \"SELECT * FROM $file\", dimensions: [{name: k, expr: a}],"
+              + " measures: [{name: n, expr: count(1)}]}";
       assertHas(
           "a view cannot read",
-          new StagedFile("f.csv", "a").attempt(alice, start + " v AS SELECT * FROM $file"));
+          file.attempt(alice, "CREATE VIEW m WITH METRICS LANGUAGE YAML AS $$" + yaml + "$$"));
     }
+  }
+
+  /** Each use would otherwise wait for a file that no coordinator sends. */
+  @Test
+  void aStoredDefinitionWithAFileIsRefusedAtOnce() {
+    var file = new StagedFile("f.csv", "a\n1");
+    alice.run("CREATE VIEW earlier AS SELECT 1 AS a");
+    var catalog = alice.spark().sharedState().externalCatalog();
+    String text = "SELECT (SELECT max(a) FROM uploaded_file('staged~1~f.csv')) AS a";
+    catalog.alterTable(
+        CaseClass.copy(catalog.getTable("default", "earlier"), "viewText", Option.apply(text)));
+    assertHas("a view cannot read", file.attempt(alice, "TABLE earlier"));
+
+    String body = "WITH c AS (SELECT * FROM uploaded_file /**/ ('staged~1~f.csv')) TABLE c";
+    assertEquals("", file.attempt(alice, "CREATE FUNCTION g() RETURNS TABLE RETURN " + body));
+    assertHas("a function cannot read", file.attempt(alice, "SELECT * FROM g()"));
+  }
+
+  @Test
+  void aSubqueryOrAVariableCanReadAFile() {
+    var file = new StagedFile("f.csv", "a\n1");
+    assertEquals("[x]", file.attempt(alice, "SELECT b FROM kept WHERE a IN (SELECT * FROM $file)"));
+    alice.run("DECLARE largest = 0");
+    assertEquals("", file.attempt(alice, "SET VAR largest = (SELECT max(a) FROM $file)"));
+    assertEquals("[1]", alice.run("SELECT largest"));
+    String create = "CREATE TABLE IDENTIFIER('named' || 1) USING parquet AS SELECT * FROM $file";
+    assertEquals("", file.attempt(alice, create));
   }
 
   @Test

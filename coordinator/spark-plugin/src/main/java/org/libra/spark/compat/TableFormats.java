@@ -121,12 +121,26 @@ public final class TableFormats {
   /** Returns whether a scan of Delta reads the table's rows at its latest version. */
   public static boolean isLatestDeltaVersion(FileIndex files) {
     return files.getClass().getName().equals(DELTA + "files.TahoeLogFileIndex")
-        && !Reflection.<Boolean>callGetterChain(files, "isTimeTravelQuery");
+        && !isDeltaTimeTravel(files);
+  }
+
+  /** Returns whether a scan of Delta names a version or a time, in SQL, an option or its path. */
+  public static boolean isDeltaTimeTravel(FileIndex files) {
+    return files.getClass().getName().equals(DELTA + "files.TahoeLogFileIndex")
+        && Reflection.<Boolean>callGetterChain(files, "isTimeTravelQuery");
   }
 
   /** Returns whether this is a table of Iceberg, and not its change log. */
   public static boolean isIcebergTable(Table table) {
     return table.getClass().getName().equals(ICEBERG + "spark.source.SparkTable");
+  }
+
+  /** Makes an Iceberg table read its latest metadata. A scan keeps the snapshot that it names. */
+  public static void refreshIcebergTable(Table table) {
+    Object base = callGetterChain(table, "table");
+    if (!isIcebergMetadataTable(base)) {
+      callGetterChain(base, "refresh");
+    }
   }
 
   /** Returns the directory of an Iceberg table. */

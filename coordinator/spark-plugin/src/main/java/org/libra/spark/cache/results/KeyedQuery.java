@@ -255,14 +255,15 @@ final class KeyedQuery {
       return;
     }
     optimized = plan;
-    if (key == null) {
-      try {
+    try {
+      orRefuse(() -> TableStates.requireOwnFiles(plan));
+      if (key == null) {
         key = orRefuse(() -> first.whole(() -> plan));
         PRODUCERS.replace(
             first.prefix(), new Producer(operation, pool, null, false), asProducer(false));
-      } catch (NotCacheable refusal) {
-        report = Report.refused(refusal.getMessage());
       }
+    } catch (NotCacheable refusal) {
+      report = Report.refused(refusal.getMessage());
     }
   }
 

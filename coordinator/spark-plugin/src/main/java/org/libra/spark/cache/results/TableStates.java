@@ -7,6 +7,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.function.Supplier;
+import java.util.stream.Stream;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -45,6 +46,9 @@ final class TableStates {
   /** With these options, the rows depend on more than the files: on luck, or on another file. */
   private static final Set<String> UNSAFE_OPTIONS =
       Set.of("ignorecorruptfiles", "ignoremissingfiles", "avroschemaurl", "rowvalidationxsdpath");
+
+  private static final String FOREIGN_FILES =
+      "it reads a shallow clone, or another table with files that it does not own";
 
   final FileAccess access = new FileAccess();
 
@@ -122,10 +126,33 @@ final class TableStates {
 
   /** Delta lists its log for each question, so ask once for all references to a table. */
   private String deltaVersionOf(FileIndex index) {
+    if (TableFormats.isDeltaTimeTravel(index)) {
+      // VACUUM need not write a new version, so no key would show that it has run.
+      throw new NotCacheable("it uses time travel on a Delta table, whose files VACUUM can delete");
+    }
     return TableFormats.isLatestDeltaVersion(index)
         ? deltaVersions.computeIfAbsent(
             index.rootPaths().head(), it -> TableFormats.deltaSnapshotVersion(index))
-        : TableFormats.deltaSnapshotVersion(index);
+        : "";
+  }
+
+  /**
+   * Refuses a query that reads files outside the directory of their Delta table. A VACUUM of the
+   * table that owns them would change no key. Only the optimized plan names the files.
+   */
+  static Void requireOwnFiles(LogicalPlan optimized) {
+    for (LogicalPlan node : Plans.allNodes(optimized)) {
+      if (node instanceof LogicalRelation table
+          && table.relation() instanceof HadoopFsRelation relation
+          && TableFormats.isDeltaObject(relation.location())) {
+        String directory =
+            relation.location().rootPaths().head().toString().replaceFirst("/?$", "/");
+        if (!Stream.of(relation.location().inputFiles()).allMatch(it -> it.startsWith(directory))) {
+          throw new NotCacheable(FOREIGN_FILES);
+        }
+      }
+    }
+    return null;
   }
 
   private void addRelation(DataSourceV2Relation relation) {
@@ -135,11 +162,19 @@ final class TableStates {
       entryCheck.addTable(Option.empty());
       return;
     }
+    if (relation.timeTravelSpec().isDefined() && TableFormats.isIcebergTable(relation.table())) {
+      // Spark does not load such a table again for a temporary view. Its snapshot may have expired.
+      TableFormats.refreshIcebergTable(relation.table());
+    }
     String snapshot = TableFormats.icebergSnapshotVersion(relation.table());
     if (snapshot.isEmpty()) {
       throw TableFormats.isIcebergObject(relation.table())
           ? new NotCacheable("it reads metadata of Iceberg")
           : NotCacheable.unknown(relation.table().getClass());
+    }
+    // Iceberg's procedure snapshot sets this property.
+    if ("true".equals(relation.table().properties().get("snapshot"))) {
+      throw new NotCacheable(FOREIGN_FILES);
     }
     digest.add(relation.table().name(), relation.identifier(), snapshot);
     Path directory = TableFormats.icebergLocation(relation.table());

@@ -3,14 +3,18 @@ package org.libra.spark.session.settings;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.function.Predicate;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.command.AlterTableSetPropertiesCommand;
+import org.apache.spark.sql.execution.command.AlterTableUnsetPropertiesCommand;
 import org.apache.spark.sql.execution.command.ResetCommand;
 import org.apache.spark.sql.execution.command.SetCommand;
 import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
+import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Refuses a SET of a key that the session's pool locks, and makes RESET return to the pool's
@@ -25,6 +29,11 @@ public record KeepLockedSettings(SparkSession session) implements PlanRule {
       String value = set.kv().get()._2().get();
       PoolSettings.requireUnlocked(key, value, session);
       SettingLayers.of(session).beforeSet(key, value);
+    }
+    if (plan instanceof AlterTableSetPropertiesCommand alter) {
+      CollectionConverters.asJava(alter.properties()).forEach(this::checkSettingOfView);
+    } else if (plan instanceof AlterTableUnsetPropertiesCommand alter) {
+      CollectionConverters.asJava(alter.propKeys()).forEach(key -> checkSettingOfView(key, null));
     }
     if (!(plan instanceof ResetCommand reset)) {
       return plan;
@@ -41,6 +50,14 @@ public record KeepLockedSettings(SparkSession session) implements PlanRule {
           SettingLayers.of(session).reset(keys, () -> run(reset, keepsDefaults));
           return new String[0];
         });
+  }
+
+  /** A view stores the settings for its query in properties, which its owner can change. */
+  private void checkSettingOfView(String property, String value) {
+    String prefix = CatalogTable.VIEW_SQL_CONFIG_PREFIX();
+    if (property.startsWith(prefix)) {
+      PoolSettings.requireUnlocked(property.substring(prefix.length()), value, session);
+    }
   }
 
   private void run(ResetCommand reset, boolean keepsDefaults) {

@@ -49,6 +49,7 @@ import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.session.settings.OperatorSession;
+import org.libra.spark.write.load.UploadedFiles;
 import scala.Option;
 import scala.collection.immutable.Seq;
 
@@ -167,22 +168,27 @@ final class PolicyExpressions {
   /** Looks for a table without a schema in the schema of the policy's table. */
   private static LogicalPlan qualified(LogicalPlan query, List<String> table) {
     return query.transformUpWithSubqueries(
-        new PlanRewrite<LogicalPlan>(
-            node -> {
-              require(!(node instanceof UnresolvedWith), "WITH");
-              // The analysis would run the subquery, with the author as its current_user().
-              require(
-                  !(node instanceof RelationTimeTravel
-                      && Plans.hasExpression(node, SubqueryExpression.class::isInstance)),
-                  "a subquery in TIMESTAMP AS OF");
-              if (!(node instanceof UnresolvedRelation it
-                  && it.multipartIdentifier().size() == 1)) {
-                return node;
-              }
-              List<String> name = new ArrayList<>(table.subList(0, table.size() - 1));
-              name.add(it.multipartIdentifier().head());
-              return CaseClass.copy(it, "multipartIdentifier", Plans.seq(name));
-            }));
+        new PlanRewrite<LogicalPlan>(node -> qualifiedNode(node, table)));
+  }
+
+  /** Also refuses the nodes that the analysis would remove or act on. */
+  private static LogicalPlan qualifiedNode(LogicalPlan node, List<String> table) {
+    require(!(node instanceof UnresolvedWith), "WITH");
+    require(!UploadedFiles.isCall(node), "an uploaded file");
+    if (node instanceof RelationTimeTravel version) {
+      // The analysis would run the subquery, with the author as its current_user().
+      require(
+          !Plans.hasExpression(node, SubqueryExpression.class::isInstance),
+          "a subquery in TIMESTAMP AS OF");
+      // The table is not a child of this node.
+      return CaseClass.copy(version, "relation", qualifiedNode(version.relation(), table));
+    }
+    if (!(node instanceof UnresolvedRelation it && it.multipartIdentifier().size() == 1)) {
+      return node;
+    }
+    List<String> name = new ArrayList<>(table.subList(0, table.size() - 1));
+    name.add(it.multipartIdentifier().head());
+    return CaseClass.copy(it, "multipartIdentifier", Plans.seq(name));
   }
 
   private static TableUses check(LogicalPlan query, List<String> ownTable, SparkSession session) {
