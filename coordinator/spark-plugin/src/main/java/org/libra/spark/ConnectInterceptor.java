@@ -8,6 +8,7 @@ import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkContext$;
 import org.apache.spark.SparkEnv;
+import org.apache.spark.connect.proto.AnalyzePlanRequest;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.InterruptRequest;
@@ -294,6 +295,9 @@ final class ConnectInterceptor implements ServerInterceptor {
         Map<String, String> properties = emptyProperties();
         operationCall.addProperties(received, properties);
         properties.put(POOL, pool);
+        properties.put(
+            DriverContext.ANALYSIS_PROPERTY,
+            received instanceof AnalyzePlanRequest ? "true" : null);
         properties.put(LockRegistries.ID_PROPERTY, headers.get(Protocol.REGISTRY_ID_HEADER));
         properties.put(DriverContext.OPERATION_START_PROPERTY, String.valueOf(System.nanoTime()));
         if (execution != null) {

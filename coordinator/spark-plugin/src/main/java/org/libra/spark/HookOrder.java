@@ -18,13 +18,16 @@ import static org.libra.spark.common.PlanRule.observer;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.function.BiConsumer;
 import java.util.stream.Stream;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.ColumnarRule;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.libra.spark.authorization.Caller;
+import org.libra.spark.authorization.early.CheckSchemaEvolution;
 import org.libra.spark.authorization.early.CheckVariables;
 import org.libra.spark.authorization.early.EarlyCheck;
 import org.libra.spark.authorization.owners.IcebergViews;
@@ -78,12 +81,14 @@ import org.libra.spark.write.files.IgnoreCommitProtocolSetting;
 import org.libra.spark.write.formats.IcebergCommits;
 import org.libra.spark.write.load.UploadedFiles;
 import org.libra.spark.write.locks.AddTableLocks;
+import org.libra.spark.write.rules.GuardSchemaEvolution;
 import org.libra.spark.write.rules.GuardWrites;
 import org.libra.spark.write.rules.PassSaveModeToCommit;
 import org.libra.spark.write.rules.RecordTargetReads;
 import org.libra.spark.write.rules.RecordVisibleChanges;
 import org.libra.spark.write.rules.RefuseHiddenWrites;
 import org.libra.spark.write.rules.RefuseIncompleteCommits;
+import org.libra.spark.write.rules.RefuseRowChangesInFiles;
 import org.libra.spark.write.rules.RegisterCancellableWrites;
 import org.libra.spark.write.rules.VerifyExecutedWrites;
 import org.libra.spark.write.streams.ManagedCheckpoints;
@@ -105,6 +110,7 @@ final class HookOrder {
     hooks.add(beforeExecution("RecordOwners", RecordOwners::new));
     hooks.addAll(forSharedTables());
     hooks.addAll(forFinalPlan());
+    hooks.addAll(forSchemaEvolution(CheckSchemaEvolution::check));
     return hooks;
   }
 
@@ -128,7 +134,9 @@ final class HookOrder {
                     (operation, progress) -> BatchListener.recordStream(progress))),
             beforeExecution("SetUser", session -> setUser),
             beforeExecution("Lineage", session -> BatchExtensions.lineage(session, true)));
-    return Stream.of(own, forLocks(), forSharedTables()).flatMap(List::stream).toList();
+    return Stream.of(own, forLocks(), forSharedTables(), forSchemaEvolution((plan, session) -> {}))
+        .flatMap(List::stream)
+        .toList();
   }
 
   private static List<Hook> forUsers() {
@@ -224,6 +232,9 @@ final class HookOrder {
         beforeExecution("RefreshStaleCacheEntries", RefreshStaleCacheEntries::new),
         afterOptimization("RecordTargetReads", RecordTargetReads::afterOptimization),
         planner("IcebergCommits", session -> new IcebergCommits()),
+        planner("RefuseRowChangesInFiles", session -> new RefuseRowChangesInFiles()),
+        executedPlan(
+            "RecordVisibleChanges", (plan, session) -> RecordVisibleChanges.afterPlanning()),
         adaptivePlan("VerifyExecutedWrites", VerifyExecutedWrites::check),
         executedPlan("VerifyExecutedWrites", VerifyExecutedWrites::check));
   }
@@ -246,6 +257,15 @@ final class HookOrder {
         afterOptimization(
             "ProtectCachesFromRefusals", ProtectCachesFromRefusals::afterOptimization),
         afterOptimization("ResultCache", ResultCache::afterOptimization));
+  }
+
+  private static List<Hook> forSchemaEvolution(BiConsumer<LogicalPlan, SparkSession> check) {
+    return List.of(
+        beforeAnalysis("GuardSchemaEvolution", session -> GuardSchemaEvolution::holdSources),
+        resolution("GuardSchemaEvolution", session -> new GuardSchemaEvolution(session, check)),
+        beforeExecution(
+            "GuardSchemaEvolution",
+            it -> observer(plan -> GuardSchemaEvolution.beforeExecution(plan, it))));
   }
 
   private static ColumnarRule rulesForCores(SparkSession session) {

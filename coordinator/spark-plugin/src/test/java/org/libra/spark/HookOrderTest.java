@@ -59,6 +59,8 @@ class HookOrderTest {
           BEFORE_EXECUTION | ReloadKeptTables | RefreshStaleCacheEntries ResultCache
           # The tables of a policy would be cached too.
           BEFORE_EXECUTION | ApplyPolicies | RefuseSharedPlans
+          # The other rules must see a write's source as the user has written it.
+          BEFORE_ANALYSIS | EarlyCheck UploadedFiles | GuardSchemaEvolution
           # A refused CALL has changed nothing.
           BEFORE_ANALYSIS | CheckProcedurePrivileges | RecordVisibleChanges
           # The outer parser checks variables before any other substitutes them.

@@ -1,5 +1,6 @@
 package org.libra.spark;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
@@ -49,6 +50,65 @@ class LakeSourcesTest {
   @Test
   void deniedRequestsHaveNoSideEffects() {
     test.assertNoFaults("eve", PrivateDirectory.requests("lake.txt"));
+  }
+
+  @Test
+  void icebergsSchemaEvolvesOnlyAfterTheChecksAndCountsAsAChange() {
+    test.run(
+        "admin", "CREATE TABLE ice.e.bound (id BIGINT)", "CREATE TABLE ice.e.free (id BIGINT)");
+    SchemaEvolutionCases cases = new SchemaEvolutionCases(test, "ice.e");
+    try {
+      cases.assertRefusalsChangeNothing();
+      cases.assertInspectionChangesNothing();
+      cases.assertFailuresReportTheNewColumn();
+      test.assertAllowed("mo", SchemaEvolutionCases.merge("ice.e.free", "SELECT 1L id, 2 added"));
+      assertEquals("[1,2]", test.run("admin", "SELECT id, added FROM ice.e.free"));
+    } finally {
+      test.server.spark.removePolicies();
+    }
+  }
+
+  @Test
+  void explainMergesNoSchemaIntoAnIcebergTableThatAcceptsAny() {
+    test.run(
+        "admin",
+        "CREATE TABLE ice.e.any (id BIGINT) TBLPROPERTIES ('write.spark.accept-any-schema' ="
+            + " true)");
+    String merges = "SET `spark.sql.iceberg.merge-schema` = true";
+    String insert = "INSERT INTO ice.e.any BY NAME SELECT 1L id, 2 added";
+    ConnectServer.Client admin = test.server.client("admin");
+    admin.sql(merges);
+    for (String request :
+        List.of(
+            "EXPLAIN " + insert,
+            "AnalyzePlanRequest explain { explain_mode: EXPLAIN_MODE_SIMPLE plan { root { sql {"
+                + " query: '"
+                + insert
+                + "' } } } }")) {
+      String answer = test.send(admin, request);
+      assertTrue(answer.contains(SchemaEvolutionCases.NOT_EXPLAINED), answer);
+    }
+    assertTrue(admin.sql("EXPLAIN INSERT INTO ice.e.any BY NAME SELECT 1L id").contains("Append"));
+    assertEquals("[id,bigint,null]", test.run("admin", "DESCRIBE ice.e.any"));
+    String failing =
+        "Command write_operation_v2 { input { sql { query: 'SELECT id, %s failed FROM range(1)' } } table_name: 'ice.e.any' mode: MODE_APPEND <mergeSchema=true> }"
+            .formatted(FailedWrites.FAILING.replace('\'', '"'));
+    assertEquals("possible", test.changesOfFailure("admin", failing, "bad row"));
+    assertEquals("[1,null,2]", test.run("admin", merges, insert, "TABLE ice.e.any"));
+  }
+
+  @Test
+  void deltaCommitsANewSchemaOnlyWithItsRows() {
+    test.run("eve", "CREATE TABLE own.evolving (id BIGINT) USING delta");
+    String failing = "SELECT id, " + FailedWrites.FAILING + " added FROM range(1)";
+    String merge = SchemaEvolutionCases.merge("own.evolving", "SELECT 1L id, 2 added");
+    test.assertAllowed("eve", "EXPLAIN " + merge);
+    assertEquals(
+        "none",
+        test.changesOfFailure(
+            "eve", SchemaEvolutionCases.merge("own.evolving", failing), "TASK_WRITE_FAILED"));
+    assertEquals("[id]", test.run("eve", "SHOW COLUMNS IN own.evolving"));
+    assertEquals("[1,2]", test.run("eve", merge, "TABLE own.evolving"));
   }
 
   @Test

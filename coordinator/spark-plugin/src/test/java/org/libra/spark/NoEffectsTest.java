@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTimeoutPreemptively;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import example.evolving.EvolvingCatalog;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -40,7 +41,6 @@ import org.libra.spark.common.operations.Operations;
 import org.libra.spark.protocol.ProfileReport;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
 import org.libra.spark.scheduling.usage.ProfileCollector;
-import org.libra.spark.write.WriteAttempts;
 import org.sparkproject.connect.protobuf.Descriptors.Descriptor;
 import scala.Function1;
 import scala.Option;
@@ -69,9 +69,18 @@ class NoEffectsTest {
         new PrivateDirectory(
             root,
             Map.of(
-                "spark.sql.artifact.isolation.enabled", "true",
-                "spark.of.operator", "${system:" + PROPERTY + "}",
-                "spark.hadoop.of.operator", "${" + PROPERTY + "}"));
+                "spark.sql.artifact.isolation.enabled",
+                "true",
+                "spark.sql.catalog.evolving",
+                EvolvingCatalog.class.getName(),
+                "spark.libra.catalogs.evolving.adapter",
+                "unity",
+                "spark.sql.catalog.evolving.path",
+                root + "/private/evolving",
+                "spark.of.operator",
+                "${system:" + PROPERTY + "}",
+                "spark.hadoop.of.operator",
+                "${" + PROPERTY + "}"));
     test.run(
         "ann",
         "CREATE TABLE hr.pay USING parquet PARTITIONED BY (r) AS SELECT 1 id, 'sesame' r",
@@ -268,24 +277,11 @@ class NoEffectsTest {
     assertEquals("", test.run("ann", "SHOW TABLES IN hr LIKE 'made'"));
   }
 
-  /** Sends a request that must fail with this text, change no file, and say so. */
   private static void assertRefusedWithoutChange(String request, String error) {
-    ConnectServer.Client admin = test.server.client("admin");
-    String operation = UUID.randomUUID().toString();
     test.effects.take();
-    String answer =
-        admin.execute(
-            "operation_id: '" + operation + "'",
-            request.startsWith("Command ")
-                ? "command { " + test.expand(request.substring("Command ".length())) + " }"
-                : "root { sql { query: '" + test.expand(request) + "' } }");
-    assertTrue(answer.startsWith("ERROR") && answer.contains(error), request + ": " + answer);
+    assertEquals("none", test.changesOfFailure("admin", request, error), request);
     List<String> effects = test.effects.take();
     assertEquals(List.of(), effects.stream().filter(it -> it.startsWith("changed")).toList());
-    assertEquals(
-        "none",
-        WriteAttempts.of(admin.session() + "/" + operation).cancelAndGetStatus().changes(),
-        request);
   }
 
   @Test
@@ -376,6 +372,54 @@ class NoEffectsTest {
     streamDirectly("SELECT id", "hr.contested", Map.of());
     assertEquals("no", insert.commit());
     assertEquals("[1]", test.run("ann", "TABLE hr.contested"));
+  }
+
+  @Test
+  void schemaEvolutionChangesNoTableBeforeItsChecksAndCountsAsAChange() throws IOException {
+    for (String table : List.of("bound", "free")) {
+      test.write("$DIR/evolving/" + table, "id BIGINT");
+    }
+    SchemaEvolutionCases cases = new SchemaEvolutionCases(test, "evolving.s");
+    try {
+      cases.assertRefusalsChangeNothing();
+      cases.assertInspectionChangesNothing();
+      cases.assertFailuresReportTheNewColumn();
+    } finally {
+      test.server.spark.removePolicies();
+    }
+  }
+
+  @Test
+  void aRefusalOfThePlannerChangesNothingAndSaysSo() throws IOException {
+    String remedy = "USING delta or USING iceberg";
+    for (String sql :
+        List.of(
+            "UPDATE hr.staff SET id = 2",
+            "DELETE FROM hr.pay p WHERE p.id = 1",
+            "DELETE FROM parquet.`$DIR/hr/staff`",
+            "MERGE INTO hr.staff t USING hr.pay s ON t.id = s.id WHEN MATCHED THEN DELETE",
+            "EXECUTE IMMEDIATE \"UPDATE hr.staff SET id = 2\"",
+            "BEGIN SELECT 1; DELETE FROM hr.staff; END")) {
+      assertRefusedWithoutChange(sql, remedy);
+    }
+    test.write("$DIR/evolving/limited", "id BIGINT");
+    for (String sql :
+        List.of(
+            "REPLACE TABLE hr.staff (id INT) USING parquet",
+            "ALTER TABLE hr.staff DROP COLUMN id",
+            "ALTER TABLE hr.staff RENAME COLUMN id TO other",
+            "TRUNCATE TABLE evolving.s.limited",
+            "UPDATE evolving.s.limited SET id = 2",
+            "ALTER TABLE evolving.s.limited ADD PARTITION (id = 1)",
+            "ALTER TABLE evolving.s.limited RECOVER PARTITIONS",
+            "ANALYZE TABLE evolving.s.limited COMPUTE STATISTICS")) {
+      assertRefusedWithoutChange(sql, "support");
+    }
+    String script = "BEGIN CREATE TABLE own.first (a INT) USING csv; DELETE FROM hr.staff; END";
+    assertEquals("possible", test.changesOfFailure("admin", script, remedy));
+    // The catalog fails only when the command runs, so the plug-in cannot know what it has done.
+    String drop = "DROP TABLE evolving.s.limited";
+    assertEquals("in-command", test.changesOfFailure("admin", drop, "DROP TABLE"));
   }
 
   @Test

@@ -3,6 +3,7 @@ package org.libra.spark;
 import static org.junit.jupiter.api.Assertions.assertAll;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
 import java.io.InputStream;
@@ -13,10 +14,12 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.UUID;
 import java.util.stream.Stream;
 import org.apache.commons.lang3.StringUtils;
 import org.apache.spark.sql.streaming.Trigger;
 import org.libra.spark.common.Errors;
+import org.libra.spark.write.WriteAttempts;
 
 /**
  * A server with a watched directory. The schema {@code hr} of Ann is in it. Bob has no privileges
@@ -94,6 +97,23 @@ final class PrivateDirectory implements AutoCloseable {
       case "Config" -> client.config(body);
       default -> client.sql(parts[0] + " " + body);
     };
+  }
+
+  /**
+   * Sends SQL or a command that must fail with this text. Returns what the plug-in reports as
+   * changed.
+   */
+  String changesOfFailure(String user, String request, String error) {
+    ConnectServer.Client client = server.client(user);
+    String operation = UUID.randomUUID().toString();
+    String answer =
+        client.execute(
+            "operation_id: '" + operation + "'",
+            request.startsWith("Command ")
+                ? "command { " + expand(request.substring("Command ".length())) + " }"
+                : "root { sql { query: '" + expand(request).replace("'", "\\'") + "' } }");
+    assertTrue(answer.startsWith("ERROR") && answer.contains(error), request + ": " + answer);
+    return WriteAttempts.of(client.session() + "/" + operation).cancelAndGetStatus().changes();
   }
 
   /** Sends requests in one session. Describes each that has an effect, or that is not refused. */

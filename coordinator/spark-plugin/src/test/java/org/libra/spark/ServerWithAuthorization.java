@@ -182,6 +182,11 @@ final class ServerWithAuthorization implements AutoCloseable {
     push();
   }
 
+  void removePolicies() {
+    policies.clear();
+    push();
+  }
+
   /** Runs an action in another mode: {@code OFF} or {@code REPORT}. */
   <T> T inMode(String other, Supplier<T> action) {
     mode = other;

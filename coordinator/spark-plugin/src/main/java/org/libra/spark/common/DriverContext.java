@@ -63,6 +63,9 @@ public final class DriverContext {
   /** The local property with the random id of an operation that is only one request. */
   public static final String UNNAMED_OPERATION_PROPERTY = "libra.operation.unnamed";
 
+  /** The local property that is set while a client only asks for the analysis of a plan. */
+  public static final String ANALYSIS_PROPERTY = "libra.isAnalysis";
+
   /** The local properties that tie a thread and its jobs to one operation. */
   public static final List<String> OPERATION_PROPERTIES =
       List.of(
@@ -73,6 +76,7 @@ public final class DriverContext {
           OPERATION_START_PROPERTY,
           GUARDED_PROPERTY,
           STATEMENT_PROPERTY,
+          ANALYSIS_PROPERTY,
           SESSION_ID_PROPERTY,
           SESSION_USER_PROPERTY);
 

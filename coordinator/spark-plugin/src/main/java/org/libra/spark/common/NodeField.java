@@ -58,6 +58,7 @@ public enum NodeField {
   TARGET_LOCATION("targetLocation"),
   TARGET_TABLE("targetTable"),
   VIEW_TYPE("viewType"),
+  WITH_SCHEMA_EVOLUTION("withSchemaEvolution"),
   WRITE("write"),
   WRITE_OPTIONS("writeOptions"),
 

@@ -4,8 +4,10 @@ import java.lang.ref.WeakReference;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Queue;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
@@ -94,6 +96,8 @@ public final class WriteAttempt {
 
   /** By Spark Connect's user id. The registry counts equal ids of two users as two attempts. */
   final Map<String, Gate> gates = new ConcurrentHashMap<>();
+
+  private final Queue<Runnable> recordsAfterPlanning = new ConcurrentLinkedQueue<>();
 
   private State state = State.UNREGISTERED;
   private volatile WeakReference<Thread> thread;
@@ -293,6 +297,22 @@ public final class WriteAttempt {
     refuseIfSealed();
     mayHaveChanged |= isInUnseenCommand;
     isInUnseenCommand = true;
+  }
+
+  /** Keeps the record of a command's changes until Spark has made a physical plan. */
+  public void recordAfterPlanning(Runnable record) {
+    recordsAfterPlanning.add(record);
+  }
+
+  /** Runs the records of {@link #recordAfterPlanning}. They may wait for a grant, or throw. */
+  public void runRecordsOfPlannedCommands() {
+    // Another thread must not begin its command while this thread still makes that record.
+    synchronized (recordsAfterPlanning) {
+      while (!recordsAfterPlanning.isEmpty()) {
+        recordsAfterPlanning.peek().run();
+        recordsAfterPlanning.remove();
+      }
+    }
   }
 
   /** Call this before a command whose first change is a call to the catalog. */

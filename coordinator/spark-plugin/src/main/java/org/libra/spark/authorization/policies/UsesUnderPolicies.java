@@ -13,6 +13,7 @@ import org.apache.spark.sql.catalyst.plans.logical.DropColumns;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.RenameColumn;
 import org.apache.spark.sql.catalyst.plans.logical.ReplaceColumns;
+import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.jdbc.JDBCRelation;
@@ -21,6 +22,7 @@ import org.apache.spark.sql.types.StructType;
 import org.libra.spark.authorization.Securable;
 import org.libra.spark.catalog.commands.CommandEffects.Trait;
 import org.libra.spark.catalog.commands.CommandTable;
+import org.libra.spark.catalog.commands.SchemaChanges;
 import org.libra.spark.common.NodeField;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.TableFormats;
@@ -42,11 +44,13 @@ public final class UsesUnderPolicies {
   private UsesUnderPolicies() {}
 
   /** Judges what a command does with its target. */
-  public static String refusalOfCommand(LogicalPlan command, String name) {
+  public static String refusalOfCommand(LogicalPlan command, String name, SparkSession session) {
     if (command instanceof AppendData append && isMerge(append)) {
       return "with MERGE";
     }
-    if (command instanceof AppendData append && addsColumns(append)) {
+    if ((command instanceof AppendData append && addsColumns(append))
+        || SchemaChanges.isPendingInAnalyzer(command, session)
+        || SchemaChanges.isPendingInOptimizer(command, session)) {
       return "with new columns";
     }
     if (!CommandTable.named(name).has(Trait.UNDER_POLICIES)) {

@@ -63,7 +63,7 @@ public final class RequestGrants {
    * Returns the state for the check of a plan's privileges. An internal plan is not checked, so it
    * stays with the state that has allowed its statement.
    */
-  static Grants forCheck() {
+  public static Grants forCheck() {
     RequestContext request = RequestContext.ofThread();
     Grants last = lastChecked();
     Grants latest = Grants.current();

@@ -84,7 +84,7 @@ public final class TableUses {
     in(
         name,
         null,
-        isNeeded ? UsesUnderPolicies.refusalOfCommand(command, name) : null,
+        isNeeded ? UsesUnderPolicies.refusalOfCommand(command, name, session) : null,
         addPrivileges);
   }
 

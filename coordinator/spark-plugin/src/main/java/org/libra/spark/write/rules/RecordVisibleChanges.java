@@ -70,7 +70,7 @@ public record RecordVisibleChanges(SparkSession session) implements PlanRule {
           "EXPLAIN does not support EXECUTE IMMEDIATE, because Spark would run the inner"
               + " statement. Use EXPLAIN on the inner statement.");
     }
-    if (plan instanceof Call call && call.execute()) {
+    if (plan.exists(node -> node instanceof Call call && call.execute())) {
       WriteAttempts.current().noteScript();
       WriteAttempts.beginChange();
     }
@@ -123,16 +123,37 @@ public record RecordVisibleChanges(SparkSession session) implements PlanRule {
         && add.partitionSpecsAndLocs().size()
             > Integer.parseInt(SQLConf.get().getConfString("spark.sql.addPartitionInBatch.size"))) {
       // Spark adds the partitions in batches, and the catalog can refuse a later batch.
-      WriteAttempts.beginChange();
+      begin(command, WriteAttempts::beginChange);
     } else if (command instanceof ExternalCommandExecutor external
         ? external.runner().getClass().getName().startsWith("org.libra.")
         : changes == Changes.DELTA
             ? DeltaLogStore.isInstalled()
             : changes == Changes.DDL || changes == Changes.FILE_DDL) {
-      WriteAttempts.beginUnseenCommand();
+      begin(command, WriteAttempts::beginUnseenCommand);
     } else {
-      WriteAttempts.beginChange();
+      begin(command, WriteAttempts::beginChange);
     }
+  }
+
+  /**
+   * Records the changes of a command only after its planning, because the optimizer and the planner
+   * refuse what a table does not support. But a connector builds its write in the optimizer, and an
+   * unknown command may do anything there.
+   */
+  private static void begin(LogicalPlan command, Runnable record) {
+    if (CommandTable.of(command).isListed() && !(command instanceof V2WriteCommand)) {
+      WriteAttempts.current().recordAfterPlanning(record);
+    } else {
+      record.run();
+    }
+  }
+
+  /**
+   * Call this for each physical plan, before it runs. The plan of a subquery or of another thread
+   * then records a command too early, which is safe.
+   */
+  public static void afterPlanning() {
+    WriteAttempts.current().runRecordsOfPlannedCommands();
   }
 
   /** Returns whether the command's changes may be left to hooks in its commit or in the catalog. */
