@@ -52,6 +52,8 @@ impl Effect {
         }
         if is(verb, &READS) {
             Self::Nothing
+        } else if evolves_schema(sql) {
+            Self::Anything
         } else if is(verb, &["UPDATE", "MERGE"]) {
             Self::Rows
         } else if is(verb, &["DELETE"]) {
@@ -229,7 +231,7 @@ fn has_failed_before_changes(
         None => {
             // A plan around a query is analyzed before it runs. One around a command is not.
             let runs_command = statement.has_plan_around_sql() && can_write(&statement.code);
-            !runs_command && is_of_analysis(error)
+            !runs_command && !evolves_schema(&statement.code) && is_of_analysis(error)
         }
     }
 }
@@ -280,6 +282,17 @@ fn is_of_analysis(error: &StatementError) -> bool {
     // Errors of the analyzer point into the text. So do those of expressions, but they have class 22.
     let points_into_text = error.sql_state.starts_with("42") && !error.query_context.is_empty();
     points_into_text || CLASSES.contains(&class) || PREFIXES.iter().any(|it| class.starts_with(it))
+}
+
+/// Whether a write has the clause `WITH SCHEMA EVOLUTION`. Spark alters its table during the analysis, before any job.
+fn evolves_schema(sql: &str) -> bool {
+    let words: Vec<_> = words(sql).collect();
+    words.windows(4).any(|clause| {
+        is(clause[0], &["MERGE", "INSERT"])
+            && is(clause[1], &["WITH"])
+            && is(clause[2], &["SCHEMA"])
+            && is(clause[3], &["EVOLUTION"])
+    })
 }
 
 /// Whether a `CREATE` statement makes its table visible only after all rows are written. `words` are the words after
@@ -347,6 +360,10 @@ mod tests {
             ("insert into t values (1)", Effect::Rows),
             ("INSERT OVERWRITE t SELECT 1", Effect::Anything),
             ("MERGE INTO t USING s ON a = b", Effect::Rows),
+            (
+                "MERGE WITH SCHEMA EVOLUTION INTO t USING s ON a = b",
+                Effect::Anything,
+            ),
             ("DELETE FROM t WHERE a = 1", Effect::Deletion),
             ("CREATE TABLE t AS SELECT 1", Effect::Rows),
             (
@@ -381,7 +398,12 @@ mod tests {
         let (syntax, zero) = (("PARSE_SYNTAX_ERROR", "42601"), ("DIVIDE_BY_ZERO", "22012"));
         let script = "BEGIN DROP TABLE t; DROP SCHEMA s; END";
         let overwrite = "INSERT OVERWRITE t SELECT 1 / 0";
+        let evolving = "INSERT WITH SCHEMA EVOLUTION INTO t TABLE s";
+        let cannot_cast = ("INCOMPATIBLE_DATA_FOR_TABLE.CANNOT_SAFELY_CAST", "KD000");
         for (sql, (class, state), changes, expected) in [
+            ("INSERT INTO t TABLE s", cannot_cast, None, true),
+            (evolving, cannot_cast, None, false),
+            (evolving, cannot_cast, Some(VisibleChanges::None), true),
             (overwrite, zero, Some(VisibleChanges::None), true),
             (overwrite, zero, None, false),
             (

@@ -88,6 +88,20 @@ def a_hit_needs_no_spark_and_outlasts_writes_of_other_tables():
     equal(bob.ask(counter.query)["cache"]["level"], "spark")
 
 
+@attack(quick=True)
+def a_write_that_spark_refuses_is_a_users_error_and_suspends_no_entry():
+    counter, target = Counter(), Counter().name
+    merge = f"MERGE INTO {target} t USING {counter.name} s ON t.n = s.n WHEN MATCHED THEN DELETE"
+    for sql in (f"UPDATE {target} SET p = 1", f"DELETE FROM {target}", merge):
+        refused = admin.run(sql)
+        equal((refused["error"]["errorClass"], refused["written"]), ("UNSUPPORTED_FEATURE.TABLE_OPERATION", "no"), sql)
+        assert "USING delta or USING iceberg" in refused["error"]["message"], refused
+        assert f"/statements/{refused['jobId']}\"" in admin.page("/statements")
+        assert f"/statements/{refused['jobId']}\"" not in admin.page("/statements?show=faults")
+    wait_until("the statement's tables", lambda: "Not changed" in admin.page(f"/statements/{refused['jobId']}"))
+    alice.hit(counter.query)
+
+
 @attack(applies=not IS_LAKE)
 def attack_1_a_query_between_the_commit_and_the_new_partitions():
     # Spark adds the partitions of a static OVERWRITE after the commit, so only the end of the statement invalidates the entries.

@@ -10,7 +10,9 @@ use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use http::header;
 use libra_api::{Rows, StatementResult};
 use libra_proto::admin::WaitReason;
-use libra_proto::registry::{QueryContext, StatementError, StatementRecord, StatementState};
+use libra_proto::registry::{
+    QueryContext, StatementError, StatementRecord, StatementState, Written,
+};
 use libra_proto::secrets;
 use libra_proto::sql::KEYWORDS;
 use libra_proto::types::{JobId, SessionId};
@@ -182,13 +184,19 @@ fn tables(record: &StatementRecord) -> Markup {
     let links = |names: &[String]| {
         html! { @for name in names { a href=(table_path(name)) { code { (name) } } " " } }
     };
+    // The record names the targets of a write also if the write has failed.
+    let label_of_writes = match record.written() {
+        Written::No => "Not changed",
+        Written::Unknown => "Possibly changed",
+        Written::Yes | Written::Unspecified => "Changed",
+    };
     html! {
         @if !record.reads.is_empty() || !record.writes.is_empty() {
             section.about {
                 h2 { "Tables" }
                 dl {
                     @if !record.reads.is_empty() { dt { "Read" } dd { (links(&record.reads)) } }
-                    @if !record.writes.is_empty() { dt { "Changed" } dd { (links(&record.writes)) } }
+                    @if !record.writes.is_empty() { dt { (label_of_writes) } dd { (links(&record.writes)) } }
                 }
             }
         }
