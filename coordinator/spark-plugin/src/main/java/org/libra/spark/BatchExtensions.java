@@ -1,6 +1,5 @@
 package org.libra.spark;
 
-import org.apache.spark.SparkContext;
 import org.apache.spark.SparkContext$;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -11,11 +10,12 @@ import org.libra.spark.authorization.owners.RecordUserInTableFormats;
 import org.libra.spark.authorization.privileges.CheckProcedurePrivileges;
 import org.libra.spark.authorization.privileges.RequiredPrivileges;
 import org.libra.spark.common.PlanRule;
+import org.libra.spark.common.proof.UnprovenHooks;
 import org.libra.spark.compat.CallStack;
+import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.launch.BatchListener;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
-import scala.Option;
 import scala.runtime.AbstractFunction1;
 import scala.runtime.BoxedUnit;
 
@@ -32,9 +32,15 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
 
   @Override
   public BoxedUnit apply(SparkSessionExtensions extensions) {
-    Option<SparkContext> context = SparkContext$.MODULE$.getActive();
-    if (context.isDefined()) {
-      LibraExtensions.installForBatch(extensions, context.get());
+    try {
+      LibraExtensions.installForBatch(extensions, SparkContext$.MODULE$.getActive().get());
+    } catch (ClassCastException | NoClassDefFoundError error) {
+      // Spark would only log these errors, and run the program without the hooks.
+      throw new UnprovenHooks(
+              "Libra cannot install its hooks in Spark %s (%s)"
+                  .formatted(SparkVersion.runtimeVersion(), error),
+              "build the plug-in for this Spark with coordinator/spark-plugin/build.sh")
+          .error();
     }
     return BoxedUnit.UNIT;
   }

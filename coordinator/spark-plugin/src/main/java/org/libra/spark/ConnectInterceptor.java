@@ -19,7 +19,6 @@ import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.authorization.Ticket;
 import org.libra.spark.authorization.early.ConnectPlanInspector;
 import org.libra.spark.authorization.early.RequestCheck;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.pipelines.PipelineRuns;
 import org.libra.spark.authorization.policies.rules.RedactingServerCall;
 import org.libra.spark.authorization.policies.rules.StableSettings;
@@ -27,7 +26,6 @@ import org.libra.spark.authorization.privileges.RequestGrants;
 import org.libra.spark.authorization.usercatalogs.RefusalReportingCall;
 import org.libra.spark.cache.results.ResultCache;
 import org.libra.spark.common.DriverContext;
-import org.libra.spark.common.Errors;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.protocol.calls.CoordinatorCallHandler;
@@ -142,6 +140,9 @@ final class ConnectInterceptor implements ServerInterceptor {
         }
       };
     }
+    if (LibraExtensions.failCallUnlessProven(call)) {
+      return new ServerCall.Listener<Q>() {};
+    }
     String revision = headers.get(Protocol.MIN_REVISION_HEADER);
     if (revision != null && isOutdated(revision)) {
       Metadata trailers = new Metadata();
@@ -227,19 +228,6 @@ final class ConnectInterceptor implements ServerInterceptor {
       @Override
       public void onHalfClose() {
         if (isRefused) {
-          return;
-        }
-        boolean hasRules;
-        try {
-          hasRules = LibraExtensions.install();
-        } catch (LinkageError error) {
-          Errors.failCallWithLinkageError(call, error);
-          return;
-        }
-        if (!hasRules && Grants.current().isEnforcedFor(caller)) {
-          call.close(
-              Status.FAILED_PRECONDITION.withDescription("Libra's rules are not in Spark yet"),
-              new Metadata());
           return;
         }
         forgetJobProperties();

@@ -67,6 +67,7 @@ import org.libra.spark.cache.tables.RefreshStaleCacheEntries;
 import org.libra.spark.catalog.metadata.JdbcMetadata;
 import org.libra.spark.common.Hook;
 import org.libra.spark.common.PlanRule;
+import org.libra.spark.common.proof.SinglePassAnalyzer;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.launch.BatchListener;
 import org.libra.spark.scheduling.FindPreemptibleStages;
@@ -122,6 +123,7 @@ final class HookOrder {
         List.of(
             beforeAnalysis("SetUser", session -> setUser),
             beforeAnalysis("StreamLog", it -> observer(plan -> StreamLog.beforeAnalysis(plan, it))),
+            beforeAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
             beforeAnalysis("CatalogGate", CatalogGate::new),
             beforeAnalysis("ManagedCheckpoints", it -> new ManagedCheckpoints(it, () -> user)),
             beforeAnalysis("Lineage", session -> BatchExtensions.lineage(session, false)),
@@ -150,6 +152,7 @@ final class HookOrder {
         parser("CatalogGate", CatalogGate::wrapParser),
         beforeAnalysis("RequireLiveCaller", RequireLiveCaller::new),
         beforeAnalysis("StreamLog", it -> observer(plan -> StreamLog.beforeAnalysis(plan, it))),
+        beforeAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
         beforeAnalysis("CatalogGate", CatalogGate::new),
         beforeAnalysis("StatementLookups", StatementLookups::beforeAnalysis),
         beforeAnalysis("EarlyCheck", EarlyCheck::new),
@@ -217,6 +220,7 @@ final class HookOrder {
         beforeAnalysis("InvalidateStaleTables", InvalidateStaleTables::new),
         beforeAnalysis("RefreshCachedSnapshots", it -> new RefreshCachedSnapshots(it, false)),
         beforeAnalysis("ReadsInAnalysis", session -> observer(ReadsInAnalysis::note)),
+        afterAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
         afterAnalysis("RefreshFileLists", RefreshFileLists::afterAnalysis),
         beforeExecution("RecordUserInTableFormats", RecordUserInTableFormats::new),
         beforeExecution("KeepOwnerOnReplace", KeepOwnerOnReplace::new),

@@ -1,7 +1,9 @@
 package org.libra.spark;
 
+import java.util.Optional;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
+import org.apache.spark.SparkContext$;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.authorization.grants.HomeDirectories;
@@ -11,8 +13,11 @@ import org.libra.spark.authorization.policies.IsMember;
 import org.libra.spark.authorization.python.RestrictPython;
 import org.libra.spark.cache.listings.ListingHook;
 import org.libra.spark.cache.tables.ReadsInAnalysis;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.StoreCredentials;
 import org.libra.spark.common.operations.JobGate;
+import org.libra.spark.common.proof.HookProof;
+import org.libra.spark.common.proof.UnprovenHooks;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkThreads;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
@@ -25,6 +30,9 @@ import org.libra.spark.session.settings.RenamedSettings;
 import org.libra.spark.session.settings.SessionSettings;
 import org.libra.spark.write.files.TableSettings;
 import org.libra.spark.write.formats.DeltaCommits;
+import org.sparkproject.connect.grpc.Metadata;
+import org.sparkproject.connect.grpc.ServerCall;
+import org.sparkproject.connect.grpc.Status;
 import scala.Option;
 
 /** Installs the plug-in's analyzer rules, listeners and static settings in Spark. */
@@ -42,26 +50,65 @@ final class LibraExtensions {
    */
   private static SparkSessionExtensions last;
 
+  /** The proof of the hooks in {@link #last}. */
+  private static HookProof proof;
+
   private LibraExtensions() {}
 
   /**
-   * Installs the rules and settings, once for each server. Call this before any request creates a
-   * session, because a session copies its rules and settings when it is created.
-   *
-   * @return whether the rules are installed. Without them, no privileges can be checked
+   * Prepares the server for a request, or fails the request's call if Spark would not call the
+   * plug-in's hooks. Returns whether it has failed the call.
    */
-  static synchronized boolean install() {
-    Option<SparkSession> first = SparkSession.getDefaultSession();
-    if (first.isDefined() && first.get().extensions() != last) {
-      installForServer(first.get().extensions(), first.get().sparkContext());
-      // Remember the extensions only after the installation has succeeded, so that a failed
-      // installation is retried.
-      last = first.get().extensions();
+  static boolean failCallUnlessProven(ServerCall<?, ?> call) {
+    Optional<String> refusal;
+    try {
+      refusal =
+          defaultSession().isEmpty()
+              ? Optional.of("Libra's rules are not in Spark yet")
+              : install().map(it -> UnprovenHooks.ERROR_CLASS + ": " + it.message());
+    } catch (LinkageError error) {
+      Errors.failCallWithLinkageError(call, error);
+      return true;
     }
-    return first.isDefined();
+    // With this status, coordinators treat the whole server as unusable, not only one statement.
+    refusal.ifPresent(
+        it -> call.close(Status.FAILED_PRECONDITION.withDescription(it), new Metadata()));
+    return refusal.isPresent();
   }
 
-  private static void installForServer(SparkSessionExtensions extensions, SparkContext context) {
+  /**
+   * Returns the session from which Spark Connect derives all others; empty while Spark starts.
+   * Spark would create a missing one during the request, and so before it could have any hooks.
+   */
+  private static Option<SparkSession> defaultSession() {
+    Option<SparkSession> known = SparkSession.getDefaultSession();
+    return known.isDefined()
+        ? known
+        : SparkContext$.MODULE$
+            .getActive()
+            .map(context -> SparkSession.builder().sparkContext(context).getOrCreate());
+  }
+
+  /**
+   * Installs the rules and settings in the default session's extensions, once for each server. Call
+   * this before any request creates a session, because a session copies its rules and settings when
+   * it is created.
+   *
+   * @return why the server must refuse all requests; empty if its hooks are proven
+   */
+  static synchronized Optional<UnprovenHooks> install() {
+    SparkSession first = SparkSession.getDefaultSession().get();
+    if (first.extensions() != last) {
+      proof = installForServer(first.extensions(), first.sparkContext());
+      // Remember the extensions only after the installation has succeeded, so that a failed
+      // installation is retried.
+      last = first.extensions();
+    }
+    return proof.checkServer(first);
+  }
+
+  private static HookProof installForServer(
+      SparkSessionExtensions extensions, SparkContext context) {
     configure(context);
     keepSentResponses(context.conf());
     PythonSandbox.install(context);
@@ -76,15 +123,15 @@ final class LibraExtensions {
     SparkThreads.startNewThreadForEachFlow();
     IsMember.install();
     HomeDirectoryOfCaller.install();
-    HookOrder.ofServer().forEach(hook -> hook.installer().accept(extensions));
+    return HookProof.install(HookOrder.ofServer(), extensions);
   }
 
   static synchronized void installForBatch(
       SparkSessionExtensions extensions, SparkContext context) {
     RenamedSettings.refuse(context.conf());
     configure(context);
-    HookOrder.ofBatch(context.conf().get(BatchExtensions.USER, null))
-        .forEach(hook -> hook.installer().accept(extensions));
+    HookProof.install(
+        HookOrder.ofBatch(context.conf().get(BatchExtensions.USER, null)), extensions);
   }
 
   /**

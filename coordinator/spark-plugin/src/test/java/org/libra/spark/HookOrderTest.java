@@ -7,6 +7,7 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import org.apache.commons.lang3.reflect.FieldUtils;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.rules.Rule;
@@ -15,6 +16,7 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.MethodSource;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.Hook;
 import org.libra.spark.common.Hook.Point;
 import scala.collection.mutable.Buffer;
@@ -41,6 +43,8 @@ class HookOrderTest {
           BEFORE_ANALYSIS | SetUser | *
           # No refusal leaves the empty log that Spark has created for a stream.
           BEFORE_ANALYSIS | StreamLog | CatalogGate EarlyCheck ManagedCheckpoints
+          # These rules can analyze other plans with the stored settings of a view.
+          BEFORE_ANALYSIS | SinglePassAnalyzer | EarlyCheck ManagedCheckpoints InvalidateStaleTables
           # No table is looked up without a privilege.
           BEFORE_ANALYSIS | EarlyCheck | ManagedCheckpoints CheckProcedurePrivileges CheckTableFormatPrivileges InvalidateStaleTables RefreshCachedSnapshots
           # A file gets the present types of its table, and only for a user who may write it.
@@ -154,22 +158,21 @@ class HookOrderTest {
   /** Spark applies the checks of executed plans in reverse order, so they are put in front. */
   @ParameterizedTest
   @MethodSource("serverAndBatch")
-  void aHookIsAppendedUnlessItMustPrecedeOtherExtensions(List<Hook> hooks)
-      throws IllegalAccessException {
+  void aHookIsAppendedUnlessItMustPrecedeOtherExtensions(List<Hook> hooks) {
     SparkSessionExtensions extensions = new SparkSessionExtensions();
     extensions.injectResolutionRule(session -> null);
     for (Hook hook : hooks) {
-      List<?> before = builders(extensions, hook.point());
-      hook.installer().accept(extensions);
-      List<?> after = builders(extensions, hook.point());
+      List<?> before = new ArrayList<>(builders(extensions, hook.point()));
+      hook.installer().accept(extensions, session -> Optional.empty());
+      List<?> after = new ArrayList<>(builders(extensions, hook.point()));
       boolean isFirst = hook.point() == Point.EXECUTED_PLAN || hook.name().equals("IcebergViews");
       after.remove(isFirst ? 0 : after.size() - 1);
       assertEquals(before, after, hook.name());
     }
   }
 
-  private static List<?> builders(SparkSessionExtensions extensions, Point point)
-      throws IllegalAccessException {
+  /** Returns Spark's own, mutable list of the hooks of a point. */
+  static List<?> builders(SparkSessionExtensions extensions, Point point) {
     String field =
         switch (point) {
           case PARSER -> "parserBuilders";
@@ -183,7 +186,7 @@ class HookOrderTest {
           case ADAPTIVE_PLAN -> "queryStagePrepRuleBuilders";
           case COLUMNAR, EXECUTED_PLAN -> "columnarRuleBuilders";
         };
-    return new ArrayList<>(
-        CollectionConverters.asJava((Buffer<?>) FieldUtils.readField(extensions, field, true)));
+    return CollectionConverters.asJava(
+        (Buffer<?>) Errors.orThrow(() -> FieldUtils.readField(extensions, field, true)));
   }
 }

@@ -9,14 +9,11 @@ import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ConfigResponse;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.sql.classic.SparkSession;
-import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.protocol.CallRequest;
 import org.libra.spark.protocol.Json;
-import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.scheduling.usage.OperationTracker;
 import org.sparkproject.connect.grpc.Metadata;
@@ -32,19 +29,9 @@ class LibraInterceptorTest {
     FieldUtils.writeStaticField(DriverContext.class, "last", null, true);
   }
 
-  @AfterEach
-  void forget() {
-    Grants.update(PoolsAndPrivilegesUpdate.Privileges.OFF);
-  }
-
   @Test
-  void authorizationRejectsRequestsUntilThePluginRulesAreInstalled() {
-    // The rules are put into the server's first session.
+  void requestsAreRefusedUntilSparkHasStarted() {
     SparkSession.clearDefaultSession();
-    assertEquals(List.of("Spark runs it"), execute());
-    Grants.update(
-        new PoolsAndPrivilegesUpdate.Privileges(
-            "ON", List.of(), List.of(), List.of(), null, List.of(), null, null));
     assertEquals(List.of("Libra's rules are not in Spark yet"), execute());
   }
 

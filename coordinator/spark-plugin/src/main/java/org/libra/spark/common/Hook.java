@@ -1,11 +1,15 @@
 package org.libra.spark.common;
 
 import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BiConsumer;
 import java.util.function.BiFunction;
 import java.util.function.Consumer;
 import java.util.function.Function;
+import java.util.function.Predicate;
 import java.util.function.Supplier;
+import java.util.function.UnaryOperator;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -15,6 +19,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.ColumnarRule;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.SparkStrategy;
+import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.compat.PrivateMembers;
 import scala.Function1;
 import scala.collection.immutable.Seq;
@@ -23,8 +28,12 @@ import scala.runtime.BoxedUnit;
 /**
  * A piece of the plug-in's code at one point of Spark's planning. Each session creates its own
  * rules. The hooks of one point run in the order of their installation, unless noted otherwise.
+ *
+ * <p>Each hook also has a <i>stand-in</i>, which Spark calls in the same place and which only
+ * reports the call. {@code HookProof} gives the stand-ins to its own session.
  */
-public record Hook(Point point, String name, Consumer<SparkSessionExtensions> installer) {
+public record Hook(
+    Point point, String name, BiConsumer<SparkSessionExtensions, Witnesses> installer) {
   public enum Point {
     PARSER,
     BEFORE_ANALYSIS,
@@ -39,101 +48,133 @@ public record Hook(Point point, String name, Consumer<SparkSessionExtensions> in
     EXECUTED_PLAN
   }
 
+  /** Decides whether a session gets a hook or its stand-in. */
+  public interface Witnesses {
+    /** Returns what the stand-in must run when Spark calls it; empty for the real hook. */
+    Optional<Runnable> of(SparkSession session);
+  }
+
+  /** The method of {@link SparkSessionExtensions} that takes the builder of a {@code T}. */
+  private interface Injector<T> {
+    void inject(
+        SparkSessionExtensions extensions, Function1<org.apache.spark.sql.SparkSession, T> builder);
+  }
+
   /** A later parser wraps the earlier ones, and so sees the text first. */
   public static Hook parser(
       String name, BiFunction<ParserInterface, SparkSession, ParserInterface> wrapper) {
-    return new Hook(
+    Injector<UnaryOperator<ParserInterface>> injector =
+        (extensions, builder) ->
+            extensions.injectParser((session, parser) -> builder.apply(session).apply(parser));
+    return create(
         Point.PARSER,
         name,
-        it -> it.injectParser((session, parser) -> wrapper.apply(parser, (SparkSession) session)));
+        injector,
+        session -> parser -> wrapper.apply(parser, session),
+        witness -> parser -> reportingParser(parser, witness));
   }
 
   public static Hook beforeAnalysis(String name, Function<SparkSession, PlanRule> rule) {
-    return new Hook(
-        Point.BEFORE_ANALYSIS, name, it -> it.injectHintResolutionRule(named(name, rule)));
+    return create(
+        Point.BEFORE_ANALYSIS,
+        name,
+        SparkSessionExtensions::injectHintResolutionRule,
+        named(name, rule),
+        // A call after the resolution would come too late for these hooks.
+        witness -> reportingRule(witness, plan -> !plan.resolved()));
   }
 
   public static Hook resolution(String name, Function<SparkSession, PlanRule> rule) {
-    return new Hook(Point.RESOLUTION, name, it -> it.injectResolutionRule(named(name, rule)));
+    return ofRule(Point.RESOLUTION, name, SparkSessionExtensions::injectResolutionRule, rule);
   }
 
   /** Runs before the resolution rules of all extensions. */
   public static Hook firstResolution(String name, Function<SparkSession, PlanRule> rule) {
-    return new Hook(
+    return ofRule(
         Point.RESOLUTION,
         name,
-        resolution(name, rule).installer.andThen(PrivateMembers::runLastResolutionRuleFirst));
+        (extensions, builder) -> {
+          extensions.injectResolutionRule(builder);
+          PrivateMembers.runLastResolutionRuleFirst(extensions);
+        },
+        rule);
   }
 
   public static Hook afterAnalysis(String name, Function<SparkSession, PlanRule> rule) {
-    return new Hook(
-        Point.AFTER_ANALYSIS, name, it -> it.injectPostHocResolutionRule(named(name, rule)));
+    return ofRule(
+        Point.AFTER_ANALYSIS, name, SparkSessionExtensions::injectPostHocResolutionRule, rule);
   }
 
   /** Shows the observer each plan that has passed Spark's analysis. */
   public static Hook checkAnalysis(String name, BiConsumer<LogicalPlan, SparkSession> observer) {
-    return new Hook(
+    return create(
         Point.CHECK_ANALYSIS,
         name,
-        it ->
-            it.injectCheckRule(
-                session ->
-                    plan -> {
-                      observer.accept(plan, (SparkSession) session);
-                      return BoxedUnit.UNIT;
-                    }));
+        SparkSessionExtensions::injectCheckRule,
+        session -> checkRule(plan -> observer.accept(plan, session)),
+        witness -> checkRule(plan -> witness.run()));
   }
 
   /**
    * Adds a normalization rule. Spark looks the resulting plan up in its cache, and optimizes it.
    */
   public static Hook beforeExecution(String name, Function<SparkSession, PlanRule> rule) {
-    return new Hook(
-        Point.BEFORE_EXECUTION, name, it -> it.injectPlanNormalizationRule(named(name, rule)));
+    return ofRule(
+        Point.BEFORE_EXECUTION, name, SparkSessionExtensions::injectPlanNormalizationRule, rule);
   }
 
+  /**
+   * Adds an optimizer rule. A session can exclude it by its name, unless the name has a comma. So a
+   * rule with an ordinary name must not be needed for a guarantee.
+   */
   public static Hook optimizer(String name, Supplier<Rule<LogicalPlan>> rule) {
-    return new Hook(Point.OPTIMIZER, name, it -> it.injectOptimizerRule(session -> rule.get()));
+    return create(
+        Point.OPTIMIZER,
+        name,
+        SparkSessionExtensions::injectOptimizerRule,
+        session -> rule.get(),
+        witness -> reportingRule(witness, plan -> true));
   }
 
   public static Hook planner(String name, Function<SparkSession, SparkStrategy> strategy) {
-    return new Hook(
+    return create(
         Point.PLANNER,
         name,
-        it -> it.injectPlannerStrategy(session -> strategy.apply((SparkSession) session)));
+        SparkSessionExtensions::injectPlannerStrategy,
+        strategy,
+        witness -> observingStrategy(plan -> true, plan -> witness.run()));
   }
 
   /** Shows the observer each whole plan that Spark's physical planner gets. */
   public static Hook afterOptimization(
       String name, BiConsumer<LogicalPlan, SparkSession> observer) {
-    return planner(
+    Predicate<LogicalPlan> isWhole = plan -> plan instanceof ReturnAnswer;
+    return create(
+        Point.PLANNER,
         name,
-        session ->
-            new SparkStrategy() {
-              @Override
-              public Seq<SparkPlan> apply(LogicalPlan plan) {
-                if (plan instanceof ReturnAnswer) {
-                  observer.accept(plan, session);
-                }
-                return Plans.seq(List.of());
-              }
-            });
+        SparkSessionExtensions::injectPlannerStrategy,
+        session -> observingStrategy(isWhole, plan -> observer.accept(plan, session)),
+        witness -> observingStrategy(isWhole, plan -> witness.run()));
   }
 
   /** Shows the observer each whole plan that adaptive execution makes, also between two stages. */
   public static Hook adaptivePlan(String name, BiConsumer<SparkPlan, SparkSession> observer) {
-    return new Hook(
+    return create(
         Point.ADAPTIVE_PLAN,
         name,
-        it -> it.injectQueryStagePrepRule(session -> observing(observer, (SparkSession) session)));
+        SparkSessionExtensions::injectQueryStagePrepRule,
+        session -> observing(plan -> observer.accept(plan, session)),
+        witness -> observing(plan -> witness.run()));
   }
 
   /** Only a ColumnarRule sees every physical plan, adaptive or not. */
   public static Hook columnar(String name, Function<SparkSession, ColumnarRule> rule) {
-    return new Hook(
+    return create(
         Point.COLUMNAR,
         name,
-        it -> it.injectColumnar(session -> rule.apply((SparkSession) session)));
+        SparkSessionExtensions::injectColumnar,
+        rule,
+        Hook::reportingColumnarRule);
   }
 
   /**
@@ -143,30 +184,124 @@ public record Hook(Point point, String name, Consumer<SparkSessionExtensions> in
    * {@code AdaptiveSparkPlanExec}, and then each stage just before that stage runs.
    */
   public static Hook executedPlan(String name, BiConsumer<SparkPlan, SparkSession> observer) {
-    Function1<org.apache.spark.sql.SparkSession, ColumnarRule> rule =
-        session ->
-            new ColumnarRule() {
-              @Override
-              public Rule<SparkPlan> postColumnarTransitions() {
-                return observing(observer, (SparkSession) session);
-              }
-            };
-    // Spark applies these rules in reverse order, so the first one has the last word.
+    return create(
+        Point.EXECUTED_PLAN,
+        name,
+        // Spark applies these rules in reverse order, so the first one has the last word.
+        (extensions, builder) -> PrivateMembers.columnarRules(extensions).prepend(builder),
+        session -> afterTransitions(plan -> observer.accept(plan, session)),
+        witness -> afterTransitions(plan -> witness.run()));
+  }
+
+  private static <T> Hook create(
+      Point point,
+      String name,
+      Injector<T> injector,
+      Function<SparkSession, T> real,
+      Function<Runnable, T> standIn) {
     return new Hook(
-        Point.EXECUTED_PLAN, name, it -> PrivateMembers.columnarRules(it).prepend(rule));
+        point,
+        name,
+        (extensions, witnesses) ->
+            injector.inject(
+                extensions,
+                session ->
+                    witnesses
+                        .of((SparkSession) session)
+                        .map(standIn)
+                        .orElseGet(() -> real.apply((SparkSession) session))));
   }
 
-  private static Function1<org.apache.spark.sql.SparkSession, Rule<LogicalPlan>> named(
+  private static Hook ofRule(
+      Point point,
+      String name,
+      Injector<Rule<LogicalPlan>> injector,
+      Function<SparkSession, PlanRule> rule) {
+    return create(
+        point, name, injector, named(name, rule), witness -> reportingRule(witness, plan -> true));
+  }
+
+  private static Function<SparkSession, Rule<LogicalPlan>> named(
       String name, Function<SparkSession, PlanRule> rule) {
-    return session -> rule.apply((SparkSession) session).forSpark("org.libra.spark." + name);
+    return session -> rule.apply(session).forSpark("org.libra.spark." + name);
   }
 
-  private static Rule<SparkPlan> observing(
-      BiConsumer<SparkPlan, SparkSession> observer, SparkSession session) {
+  private static Rule<LogicalPlan> reportingRule(Runnable witness, Predicate<LogicalPlan> counts) {
+    return PlanRule.observer(
+            plan -> {
+              if (counts.test(plan)) {
+                witness.run();
+              }
+            })
+        .forSpark();
+  }
+
+  private static ParserInterface reportingParser(ParserInterface parser, Runnable witness) {
+    return ForwardingProxy.create(
+        parser,
+        (method, arguments, original) -> {
+          if (method.getName().startsWith("parsePlan")) {
+            witness.run();
+          }
+          return original.run();
+        });
+  }
+
+  /** Reports a plan only if Spark has shown it both before and after the transitions. */
+  private static ColumnarRule reportingColumnarRule(Runnable witness) {
+    AtomicBoolean hasBegun = new AtomicBoolean();
+    return new ColumnarRule() {
+      @Override
+      public Rule<SparkPlan> preColumnarTransitions() {
+        return observing(plan -> hasBegun.set(true));
+      }
+
+      @Override
+      public Rule<SparkPlan> postColumnarTransitions() {
+        return observing(
+            plan -> {
+              if (hasBegun.getAndSet(false)) {
+                witness.run();
+              }
+            });
+      }
+    };
+  }
+
+  private static Function1<LogicalPlan, BoxedUnit> checkRule(Consumer<LogicalPlan> observer) {
+    return plan -> {
+      observer.accept(plan);
+      return BoxedUnit.UNIT;
+    };
+  }
+
+  private static SparkStrategy observingStrategy(
+      Predicate<LogicalPlan> isWanted, Consumer<LogicalPlan> observer) {
+    return new SparkStrategy() {
+      @Override
+      public Seq<SparkPlan> apply(LogicalPlan plan) {
+        if (isWanted.test(plan)) {
+          observer.accept(plan);
+        }
+        return Plans.seq(List.of());
+      }
+    };
+  }
+
+  private static ColumnarRule afterTransitions(Consumer<SparkPlan> observer) {
+    return new ColumnarRule() {
+      @Override
+      public Rule<SparkPlan> postColumnarTransitions() {
+        return observing(observer);
+      }
+    };
+  }
+
+  private static Rule<SparkPlan> observing(Consumer<SparkPlan> observer) {
     return new Rule<>() {
       @Override
       public SparkPlan apply(SparkPlan plan) {
-        observer.accept(plan, session);
+        observer.accept(plan);
         return plan;
       }
     };

@@ -37,6 +37,7 @@ import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.common.Plans;
+import org.libra.spark.common.proof.SinglePassAnalyzer;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.SqlSearchPath;
@@ -211,6 +212,10 @@ final class SessionObjects {
       case "setting" -> {
         SQLConf conf = session.sessionState().conf();
         String value = isRemoval ? null : Json.read(definition, String.class);
+        if (!isRemoval) {
+          // The session may come from a server with the previous plug-in.
+          SinglePassAnalyzer.requireHarmless(name, value);
+        }
         Runnable change =
             isRemoval ? () -> conf.unsetConf(name) : () -> conf.setConfString(name, value);
         SettingLayers.of(session)

@@ -15,6 +15,8 @@ import org.libra.spark.authorization.ranger.Ranger;
 import org.libra.spark.cache.results.UnknownExtensions;
 import org.libra.spark.common.Comet;
 import org.libra.spark.common.StoreCredentials;
+import org.libra.spark.common.proof.HookProof;
+import org.libra.spark.common.proof.UnprovenHooks;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.protocol.GuaranteeReport;
 import org.libra.spark.scheduling.CoreScheduler;
@@ -46,6 +48,7 @@ final class Guarantees {
   static final String FRESH = "A read sees the last write";
   static final String WHOLE = "A read sees all of a write or none";
 
+  static final String HOOKS = "Spark calls the plug-in's hooks";
   static final String PRIVILEGES = "Privileges protect the data";
 
   final List<GuaranteeReport> reports = new ArrayList<>();
@@ -55,6 +58,11 @@ final class Guarantees {
    * problem.
    */
   static List<GuaranteeReport> check(SparkContext context) {
+    UnprovenHooks unproven = HookProof.failureOfServer().orElse(null);
+    if (unproven != null) {
+      String reason = "the server refuses all statements, because " + unproven.reason();
+      return List.of(new GuaranteeReport(HOOKS, "off", reason, unproven.remedy()));
+    }
     if (!TableSettings.isConfigured()) {
       return List.of(
           new GuaranteeReport(

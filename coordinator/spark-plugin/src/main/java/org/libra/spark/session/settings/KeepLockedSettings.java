@@ -14,6 +14,7 @@ import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
+import org.libra.spark.common.proof.SinglePassAnalyzer;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -28,6 +29,7 @@ public record KeepLockedSettings(SparkSession session) implements PlanRule {
       String key = SessionSettings.keyOfSet(set.kv().get()._1());
       String value = set.kv().get()._2().get();
       PoolSettings.requireUnlocked(key, value, session);
+      SinglePassAnalyzer.requireHarmless(key, value);
       SettingLayers.of(session).beforeSet(key, value);
     }
     if (plan instanceof AlterTableSetPropertiesCommand alter) {

@@ -17,6 +17,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.internal.SQLConf$;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.proof.SinglePassAnalyzer;
 import org.libra.spark.protocol.SessionMessages.SettingsOfPool;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -79,9 +80,10 @@ public final class PoolSettings {
     return refused;
   }
 
-  /** Returns why Spark refuses this setting in a session. */
+  /** Returns why Spark or the plug-in refuses this setting in any session. */
   static Optional<String> whyInvalid(String key, String value) {
     try {
+      SinglePassAnalyzer.requireHarmless(key, value);
       new RuntimeConfig(new SQLConf()).set(key, value);
       return Optional.empty();
     } catch (Exception error) {

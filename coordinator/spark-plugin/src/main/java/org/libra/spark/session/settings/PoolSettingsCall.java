@@ -13,6 +13,8 @@ import org.apache.spark.sql.connect.service.SessionHolder;
 import org.apache.spark.sql.connect.service.SessionKey;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.proof.SinglePassAnalyzer;
+import org.libra.spark.common.proof.UnprovenHooks;
 import org.libra.spark.protocol.Protocol;
 import org.sparkproject.connect.grpc.Metadata;
 import org.sparkproject.connect.grpc.ServerCall;
@@ -73,6 +75,14 @@ public record PoolSettingsCall(ServerCall<?, ?> call, Metadata headers) {
   /** Call this just before Spark runs the request. Returns whether it has failed the call. */
   public boolean changeOrFail(ConfigRequest request) {
     ConfigRequest.Operation operation = request.getOperation();
+    for (KeyValue pair : operation.getSet().getPairsList()) {
+      Optional<UnprovenHooks> refusal =
+          SinglePassAnalyzer.checkChange(pair.getKey(), pair.getValue());
+      if (refusal.isPresent()) {
+        refusal.get().failCall(call);
+        return true;
+      }
+    }
     SessionHolder holder =
         operation.hasSet() || operation.hasUnset() ? sessionOf(request).orElse(null) : null;
     if (holder == null) {
