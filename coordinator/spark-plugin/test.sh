@@ -5,7 +5,8 @@
 #   coordinator/spark-plugin/test.sh 4.2 [PACKAGE or CLASS]...
 #
 # With a version from the file spark-versions, it builds the jar as a release does, and tests it on the newest patch
-# release. Packages and classes are named below org.libra.spark: `compat`, `write.WriteAttemptTest`. Default: all.
+# release. With a patch release such as 4.2.0, it tests that jar on this release.
+# Packages and classes are named below org.libra.spark: `compat`, `write.WriteAttemptTest`. Default: all.
 # `write.WriteAttemptTest#NAME` selects one method. Do not mix that with packages or whole classes.
 # With --lake as the first argument, it runs the tests that need Delta Lake and Iceberg, which are for Spark 4.1.
 # Without a version, LIBRA_TEST_PLUGIN can name a jar that is already built for SPARK_HOME.
@@ -22,7 +23,7 @@ if [ "${1:-}" = --lake ]; then
 fi
 case "${1:-}" in
   [0-9]*)
-    releases="$(awk -v version="$1" '$1 "" == version { print $2, $3 }' "$here/spark-versions")"
+    releases="$(awk -v wanted="$1" '$1 "" == wanted { print $2, $3 } index(wanted, $1 ".") == 1 { print $2, wanted }' "$here/spark-versions")"
     : "${releases:?Spark $1 is not in $here/spark-versions}"
     build_home="$("$here/spark.sh" "${releases% *}")"
     SPARK_HOME="$("$here/spark.sh" "${releases#* }")"

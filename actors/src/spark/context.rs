@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use tonic::{Code, Status};
 
 use super::client::{Client, user_context};
-use super::error::{SparkError, SparkErrorKind, classify};
+use super::error::{HOOKS_UNPROVEN, SparkError, SparkErrorKind, classify};
 use super::plugin_protocol::{Call, PROBE_SESSION};
 use super::session_messages::{Open, Opened};
 
@@ -26,6 +26,8 @@ const UNREPORTED_ERROR: &str = "Application error processing RPC";
 
 const UNFIT_PLUGIN_CURE: &str =
     "install the plug-in jar for this Spark version and this Libra release, and restart Spark";
+const UNPROVEN_HOOKS_CURE: &str =
+    "restart this Spark server with the change that the problem names (deploy/docs/versions.md)";
 
 /// Why Libra cannot open sessions on a Spark server that answers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -190,7 +192,12 @@ fn unusable_server(answer: &Result<AnalyzePlanResponse, Status>) -> Option<Unusa
             ),
             _ => {
                 let error = SparkError::of("", status);
-                (error.unfit_plugin()?.to_owned(), UNFIT_PLUGIN_CURE)
+                let cure = if status.message().starts_with(HOOKS_UNPROVEN) {
+                    UNPROVEN_HOOKS_CURE
+                } else {
+                    UNFIT_PLUGIN_CURE
+                };
+                (error.unfit_plugin()?.to_owned(), cure)
             }
         },
     };
@@ -214,6 +221,15 @@ mod tests {
         let refusal = Status::failed_precondition("LIBRA_PLUGIN_MISMATCH: It is for Spark 4.1.");
         let unusable = unusable_server(&Err(refusal)).unwrap();
         assert_eq!(unusable.problem, "It is for Spark 4.1");
+    }
+
+    #[test]
+    fn unproven_hooks_make_the_server_unusable_and_need_no_other_jar() {
+        let refusal =
+            Status::failed_precondition("LIBRA_HOOKS_UNPROVEN: Spark skips them: upgrade.");
+        let unusable = unusable_server(&Err(refusal)).unwrap();
+        assert_eq!(unusable.problem, "Spark skips them: upgrade");
+        assert_eq!(unusable.cure, UNPROVEN_HOOKS_CURE);
     }
 
     #[test]

@@ -13,6 +13,8 @@ use super::details::{self, bounded};
 
 /// Stands before the reason if the plug-in refuses all calls: it was built for another Spark, or speaks another protocol.
 const PLUGIN_MISMATCH: &str = "LIBRA_PLUGIN_MISMATCH: ";
+/// Stands before the reason if the plug-in refuses all statements, because Spark would not call its hooks (I32).
+pub(super) const HOOKS_UNPROVEN: &str = "LIBRA_HOOKS_UNPROVEN: ";
 /// The beginning of the plug-in's answer if Spark lacks a class or method that one call needs.
 const UNFIT_PLUGIN: &str = "Libra's plug-in was built for another release";
 
@@ -131,7 +133,8 @@ impl SparkError {
     /// What Libra's plug-in says if it does not fit this Spark or this Libra. `None` for all other errors.
     pub fn unfit_plugin(&self) -> Option<&str> {
         let message = &self.error.message;
-        let reason = message.split_once(PLUGIN_MISMATCH);
+        let prefixes = [PLUGIN_MISMATCH, HOOKS_UNPROVEN];
+        let reason = prefixes.iter().find_map(|it| message.split_once(it));
         let reason = reason.map(|(_, reason)| reason.trim_end_matches('.'));
         reason.or_else(|| message.get(message.find(UNFIT_PLUGIN)?..))
     }

@@ -267,7 +267,7 @@ fn is_of_analysis(error: &StatementError) -> bool {
         "UNBOUND_SQL_PARAMETER",
         "LIBRA_PERMISSION_DENIED",
     ];
-    const CLASSES: [&str; 9] = [
+    const CLASSES: [&str; 10] = [
         "SCHEMA_NOT_FOUND",
         "SCHEMA_ALREADY_EXISTS",
         "SCHEMA_NOT_EMPTY",
@@ -277,6 +277,7 @@ fn is_of_analysis(error: &StatementError) -> bool {
         "ROUTINE_NOT_FOUND",
         "ROUTINE_ALREADY_EXISTS",
         "PATH_NOT_FOUND",
+        "LIBRA_HOOKS_UNPROVEN",
     ];
     let class = error.error_class.as_str();
     // Errors of the analyzer point into the text. So do those of expressions, but they have class 22.

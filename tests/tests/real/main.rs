@@ -13,6 +13,7 @@ mod connect;
 mod exactly_once;
 mod exclusive_servers;
 mod failover;
+mod hooks;
 mod isolated;
 mod kerberos;
 mod lake;

@@ -38,8 +38,7 @@ import scala.runtime.BoxedUnit;
 /** Each case builds its own session with its own extensions, as the program of a batch can. */
 class HookProofTest {
   /** The releases whose analyzer for Hive's catalog lacks the hint rules of extensions. */
-  private static final Set<String> REFUSED_WITH_HIVE =
-      Set.of("4.1.0", "4.1.1", "4.1.2", "4.1.3", "4.2.0");
+  static final Set<String> REFUSED_WITH_HIVE = Set.of("4.1.0", "4.1.1", "4.1.2", "4.1.3", "4.2.0");
 
   private static final Map<String, String> HIVE =
       Map.of(
@@ -170,7 +169,7 @@ class HookProofTest {
               () -> session.sql("CALL ice.system.rewrite_manifests('db.t')"),
               () -> session.table("t"),
               () -> session.read().parquet("/missing"),
-              () -> session.catalog().tableExists("t"),
+              () -> session.catalog().recoverPartitions("t"),
               () -> session.newSession().range(1))) {
         assertEquals(expected, assertThrows(RuntimeException.class, use::run).getMessage());
       }

@@ -3,6 +3,7 @@ package org.libra.spark;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 import static org.libra.spark.CountedQuery.cached;
 import static org.libra.spark.CountedQuery.run;
 import static org.libra.spark.CountedQuery.sumOf;
@@ -78,6 +79,7 @@ class ListingsTest {
   @ParameterizedTest
   @ValueSource(ints = {2, 33})
   void allReferencesAndTheResultKeyShareOneDownloadAndOneListing(int size) {
+    assumeTrue(RemoteWarehouse.HAS_HIVE);
     String t = partitioned(size);
     run(admin, "CREATE VIEW v%s AS SELECT * FROM %1$s".formatted(t));
     String sql = sumOf(t, "v" + t, t + " WHERE id = (SELECT max(id) FROM " + t + ")");
@@ -103,6 +105,7 @@ class ListingsTest {
 
   @Test
   void tablesPathsAndStoredPlansAreListedOnceForEachStatement() {
+    assumeTrue(RemoteWarehouse.HAS_HIVE);
     String t = flat(2);
     run(admin, sumOf(t, t)).expect(4, 1);
     run(admin, "CREATE TABLE hive STORED AS parquet AS SELECT 1 AS id");

@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTimeoutPreemptively;
 import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import example.evolving.EvolvingCatalog;
 import java.io.IOException;
@@ -511,6 +512,8 @@ class NoEffectsTest {
     bob.sql(lookUp);
     assertEquals(List.of(), test.effects.take());
 
+    // `spark.sh` downloads only the jars of a release.
+    assumeTrue(Files.exists(Path.of(System.getenv().getOrDefault("SPARK_HOME", ""), "python")));
     test.server.spark.grant("CODE", "", "cody");
     ConnectServer.Client cody = test.server.client("cody");
     cody.upload("pyfiles/pyspark_hello.py", module, false);

@@ -8,9 +8,14 @@ import java.util.Map;
 import java.util.UUID;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.common.LocalSpark;
+import org.libra.spark.compat.SparkVersion;
 
 /** Spark with a Hive metastore and a file system whose calls are counted. */
 final class RemoteWarehouse implements AutoCloseable {
+  /** False on the releases that the plug-in refuses with Hive. They get a catalog in memory. */
+  static final boolean HAS_HIVE =
+      !HookProofTest.REFUSED_WITH_HIVE.contains(SparkVersion.runtimeVersion());
+
   /** A session without the plug-in's rules and settings. */
   final SparkSession plain;
 
@@ -35,7 +40,7 @@ final class RemoteWarehouse implements AutoCloseable {
 
   RemoteWarehouse(Path root, Map<String, String> settings) {
     Map<String, String> all = ConnectServer.withOwnSettings(Map.of());
-    all.put("spark.sql.catalogImplementation", "hive");
+    all.put("spark.sql.catalogImplementation", HAS_HIVE ? "hive" : "in-memory");
     all.put("spark.sql.warehouse.dir", "webhdfs://store" + root + "/warehouse");
     all.put("spark.hadoop.fs.webhdfs.impl", RemoteFileSystem.class.getName());
     all.put("spark.hadoop.fs.oss.impl", RemoteFileSystem.class.getName());

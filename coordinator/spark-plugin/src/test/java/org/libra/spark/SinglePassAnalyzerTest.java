@@ -7,9 +7,13 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
+import org.apache.spark.sql.catalyst.catalog.CatalogFunction;
+import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
+import org.apache.spark.sql.catalyst.catalog.FunctionResource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.ConnectServer.Client;
+import org.libra.spark.common.Plans;
 import org.libra.spark.protocol.SessionMessages.SettingsOfPool;
 import org.libra.spark.session.settings.PoolSettings;
 
@@ -70,12 +74,13 @@ class SinglePassAnalyzerTest {
         assertAnswered(admin.sql("SELECT 1"));
         assertAnswered(admin.sql("SET " + key + " = false"));
       }
-      aStoredSettingIsRefusedToo(server.spark.session("admin"));
+      assertViewIsRefused(server.spark.session("admin"));
+      assertFunctionIsRefused(server.spark.session("admin"));
     }
   }
 
   /** Spark stores the first key with a view or a function, if its author's session has that key. */
-  private static void aStoredSettingIsRefusedToo(ServerWithAuthorization.Session admin) {
+  private static void assertViewIsRefused(ServerWithAuthorization.Session admin) {
     String key = KEYS.get(0);
     admin.run(
         "CREATE VIEW v AS SELECT 1 AS id",
@@ -88,5 +93,18 @@ class SinglePassAnalyzerTest {
     }
     assertEquals(
         "[2]", admin.run("CREATE OR REPLACE VIEW v AS SELECT 2 AS id", "SELECT * FROM outer_view"));
+  }
+
+  private static void assertFunctionIsRefused(ServerWithAuthorization.Session admin) {
+    String key = KEYS.get(0);
+    admin.run("SET " + key + " = false", "CREATE FUNCTION f() RETURNS INT RETURN 1");
+    ExternalCatalog catalog = admin.spark().sharedState().externalCatalog();
+    CatalogFunction stored = catalog.getFunction("default", "f");
+    FunctionResource settings = stored.resources().head();
+    String changed = settings.uri().replace(key + "\":\"false", key + "\":\"true");
+    var resources = Plans.seq(List.of(new FunctionResource(settings.resourceType(), changed)));
+    catalog.alterFunction(
+        "default", new CatalogFunction(stored.identifier(), stored.className(), resources));
+    assertRefused(key, admin.attempt("SELECT f()"));
   }
 }

@@ -9,12 +9,14 @@ import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.IOException;
+import java.lang.reflect.Method;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.UUID;
 import java.util.function.Consumer;
 import java.util.stream.Collectors;
+import org.apache.commons.lang3.reflect.MethodUtils;
 import org.apache.spark.SparkEnv;
 import org.apache.spark.connect.proto.AddArtifactsRequest;
 import org.apache.spark.connect.proto.Command;
@@ -31,9 +33,11 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.LocalSpark;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionMessages;
+import scala.Function0;
 import scala.Option;
 import scala.runtime.BoxedUnit;
 
@@ -59,7 +63,15 @@ class SessionStatesTest {
                   return BoxedUnit.UNIT;
                 })
             .getOrCreate();
-    SparkConnectService$.MODULE$.sessionManager().initializeBaseSession(() -> spark);
+    Object manager = SparkConnectService$.MODULE$.sessionManager();
+    // Spark 4.1.0 lacks this method, and takes the active session.
+    Method initialize =
+        MethodUtils.getAccessibleMethod(
+            manager.getClass(), "initializeBaseSession", Function0.class);
+    if (initialize != null) {
+      Function0<SparkSession> base = () -> spark;
+      Errors.orThrow(() -> initialize.invoke(manager, base));
+    }
   }
 
   @AfterAll

@@ -47,7 +47,8 @@ public final class HookProof {
           Point.OPTIMIZER,
           Point.PLANNER);
 
-  private static volatile Optional<UnprovenHooks> failureOfServer = Optional.empty();
+  /** Null until the first proof of the server has ended. */
+  private static volatile Optional<UnprovenHooks> failureOfServer;
 
   /** One run of the proof: its session, and the hooks that Spark has not called yet. */
   private record Run(SparkSession session, Set<Hook> uncalled) {}
@@ -73,7 +74,12 @@ public final class HookProof {
     return proof;
   }
 
-  /** Returns the last result of {@link #checkServer}; empty before the first one. */
+  /** Returns whether {@link #checkServer} has returned at least once. */
+  public static boolean hasCheckedServer() {
+    return failureOfServer != null;
+  }
+
+  /** Returns the last result of {@link #checkServer}. Needs {@link #hasCheckedServer}. */
   public static Optional<UnprovenHooks> failureOfServer() {
     return failureOfServer;
   }

@@ -58,18 +58,18 @@ final class Guarantees {
    * problem.
    */
   static List<GuaranteeReport> check(SparkContext context) {
-    UnprovenHooks unproven = HookProof.failureOfServer().orElse(null);
-    if (unproven != null) {
-      String reason = "the server refuses all statements, because " + unproven.reason();
-      return List.of(new GuaranteeReport(HOOKS, "off", reason, unproven.remedy()));
-    }
-    if (!TableSettings.isConfigured()) {
+    if (!HookProof.hasCheckedServer()) {
       return List.of(
           new GuaranteeReport(
               WRITERS,
               "limited",
               "the server has not opened a session yet, so its settings are not checked",
               "try again in a few seconds"));
+    }
+    UnprovenHooks unproven = HookProof.failureOfServer().orElse(null);
+    if (unproven != null) {
+      String reason = "the server refuses all statements, because " + unproven.reason();
+      return List.of(new GuaranteeReport(HOOKS, "off", reason, unproven.remedy()));
     }
     Guarantees guarantees = new Guarantees();
     guarantees.checkCommitters(context.conf());

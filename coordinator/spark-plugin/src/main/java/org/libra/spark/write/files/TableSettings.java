@@ -39,10 +39,6 @@ public final class TableSettings {
     SQLConf.registerStaticConfigKey(STREAM_COMMIT_PROTOCOL_KEY);
   }
 
-  public static boolean isConfigured() {
-    return commitProtocol != null;
-  }
-
   /** Returns whether this server uses the plug-in's commit protocol. */
   public static boolean usesLibraCommitProtocol() {
     return usesLibraCommitProtocol;
