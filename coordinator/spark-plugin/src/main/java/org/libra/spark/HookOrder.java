@@ -224,6 +224,9 @@ final class HookOrder {
         afterAnalysis("RefreshFileLists", RefreshFileLists::afterAnalysis),
         beforeExecution("RecordUserInTableFormats", RecordUserInTableFormats::new),
         beforeExecution("KeepOwnerOnReplace", KeepOwnerOnReplace::new),
+        beforeExecution(
+            "GuardSchemaEvolution",
+            it -> observer(plan -> GuardSchemaEvolution.beforeExecution(plan, it))),
         beforeExecution("RecordVisibleChanges", RecordVisibleChanges::new),
         beforeExecution("PassSaveModeToCommit", PassSaveModeToCommit::new),
         beforeExecution(
@@ -266,10 +269,7 @@ final class HookOrder {
   private static List<Hook> forSchemaEvolution(BiConsumer<LogicalPlan, SparkSession> check) {
     return List.of(
         beforeAnalysis("GuardSchemaEvolution", session -> GuardSchemaEvolution::holdSources),
-        resolution("GuardSchemaEvolution", session -> new GuardSchemaEvolution(session, check)),
-        beforeExecution(
-            "GuardSchemaEvolution",
-            it -> observer(plan -> GuardSchemaEvolution.beforeExecution(plan, it))));
+        resolution("GuardSchemaEvolution", session -> new GuardSchemaEvolution(session, check)));
   }
 
   private static ColumnarRule rulesForCores(SparkSession session) {

@@ -1,7 +1,10 @@
 package org.libra.spark;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
 import java.io.IOException;
 import java.nio.file.Path;
+import java.util.List;
 import java.util.Map;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.DisabledIfEnvironmentVariable;
@@ -28,6 +31,11 @@ class HiveSourcesTest {
           "CREATE VIEW hr.names AS SELECT * FROM hr.staff");
       test.assertNoFaults("eve", PrivateDirectory.requests("hive.txt"));
       test.assertNoFaults("eve", PrivateDirectory.requests("statements.txt"));
+      for (String sql : List.of("UPDATE hr.pay SET id = 1", "DELETE FROM hr.staff")) {
+        assertEquals("none", test.changesOfFailure("ann", sql, "USING delta"), sql);
+      }
+      // Spark's analyzer refuses a DELETE from a table that Hive's own reader reads.
+      assertEquals("none", test.changesOfFailure("ann", "DELETE FROM hr.pay", "TABLE_OPERATION"));
     }
   }
 }

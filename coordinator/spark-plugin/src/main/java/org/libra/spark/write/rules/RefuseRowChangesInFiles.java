@@ -20,7 +20,7 @@ import scala.collection.immutable.Seq;
 
 /**
  * Refuses UPDATE, DELETE and MERGE on plain files as Spark's planner does, but names the remedy.
- * For a DELETE from a Hive table or a directory, Spark would report an internal error.
+ * For a DELETE from a directory, Spark would report an internal error.
  */
 public final class RefuseRowChangesInFiles extends SparkStrategy {
   /** Continues Spark's sentence "Table … does not support UPDATE TABLE". */
