@@ -20,6 +20,7 @@ pub mod policies;
 pub mod preemption;
 mod restarts;
 mod run_as;
+mod serial_order;
 pub mod server_groups;
 mod soak;
 mod steps;
@@ -58,6 +59,7 @@ const SCENARIOS: &[Entry] = &[
     entry::<cluster::Prove>("prove"),
     entry::<restarts::Restarts>("restarts"),
     entry::<run_as::RunAs>("run-as"),
+    entry::<serial_order::SerialOrder>("serial-order"),
     entry::<server_groups::ServerGroups>("server-groups"),
     entry::<coordinator_cache::CoordinatorCache>("coordinator-cache"),
     entry::<soak::Soak>("soak"),

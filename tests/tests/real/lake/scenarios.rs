@@ -33,6 +33,19 @@ async fn long_real_disabling_the_commit_barrier_duplicates_a_late_commit() -> Re
 }
 
 #[tokio::test]
+async fn long_real_pairs_of_statements_have_a_serial_order() -> Result<()> {
+    passes("serial-order", seed()).await
+}
+
+#[tokio::test]
+async fn long_real_the_checker_of_serial_order_finds_a_lost_row_and_an_undone_owner() -> Result<()>
+{
+    let pairs = "(parquet|iceberg):.compaction.beside.append|REPLACE.beside.OWNER";
+    let line = format!("serial-order --without-fixes --only {pairs}");
+    passes(&line, seed()).await
+}
+
+#[tokio::test]
 async fn long_real_random_statements_on_s3a_are_no_worse_than_on_plain_spark() -> Result<()> {
     passes("compare --lake --count 8", seed()).await
 }
