@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::HeaderMap;
+use http::{HeaderMap, HeaderValue};
 use libra_proto::registry::StatementAccess;
 use libra_proto::spark::execute_plan_response::ResponseType;
 use libra_proto::spark::relation::RelType;
@@ -15,14 +15,21 @@ use tonic::Status;
 
 use super::error::SparkError;
 use super::pushed_state::{Sender, TicketScope};
-use super::session::SparkSession;
+use super::session::{NO_JOBS_HEADER, SparkSession};
+
+/// Whether the plug-in lets a call start Spark jobs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Jobs {
+    Allowed,
+    Refused,
+}
 
 impl SparkSession {
     /// Runs a command that only reads the catalog, such as `SHOW TABLES`. Returns its rows as an Arrow stream. The rows
     /// contain only what `user` may see. `access` gives the user's groups and role.
     ///
-    /// The text is sent as a [`SqlCommand`], which Spark runs while it analyses the text, without a Spark job.
-    /// So the call waits for no executor, and delays no other statement.
+    /// The text is sent as a [`SqlCommand`], which Spark runs while it analyses the text. The call is no statement, so
+    /// it fails if it needs a Spark job, for example to read the log of a Delta table.
     ///
     /// # Errors
     /// Any kind; [`Unreachable`](super::SparkErrorKind::Unreachable) when Spark takes longer than `limit`.
@@ -36,14 +43,22 @@ impl SparkSession {
         sql: &str,
         limit: Duration,
     ) -> Result<Bytes, SparkError> {
-        let command = SqlCommand {
-            input: Some(relation(sql)),
-            ..SqlCommand::default()
-        };
-        let command = Command {
-            command_type: Some(command::CommandType::SqlCommand(command)),
-        };
-        self.first_rows(user, access, &plan::OpType::Command(command), limit)
+        self.first_rows(user, access, &sql_command(sql), Jobs::Refused, limit)
+            .await
+    }
+
+    /// Like [`Self::catalog`], for an administrator's command that changes the catalog. It may start Spark jobs.
+    ///
+    /// # Errors
+    /// As [`Self::catalog`].
+    pub async fn change_catalog(
+        &self,
+        user: &str,
+        access: &StatementAccess,
+        sql: &str,
+        limit: Duration,
+    ) -> Result<Bytes, SparkError> {
+        self.first_rows(user, access, &sql_command(sql), Jobs::Allowed, limit)
             .await
     }
 
@@ -59,7 +74,8 @@ impl SparkSession {
         sql: &str,
         limit: Duration,
     ) -> Result<Bytes, SparkError> {
-        self.first_rows(user, access, &plan::OpType::Root(relation(sql)), limit)
+        let plan = plan::OpType::Root(relation(sql));
+        self.first_rows(user, access, &plan, Jobs::Refused, limit)
             .await
     }
 
@@ -68,6 +84,7 @@ impl SparkSession {
         user: &str,
         access: &StatementAccess,
         plan: &plan::OpType,
+        jobs: Jobs,
         limit: Duration,
     ) -> Result<Bytes, SparkError> {
         let sender = Sender {
@@ -79,6 +96,9 @@ impl SparkSession {
             let mut request = self.client().request(self.catalog_request(plan.clone()));
             let headers: &mut HeaderMap = request.metadata_mut().as_mut();
             headers.extend(required);
+            if jobs == Jobs::Refused {
+                headers.insert(NO_JOBS_HEADER, HeaderValue::from_static("1"));
+            }
             let mut rpc = self.client().rpc();
             async move { rpc.execute_plan(request).await }
         };
@@ -122,6 +142,16 @@ impl SparkSession {
             ..ExecutePlanRequest::default()
         }
     }
+}
+
+fn sql_command(sql: &str) -> plan::OpType {
+    let command = SqlCommand {
+        input: Some(relation(sql)),
+        ..SqlCommand::default()
+    };
+    plan::OpType::Command(Command {
+        command_type: Some(command::CommandType::SqlCommand(command)),
+    })
 }
 
 fn relation(sql: &str) -> Relation {

@@ -1,10 +1,14 @@
-"""An analysis that needs a Spark job is a statement of Alice's pool. Each case builds on the one before it."""
+"""An analysis that needs a Spark job is a statement of Alice's pool. Each case builds on the one before it.
 
+The argument after those of `libra_kit.users`: the URL of Spark's web UI.
+"""
+
+import sys
 import tempfile
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
-from libra_kit import equal, fails, run_cases, wait_until
+from libra_kit import equal, fails, fetch_json, run_cases, wait_until
 from libra_kit.users import api, session, shell
 
 # Other tests use the same Spark.
@@ -24,12 +28,28 @@ def history():
     return alice.call("GET", "statements")["statements"]
 
 
-def pivot(key="name"):
-    return spark.table(TABLE).selectExpr(f"{key} AS k").groupBy().pivot("k").count().columns
+def pivot(key="name", client=spark):
+    return client.table(TABLE).selectExpr(f"{key} AS k").groupBy().pivot("k").count().columns
 
 
-def endless_pivot():
-    return pivot("reflect('java.lang.Thread', 'sleep', 600000L)")
+def endless_pivot(client=spark):
+    return pivot("reflect('java.lang.Thread', 'sleep', 600000L)", client)
+
+
+def has_job_in_spark(statement):
+    applications = f"{sys.argv[5].rstrip('/')}/api/v1/applications"
+    [application] = fetch_json("GET", applications)
+    jobs = fetch_json("GET", f"{applications}/{application['id']}/jobs?status=running")
+    return any(job.get("jobGroup") == statement["operationId"] for job in jobs)
+
+
+def start_endless_pivot(client=spark):
+    """Returns the future of its columns, and its statement, when Spark runs its job."""
+    wait_until("the earlier statements have ended", lambda: not alice.statements("running"))
+    columns = background.submit(endless_pivot, client)
+    [running] = wait_until("it runs", lambda: alice.statements("running"))
+    wait_until("its job runs", lambda: has_job_in_spark(running))
+    return columns, running
 
 
 def an_analysis_without_a_job_is_no_statement():
@@ -78,12 +98,16 @@ def it_waits_in_a_paused_pool():
 
 
 def it_can_be_cancelled():
-    wait_until("the earlier statements have ended", lambda: not alice.statements("running"))
-    columns = background.submit(endless_pivot)
-    [running] = wait_until("it runs", lambda: alice.statements("running"))
-    wait_until("its task runs", lambda: alice.current(running).get("usage", {}).get("coreSeconds"))
+    columns, running = start_endless_pivot()
     equal(alice.ended(alice.cancel(running))["state"], "cancelled")
     fails(lambda: columns.result(120), "CANCEL")
+
+
+def its_job_ends_when_the_client(action):
+    client = session("alice")
+    _, running = start_endless_pivot(client)
+    {"releases its session": client.client.release_session, "disconnects": client.client._channel.close}[action]()
+    wait_until("its job has ended", lambda: not has_job_in_spark(running))
 
 
 def it_is_stopped_after_max_run_seconds():
@@ -98,8 +122,8 @@ def it_is_refused_beyond_the_budget():
         return pool.get("coreSecondsToday", 0)
 
     set_pool("--max-run-seconds 600")
-    columns = background.submit(endless_pivot)
-    wait_until("the analyses have used a second", lambda: used() >= 1 and alice.statements("running"))
+    columns, _ = start_endless_pivot()
+    wait_until("the analyses have used a second", lambda: used() >= 1)
     spark.interruptAll()
     fails(lambda: columns.result(120), "CANCEL")
     set_pool("--max-core-seconds-per-day 1")
@@ -117,6 +141,8 @@ run_cases(
         schema_inference_is_a_statement,
         it_waits_in_a_paused_pool,
         it_can_be_cancelled,
+        (its_job_ends_when_the_client, "releases its session"),
+        (its_job_ends_when_the_client, "disconnects"),
         it_is_stopped_after_max_run_seconds,
         it_is_refused_beyond_the_budget,
     ]

@@ -9,8 +9,8 @@ use crate::privileges::run_with_logins;
 #[tokio::test]
 async fn real_an_analysis_that_needs_a_job_is_a_statement() -> Result<()> {
     within_one_day(|| async {
-        let node = Libra::on(&SharedSpark::find()?.address);
-        run_with_logins(node, "real/analyses.py", &[]).await?;
+        let spark = SharedSpark::find()?;
+        run_with_logins(Libra::on(&spark.address), "real/analyses.py", &[&spark.ui]).await?;
         Ok(())
     })
     .await

@@ -237,7 +237,7 @@ impl PrivilegeService {
         let rows = match session.config_set_defaults(&settings).await {
             Ok(()) => {
                 session
-                    .catalog(caller.user().as_str(), &access, sql, TIME_LIMIT)
+                    .change_catalog(caller.user().as_str(), &access, sql, TIME_LIMIT)
                     .await
             }
             Err(error) => Err(error),

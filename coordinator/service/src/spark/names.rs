@@ -1,7 +1,7 @@
 //! Names of tables and columns, for editors with completion.
 //!
 //! **Invariant:** a query for names takes no slot and starts no Spark job, so it never delays statements, nor do
-//! statements delay it.
+//! statements delay it. The plug-in refuses the query if it needs a job.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -12,6 +12,7 @@ import org.apache.spark.sql.connect.service.SessionHolder;
 import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.cache.tables.ProtectCachesFromRefusals;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.common.operations.Operation;
@@ -199,10 +200,19 @@ final class OperationCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
       ConnectOperations.forget(session, key.id());
       operation.detachAll();
     }
-    Metadata shown = new Metadata();
-    shown.put(Protocol.NEEDS_STATEMENT_TRAILER, "1");
-    String message = "[" + JobGate.NEEDS_STATEMENT + "] this request may not start Spark jobs";
-    super.close(Status.FAILED_PRECONDITION.withDescription(message), shown);
+    ServerCall<Q, A> marking =
+        new SimpleForwardingServerCall<>(delegate()) {
+          @Override
+          public void close(Status refusal, Metadata ofRefusal) {
+            ofRefusal.put(Protocol.NEEDS_STATEMENT_TRAILER, "1");
+            super.close(refusal, ofRefusal);
+          }
+        };
+    Errors.failCall(
+        marking,
+        JobGate.NEEDS_STATEMENT,
+        JobGate.SQL_STATE,
+        "This request needs a Spark job, which only a statement may start.");
   }
 
   /** A request can also get the refusal of another, if both have waited for one table to load. */

@@ -92,7 +92,7 @@ final class AnalysisRequests implements AutoCloseable {
   }
 
   void assertRefused(String answer) {
-    assertTrue(answer.startsWith("ERROR FAILED_PRECONDITION: [" + JobGate.NEEDS_STATEMENT), answer);
+    assertTrue(answer.startsWith("ERROR INTERNAL: [" + JobGate.NEEDS_STATEMENT), answer);
     assertEquals(Set.of(), takeJobs());
   }
 

@@ -76,6 +76,16 @@ class JobGateTest {
   }
 
   @Test
+  void anAnalysisDoesNotWaitForAStagedFile() {
+    var statement = requests.with(Protocol.OPERATION_HEADER, UUID.randomUUID().toString());
+    succeeded(requests.client.sql("CREATE TABLE loaded (a INT) USING csv"));
+    String answer =
+        statement.analyze(
+            schemaOf(sql("INSERT INTO loaded SELECT * FROM uploaded_file('staged~f.csv')")));
+    assertTrue(answer.contains("clients of Spark Connect cannot use uploaded_file()"), answer);
+  }
+
+  @Test
   void aRefusalLeavesNoFailedBroadcastInACachedPlan() {
     // Spark itself replaces a failed plan only if it is adaptive.
     succeeded(requests.client.sql("SET spark.sql.adaptive.enabled = false"));

@@ -64,6 +64,15 @@ class LakeJobGateTest {
   }
 
   @Test
+  void theCompletionOfColumnsStartsNoJob() throws IOException {
+    String describe = queryOfCopy(false).replace("SELECT * FROM", "DESCRIBE TABLE");
+    requests.takeJobs();
+    requests.assertRefused(
+        requests.withoutJobs.execute(
+            "command { sql_command { input { " + sql(describe) + " } } }"));
+  }
+
+  @Test
   void aLoadedSnapshotSurvivesARefusal() throws IOException {
     String query = queryOfCopy(true);
     succeeded(requests.withoutJobs.analyze(schemaOf(sql(query))));

@@ -28,6 +28,9 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
   /** The error class of a refused job. */
   public static final String NEEDS_STATEMENT = "LIBRA_NEEDS_STATEMENT";
 
+  /** The SQLSTATE of {@link #NEEDS_STATEMENT}. */
+  public static final String SQL_STATE = "55000";
+
   /** Other threads of a failed query can submit jobs after the end of its request. */
   private static final Duration LATE_JOBS = Duration.ofMinutes(1);
 
@@ -99,7 +102,7 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
     }
     return Errors.unchecked(
         NEEDS_STATEMENT,
-        "55000",
+        SQL_STATE,
         "A request that is no statement needed a Spark job, and Libra has refused the job."
             + " Send the request again.");
   }

@@ -92,6 +92,10 @@ public final class Transfers {
 
   /** A coordinator only forwards such an operation, and sends no files for it. */
   private static boolean isOperationOfClient() {
+    // Only the analyses of clients have this property, and Spark keeps no record of most of them.
+    if (DriverContext.localProperty(DriverContext.UNNAMED_OPERATION_PROPERTY) != null) {
+      return true;
+    }
     ExecuteKey key =
         new ExecuteKey(
             DriverContext.localProperty(DriverContext.SESSION_USER_PROPERTY),
