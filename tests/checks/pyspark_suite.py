@@ -102,8 +102,11 @@ def cases_of(suite):
 def run_here(names, port, results, omit):
     """Runs modules or tests, whose names are separated by commas, in this process. A short name is one below `TESTS`."""
     pretend_local(int(port))
-    with unittest.mock.patch("pyspark.util.is_remote_only", lambda: False):
-        tests = unittest.defaultTestLoader.loadTestsFromNames([name if name.startswith("pyspark.") else TESTS + name for name in names.split(",")])
+    full_names = [name if name.startswith("pyspark.") else TESTS + name for name in names.split(",")]
+    # Tests of SQL skip themselves in a client without Py4J. But `pyspark.ml` can be imported only if it knows that.
+    is_remote_only = any(name.startswith("pyspark.ml.") for name in full_names)
+    with unittest.mock.patch("pyspark.util.is_remote_only", lambda: is_remote_only):
+        tests = unittest.defaultTestLoader.loadTestsFromNames(full_names)
     unittest.TestSuite(it for it in cases_of(tests) if not re.search(omit, it.id())).run(Report(results))
 
 
