@@ -62,7 +62,7 @@ print(*failures.items(), sep="\n")
 equal([name for name, verdict in verdicts.items() if "LIBRA_" in verdict], [], "tests that Libra has failed")
 
 # This analysis bypasses the coordinator, so the check must find its jobs. They also mark the end of the log.
-direct = spark_session(f"sc://{SPARK}")
+direct = spark_session(SPARK)
 direct.conf.set(DIRECT_MARK, "true")
 equal(direct.range(1).groupBy().pivot("id").count().columns, ["0"])
 wait_until("the log has the last job", lambda: any(map(is_direct, jobs())))
