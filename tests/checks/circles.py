@@ -25,7 +25,8 @@ MAX_FILES_PER_INSERT = 4
 INSERT_CLASS = re.compile(r"\bInsertInto\w+")
 JAVA_COMMENT_OR_STRING = re.compile(r'""".*?"""|"(?:\\.|[^"\\\n])*"|\'(?:\\.|[^\'\\])\'|/\*.*?\*/|//[^\n]*', re.S)
 JAVA_CLASS = re.compile(r"\borg\.libra\.spark((?:\.[a-z]\w*)*)\.[A-Z]")
-REFLECTION = re.compile(r"\b(?:java\.lang\.reflect|Class\.forName|StackWalker|getStackTrace|getMethod\(|getDeclared\w+)")
+REFLECTION = re.compile(r"\b(?:java\.lang\.reflect|Class\.forName|getMethod\(|getDeclared\w+)")
+LOOK_AT_STACK = re.compile(r"\b(?:StackWalker|get\w*Stack(?:Trace|Frame)\w*|getCallSite|getThreadInfo|dumpAllThreads)")
 
 
 def module_of(path):
@@ -149,6 +150,8 @@ def plugin_faults(code):
     for path, text in code.items():
         if path.parts[0] != "compat" and (found := REFLECTION.search(text)):
             yield f"{PLUGIN / path}: uses {found[0]}, but reflection belongs in the package compat"
+        if path.name != "CallStack.java" and (found := LOOK_AT_STACK.search(text)):
+            yield f"{PLUGIN / path}: uses {found[0]}, but only CallStack may look at a stack, because its questions are tested"
 
 
 def circles(causes):

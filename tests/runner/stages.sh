@@ -284,7 +284,7 @@ stage_plugin-4.1() {
     coordinator/spark-plugin/test.sh "$release" compat "${guarantees[@]}"
   done
   coordinator/spark-plugin/test.sh 4.2 compat catalog.commands session.settings.SettingRulesTest "${guarantees[@]}" \
-    CatalogCallsTest HiveSourcesTest
+    CallStackTest CatalogCallsTest HiveSourcesTest
   # With these jars, the tests also check the commands of Delta Lake and Iceberg.
   need_lake
   coordinator/spark-plugin/test.sh 4.1

@@ -168,7 +168,9 @@ public final class RequestContext {
       return context;
     }
     boolean isCurrent = context.isStopped || context.hasLiveThread();
-    return isCurrent && CallStack.hasPropertiesOfItsTask() ? context : null;
+    return isCurrent && (CallStack.hasPropertiesFromSpark() || CallStack.isInDeltaOrIceberg())
+        ? context
+        : null;
   }
 
   /** Like {@link #ofThread}, but null on a thread that the request does not own. */

@@ -11,6 +11,9 @@ import org.apache.spark.sql.connect.service.ExecuteKey;
 import org.apache.spark.sql.connect.service.SessionHolder;
 import org.apache.spark.sql.connect.service.SessionKey;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
+import org.apache.spark.sql.execution.QueryExecution;
+import org.apache.spark.sql.execution.SQLExecution;
+import org.apache.spark.sql.execution.command.ExplainCommand;
 import org.sparkproject.connect.grpc.Status;
 import scala.Option;
 
@@ -181,5 +184,20 @@ public final class DriverContext {
   public static String localProperty(String key) {
     Option<SparkContext> active = SparkContext$.MODULE$.getActive();
     return active.isDefined() ? active.get().getLocalProperty(key) : null;
+  }
+
+  /** Returns the plan of the innermost SQL execution that this thread is in, or null. */
+  public static QueryExecution execution() {
+    String id = localProperty(SQLExecution.EXECUTION_ID_KEY());
+    return id == null ? null : SQLExecution.getQueryExecution(Long.parseLong(id));
+  }
+
+  /**
+   * Returns whether this thread is analyzing or planning a statement for EXPLAIN. Spark does that
+   * without the EXPLAIN node. Whatever really runs meanwhile has an execution of its own.
+   */
+  public static boolean isInExplain() {
+    QueryExecution execution = execution();
+    return execution != null && execution.logical() instanceof ExplainCommand;
   }
 }

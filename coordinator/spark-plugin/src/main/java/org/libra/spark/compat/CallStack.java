@@ -1,7 +1,6 @@
 package org.libra.spark.compat;
 
 import java.util.Arrays;
-import java.util.Locale;
 import java.util.Set;
 import java.util.function.BiPredicate;
 import java.util.function.Predicate;
@@ -12,6 +11,7 @@ import org.apache.spark.TaskContext;
 import org.apache.spark.sql.catalyst.analysis.Analyzer;
 import org.apache.spark.sql.catalyst.analysis.CheckAnalysis;
 import org.apache.spark.sql.catalyst.analysis.EvalSubqueriesForTimeTravel;
+import org.apache.spark.sql.catalyst.analysis.ViewResolution$;
 import org.apache.spark.sql.classic.Catalog;
 import org.apache.spark.sql.classic.Dataset;
 import org.apache.spark.sql.classic.StreamingQueryManager;
@@ -33,12 +33,14 @@ import org.apache.spark.sql.execution.command.ExplainCommand;
 import org.apache.spark.sql.execution.datasources.ResolveSQLOnFile;
 import org.apache.spark.sql.execution.datasources.v2.V2CommandExec;
 import org.apache.spark.sql.execution.dynamicpruning.PlanDynamicPruningFilters;
-import org.apache.spark.sql.execution.streaming.runtime.FileStreamSource;
 import org.apache.spark.sql.internal.SQLConf;
 
 /**
  * Inspects the current thread's stack to find out which Spark code has called a rule. A rule gets
  * only a plan. Each method says why no value can be passed instead.
+ *
+ * <p>A change in Spark can change an answer without any error. So {@code CallStackTest} has cases
+ * for both answers to each question, and limits the number of questions.
  */
 public final class CallStack {
   /** A Spark method to look for on the stack. A unit test checks that each such method exists. */
@@ -52,22 +54,20 @@ public final class CallStack {
     }
   }
 
-  static final Frame EXPLAIN = new Frame(ExplainCommand.class, "run");
   static final Frame CACHE_QUERY = new Frame(CacheManager.class, "cacheQueryInternal");
   static final Frame CACHE_REQUEST = new Frame(CacheManager.class, "cacheQuery");
   static final Frame REFRESH_TABLE = new Frame(Catalog.class, "refreshTable");
-  static final Frame LIST_TABLES = new Frame(Catalog.class, "listTables");
   static final Frame CLIENTS_REFRESH =
       new Frame(SparkConnectPlanner.class, "transformRefreshTable");
   static final Frame CLIENTS_RELATION = new Frame(SparkConnectPlanner.class, "transformRelation");
   static final Frame RESOLVE_RELATION = new Frame(Catalog.class, "resolveRelation");
   static final Frame TIME_TRAVEL = new Frame(EvalSubqueriesForTimeTravel.class, "apply");
-  static final Frame FILES_OF_BATCH = new Frame(FileStreamSource.class, "getBatch");
   static final Frame START_STREAM = new Frame(StreamingQueryManager.class, "startQuery");
   static final Frame INPUT_FILES = new Frame(Dataset.class, "inputFiles");
   static final Frame STATISTICS = new Frame(QueryExecution.class, "stringWithStats");
   static final Frame ANALYZE_SCHEMA = new Frame(AnalyzeTablesCommand.class, "run");
   static final Frame SUBQUERY_CHECK = new Frame(CheckAnalysis.class, "checkSubqueryExpression");
+  static final Frame VIEW_RESOLUTION = new Frame(ViewResolution$.class, "resolve");
   static final Frame ALL_SETTINGS = new Frame(SQLConf.class, "getAllConfs");
   static final Frame RECURSION = new Frame(UnionLoopExec.class, "doExecute");
   static final Frame RECACHE = new Frame(CacheManager.class, "recacheByCondition");
@@ -88,8 +88,6 @@ public final class CallStack {
           new Frame(QueryStageExec.class, "materialize"),
           new Frame(SparkPlan.class, "executeQuery"),
           new Frame(V2CommandExec.class, "result"));
-
-  static final String VIEW_RESOLUTION = "ViewResolution";
 
   /** Matches the classes that run nested statements, such as SQL scripts and procedures. */
   private static final Pattern NESTING_CLASSES =
@@ -149,6 +147,16 @@ public final class CallStack {
   }
 
   /**
+   * Returns whether a thread of one of the JDK's pools waits for its next task. Hive does not
+   * expose its pools.
+   */
+  public static boolean isIdleInPool(Thread thread) {
+    return thread.getState() == Thread.State.WAITING
+        && Arrays.stream(thread.getStackTrace())
+            .anyMatch(frame -> frame.getMethodName().equals("getTask"));
+  }
+
+  /**
    * Returns whether this thread is planning the statement that a client has sent. Returns false for
    * a statement nested in a script, command or procedure, and for one that a library runs
    * internally, for example to save an ML model. Those have the same thread and properties.
@@ -188,23 +196,10 @@ public final class CallStack {
   }
 
   /**
-   * Returns whether this thread runs a statement of a SQL script. Spark's interpreter submits it as
-   * an ordinary plan.
+   * Returns whether Spark has given this thread the local properties of the operation that it works
+   * for now. A thread of an unknown pool may have those of an earlier operation. A passed value
+   * would be just as stale.
    */
-  public static boolean isInScript() {
-    return has(type -> type.startsWith(SPARK_SQL + "scripting."));
-  }
-
-  /**
-   * Returns whether this thread is known to have the local properties of the operation that it
-   * works for now. A thread of an unknown pool may have those of an earlier operation. A passed
-   * value would be just as stale.
-   */
-  public static boolean hasPropertiesOfItsTask() {
-    return hasPropertiesFromSpark() || isInDeltaOrIceberg();
-  }
-
-  /** Like {@link #hasPropertiesOfItsTask}, but does not trust the pools of table formats. */
   public static boolean hasPropertiesFromSpark() {
     return has(
         type -> type.equals(SQL_EXECUTION) || PASSES_PROPERTIES.matcher(type).lookingAt(),
@@ -249,22 +244,6 @@ public final class CallStack {
   /** Returns whether a class of these packages is on the stack. A log event does not say so. */
   public static boolean isInPackages(Pattern packages) {
     return has(type -> packages.matcher(type).lookingAt());
-  }
-
-  /**
-   * Returns whether a stream from files is building the input of its next micro-batch. Spark
-   * analyzes that input before it names the table.
-   */
-  public static boolean isListingFilesOfMicroBatch() {
-    return FILES_OF_BATCH.isOnStack();
-  }
-
-  /**
-   * Returns whether this thread is planning a statement for EXPLAIN. Spark plans it anew, without
-   * the EXPLAIN node.
-   */
-  public static boolean isInExplain() {
-    return EXPLAIN.isOnStack();
   }
 
   /**
@@ -351,13 +330,6 @@ public final class CallStack {
     return REFRESH_TABLE.isOnStack();
   }
 
-  /**
-   * Returns whether this thread is inside {@code catalog.listTables}. It runs a plain SHOW TABLES.
-   */
-  public static boolean isInListTables() {
-    return LIST_TABLES.isOnStack();
-  }
-
   /** Returns whether JVM code lists the SQL settings. In a task, they are the task's properties. */
   public static boolean isListingSettings() {
     return ALL_SETTINGS.isOnStack();
@@ -372,28 +344,16 @@ public final class CallStack {
   }
 
   /**
-   * Returns whether Spark checks a subquery by itself. A check of the whole plan follows. Spark
-   * does not pass the outer plan.
+   * Returns whether Spark resolves a view, or checks a subquery by itself. A check of the whole
+   * plan follows. Spark passes no outer plan, and its analysis context does not cover these checks.
    */
-  public static boolean isCheckingSubquery() {
-    return SUBQUERY_CHECK.isOnStack();
-  }
-
-  /**
-   * Returns whether this thread is analyzing the query of a view. Spark's analysis context covers
-   * only a part of that work.
-   */
-  public static boolean isInViewResolution() {
-    return has(
-        type -> type.startsWith(SPARK_SQL),
-        (type, method) ->
-            type.contains(VIEW_RESOLUTION)
-                || method.toLowerCase(Locale.ROOT).contains("resolveview"));
+  public static boolean isAnalyzingPartOfPlan() {
+    return VIEW_RESOLUTION.isOnStack() || SUBQUERY_CHECK.isOnStack();
   }
 
   /**
    * Returns whether this thread is parsing the definition of a metric view. The parser gets only a
-   * text.
+   * text, and the SQL functions that the view calls have the same origin.
    */
   public static boolean isInMetricViewPlanner() {
     return has(type -> type.endsWith(MetricViewNodes.PLANNER));
@@ -411,14 +371,9 @@ public final class CallStack {
         type ->
             type.startsWith(SPARK_SQL) && commands.test(type.substring(type.lastIndexOf('.') + 1));
     return has(
-        type -> type.endsWith("Procedure") || type.endsWith("Catalog") || isCommand.test(type),
-        (type, method) ->
-            switch (method) {
-              case "refreshTable" -> type.endsWith("Catalog") && !isResolvingClientsRefresh();
-              case "call" -> type.endsWith("Procedure");
-              case "run" -> isCommand.test(type);
-              default -> false;
-            });
+            type -> type.endsWith("Procedure") || isCommand.test(type),
+            (type, method) -> method.equals(isCommand.test(type) ? "run" : "call"))
+        || (isInRefreshTable() && !isResolvingClientsRefresh());
   }
 
   private static boolean isResolvingClientsRefresh() {

@@ -82,7 +82,6 @@ class NamesTest {
               .anyMatch(method -> method.getName().equals(frame.method())),
           frame.toString());
     }
-    assertTrue(SIMPLE_NAMES.contains(CallStack.VIEW_RESOLUTION));
   }
 
   @Test

@@ -22,9 +22,9 @@ import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.cache.tables.InlineCurrentUser;
 import org.libra.spark.catalog.UserCatalogs;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
-import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.CaseClass;
 
 /**
@@ -49,7 +49,7 @@ public record KeepOwnerOnReplace(SparkSession session) implements PlanRule {
           : save.copy(CaseClass.copy(table, "owner", owner), save.mode(), save.query());
     }
     TableIdentifier view = redefinedView(plan);
-    if (view != null && wouldGainPrivileges() && !CallStack.isInExplain()) {
+    if (view != null && wouldGainPrivileges() && !DriverContext.isInExplain()) {
       return withCallerAsOwner(view, plan);
     }
     String owner = ownerOfReplaced(plan);

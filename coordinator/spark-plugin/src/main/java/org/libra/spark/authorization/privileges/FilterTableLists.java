@@ -43,7 +43,6 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.common.NodeField;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
-import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.compat.Reflection;
@@ -98,8 +97,9 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
 
   /** A catalog with the user's identity filters its lists, but may list what it refuses to load. */
   private static boolean loadsEachTable(LogicalPlan list) {
+    // catalog.listTables() builds a SHOW TABLES without the parser, and then loads the tables.
     return list instanceof ShowTablesExtended
-        || (list instanceof ShowTables && CallStack.isInListTables());
+        || (list instanceof ShowTables && list.origin().line().isEmpty());
   }
 
   private static boolean mayLoad(CatalogPlugin catalog, Identifier table) {

@@ -36,6 +36,7 @@ import org.libra.spark.session.settings.Environment;
 import org.libra.spark.session.settings.SessionSettings;
 import org.libra.spark.session.settings.SettingRules;
 import org.libra.spark.write.WriteAttempts;
+import org.libra.spark.write.streams.StreamedFiles;
 import org.sparkproject.connect.grpc.ServerCall;
 
 /**
@@ -206,7 +207,7 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
   /** Checks a plan just after its analysis. */
   public static void checkAnalyzedPlan(LogicalPlan plan, SparkSession session) {
     Grants grants = Grants.current();
-    if (grants.requiresPrivilegeCheck(Caller.current())) {
+    if (grants.requiresPrivilegeCheck(Caller.current()) && !StreamedFiles.lacksTableNameYet(plan)) {
       if (plan instanceof SetCommand set && set.kv().exists(it -> it._2().isDefined())) {
         List<RequiredPrivilege> missing =
             needsToSet(set.kv().get()._1(), set.kv().get()._2().get(), Caller.current(), session);
@@ -410,7 +411,7 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
    */
   private static boolean isInsideView() {
     // After it has inlined a WITH clause, Spark checks the subqueries of views once more.
-    return CallStack.isInViewResolution() || CallStack.isCheckingSubquery();
+    return CallStack.isAnalyzingPartOfPlan();
   }
 
   /**

@@ -1253,8 +1253,6 @@ public final class RequiredPrivileges {
     if (relation.catalogTable().isDefined()) {
       table(relation.catalogTable().get(), privilege, caller);
       StreamedFiles.outsideOfTable(relation).forEach(file -> paths.addPath(file, caller));
-    } else if (StreamedFiles.lacksTableNameYet(relation)) {
-      return;
     } else if (!(relation.relation() instanceof HadoopFsRelation files
         && TableFormats.isDeltaObject(files.location()))) {
       source(relation.relation(), caller);

@@ -265,7 +265,9 @@ public final class RefreshFileLists implements PlanRule {
    */
   private static LogicalPlan withoutListingAfterInsert(LogicalPlan plan) {
     FileInsert insert = FileInsert.of(plan);
-    return insert == null || DriverContext.clientOperationId().isEmpty() || CallStack.isInExplain()
+    return insert == null
+            || DriverContext.clientOperationId().isEmpty()
+            || DriverContext.isInExplain()
         ? plan
         : insert.withoutRefresh();
   }

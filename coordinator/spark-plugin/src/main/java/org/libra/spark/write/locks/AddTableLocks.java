@@ -32,10 +32,10 @@ import org.libra.spark.catalog.commands.CommandEffects.Changes;
 import org.libra.spark.catalog.commands.CommandEffects.Lock;
 import org.libra.spark.catalog.commands.CommandTable;
 import org.libra.spark.catalog.commands.FileInsert;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
-import org.libra.spark.compat.CallStack;
 import org.libra.spark.write.conflicts.FileOverwrite;
 import org.libra.spark.write.files.Directories;
 import org.libra.spark.write.files.HiveInsert;
@@ -61,7 +61,7 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
    * without the plug-in's changes.
    */
   public static boolean isExplained() {
-    return CallStack.isInExplain();
+    return DriverContext.isInExplain();
   }
 
   @Override

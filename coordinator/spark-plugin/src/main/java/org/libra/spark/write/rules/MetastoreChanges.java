@@ -1,14 +1,15 @@
 package org.libra.spark.write.rules;
 
-import java.util.Arrays;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.BooleanSupplier;
 import java.util.regex.Pattern;
+import org.apache.commons.lang3.ThreadUtils;
 import org.apache.spark.sql.catalyst.catalog.CatalogDatabase;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
+import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.ForwardingProxy.OriginalCall;
 import org.libra.spark.compat.HiveClients;
 import org.libra.spark.write.WriteAttempts;
@@ -157,15 +158,10 @@ final class MetastoreChanges {
 
   /** Hive does not shut all its pools down after a failure. Their idle threads do not count. */
   private static Thread anyLoadingThread() {
-    for (var entry : Thread.getAllStackTraces().entrySet()) {
-      boolean isIdle =
-          entry.getKey().getState() == Thread.State.WAITING
-              && Arrays.stream(entry.getValue())
-                  .anyMatch(frame -> frame.getMethodName().equals("getTask"));
-      if (!isIdle && LOADING_THREADS.matcher(entry.getKey().getName()).matches()) {
-        return entry.getKey();
-      }
-    }
-    return null;
+    return ThreadUtils.getAllThreads().stream()
+        .filter(thread -> LOADING_THREADS.matcher(thread.getName()).matches())
+        .filter(thread -> !CallStack.isIdleInPool(thread))
+        .findFirst()
+        .orElse(null);
   }
 }

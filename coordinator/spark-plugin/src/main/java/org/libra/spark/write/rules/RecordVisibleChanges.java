@@ -4,6 +4,7 @@ import java.util.Collections;
 import java.util.Locale;
 import java.util.Set;
 import java.util.WeakHashMap;
+import org.apache.spark.sql.catalyst.SqlScriptingContextManager$;
 import org.apache.spark.sql.catalyst.analysis.LeafNodeWithoutStats;
 import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
 import org.apache.spark.sql.catalyst.analysis.ResolvedNamespace;
@@ -36,7 +37,6 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
-import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.write.WriteAttempt.State;
@@ -70,6 +70,10 @@ public record RecordVisibleChanges(SparkSession session) implements PlanRule {
           "EXPLAIN does not support EXECUTE IMMEDIATE, because Spark would run the inner"
               + " statement. Use EXPLAIN on the inner statement.");
     }
+    // Check this now, because Spark 4.1 hides the script from the text of an EXECUTE IMMEDIATE.
+    if (SqlScriptingContextManager$.MODULE$.get().isDefined()) {
+      WriteAttempts.current().noteScript();
+    }
     if (plan.exists(node -> node instanceof Call call && call.execute())) {
       WriteAttempts.current().noteScript();
       WriteAttempts.beginChange();
@@ -84,9 +88,6 @@ public record RecordVisibleChanges(SparkSession session) implements PlanRule {
     for (LogicalPlan command : Plans.commands(plan)) {
       if (!changesNothing(command) && !AddTableLocks.isExplained()) {
         watch(session.sharedState().externalCatalog());
-        if (CallStack.isInScript()) {
-          WriteAttempts.current().noteScript();
-        }
         CatalogPlugin catalog = Catalogs.ofTarget(command);
         WriteAttempts.current()
             .noteCommand(catalog != null && UserCatalogs.isUserCatalog(catalog.name()));

@@ -3,10 +3,10 @@ package org.libra.spark.write.rules;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.catalog.commands.FileInsert;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
-import org.libra.spark.compat.CallStack;
 
 /**
  * Refuses to add files to a directory that a streaming query has written. Queries read only the
@@ -21,7 +21,7 @@ public record RefuseHiddenWrites(SparkSession session) implements PlanRule {
       if (insert != null
           && insert.keepsOtherFiles()
           && insert.hasLogOfStream(session)
-          && !CallStack.isInExplain()) {
+          && !DriverContext.isInExplain()) {
         String target =
             insert.table().isDefined()
                 ? insert.table().get().identifier().unquotedString()

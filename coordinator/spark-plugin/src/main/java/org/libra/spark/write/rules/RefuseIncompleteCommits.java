@@ -63,7 +63,7 @@ public final class RefuseIncompleteCommits implements PlanRule {
    * hide an error of schema inference behind its own; the query itself fails afterwards.
    */
   private static boolean isInspecting() {
-    return CallStack.isInExplain()
+    return DriverContext.isInExplain()
         || CallStack.isInRefreshTable()
         || CallStack.isInCacheManager()
         || CallStack.isResolvingQueryOnFiles();

@@ -7,7 +7,6 @@ import org.apache.spark.sql.catalyst.plans.logical.V2CreateTableAsSelectPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.CommandResultExec;
 import org.apache.spark.sql.execution.QueryExecution;
-import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.UnionExec;
 import org.apache.spark.sql.execution.adaptive.AdaptiveSparkPlanExec;
@@ -52,9 +51,7 @@ public final class VerifyExecutedWrites {
 
   /** Checks a physical plan. Throws if the write needs its grant now, and does not get it. */
   public static void check(SparkPlan plan, SparkSession session) {
-    String id = DriverContext.localProperty(SQLExecution.EXECUTION_ID_KEY());
-    QueryExecution execution =
-        id == null ? null : SQLExecution.getQueryExecution(Long.parseLong(id));
+    QueryExecution execution = DriverContext.execution();
     // A command that has already run is planned once more if its result is collected.
     if (execution == null
         || plan instanceof CommandResultExec

@@ -3,11 +3,12 @@ package org.libra.spark.write.streams;
 import java.util.List;
 import java.util.Optional;
 import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.util.CaseInsensitiveMap$;
 import org.apache.spark.sql.execution.datasources.DataSource;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
-import org.libra.spark.compat.CallStack;
+import org.libra.spark.compat.SparkThreads;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.write.files.Directories;
 import scala.jdk.javaapi.CollectionConverters;
@@ -18,11 +19,15 @@ public final class StreamedFiles {
   private StreamedFiles() {}
 
   /**
-   * Returns whether this is the list of a micro-batch's files, before Spark has added the name of
-   * their table. Spark reads no row until it has planned the whole micro-batch, which has the name.
+   * Returns whether a whole plan is the list of a micro-batch's files, before Spark has added the
+   * name of their table. Spark reads no row until it has planned the whole micro-batch, which has
+   * the name.
    */
-  public static boolean lacksTableNameYet(LogicalRelation relation) {
-    return relation.isStreaming() && CallStack.isListingFilesOfMicroBatch();
+  public static boolean lacksTableNameYet(LogicalPlan plan) {
+    return plan instanceof LogicalRelation files
+        && files.isStreaming()
+        && files.catalogTable().isEmpty()
+        && SparkThreads.isOfStream(Thread.currentThread());
   }
 
   /**

@@ -116,24 +116,16 @@ class NodeFieldsTest {
             + " with LIBRA_TEST_RENEW=1");
   }
 
-  /** Returns all fields of the listed commands, and the named fields of all other nodes. */
   private static Map<String, List<String>> fieldsIn(SparkJars jars) {
     Map<String, List<String>> classes = new TreeMap<>();
     List<SparkJars.Node> nodes = jars.subclassesOf(LogicalPlan.class);
     List<String> names = nodes.stream().map(SparkJars.Node::name).toList();
     for (SparkJars.Node node : nodes) {
-      boolean isListed = CommandTable.ROWS.containsKey(node.name());
-      List<String> fields =
-          node.fields().stream()
-              .filter(field -> isListed || NodeField.named(field.name()) != NodeField.OTHER)
-              .map(SparkJars.Field::toString)
-              .toList();
-      // Most operators have a child, which the plug-in reaches as one of their children.
-      if (isListed || !fields.stream().allMatch("child:LogicalPlan"::equals)) {
-        boolean isAmbiguous = Collections.frequency(names, node.name()) > 1;
-        String lastPackage = Path.of(node.className()).getParent().getFileName().toString();
-        classes.put(isAmbiguous ? node.name() + "/" + lastPackage : node.name(), fields);
-      }
+      boolean isAmbiguous = Collections.frequency(names, node.name()) > 1;
+      String lastPackage = Path.of(node.className()).getParent().getFileName().toString();
+      classes.put(
+          isAmbiguous ? node.name() + "/" + lastPackage : node.name(),
+          node.fields().stream().map(SparkJars.Field::toString).toList());
     }
     return classes;
   }
