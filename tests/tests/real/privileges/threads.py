@@ -273,7 +273,7 @@ def select_allows_only_read_only_streaming_until_revoked():
     start("bob", "open", shared()).format("noop").start().awaitTermination()
     query = start("bob", "follow", shared(), once=False).toTable("bob.followed")
     query.processAllAvailable()
-    fails(start("bob", "follow", shared()).format("noop").start, "LIBRA_CHECKPOINT_IN_USE")
+    fails(start("bob", "follow", shared()).format("noop").start, "that name is already active", "(written: no)")
     readers = lambda: call("bob", "GET", "statements?state=running&table=alice.shared")["statements"]
     progress = lambda: [(it["name"], it["batchId"]) for reader in readers() for it in reader["streams"]]
     wait_until("the stream's progress", lambda: progress() == [("follow", 0)])
