@@ -222,7 +222,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         hidingCall.onRequest(message, caller);
         SessionSettings.onRequest(message, headers);
         ResultCache.onRequest(message, operation, headers, pool);
-        super.onMessage((Q) CheckStreamStart.addTo(message));
+        super.onMessage((Q) CheckStreamStart.addTo(OperationSpellings.forSpark(message)));
       }
 
       @Override
@@ -318,9 +318,11 @@ final class ConnectInterceptor implements ServerInterceptor {
   private static boolean cancel(InterruptRequest request, boolean onlyJobs, boolean isFromLibra) {
     if (request.hasOperationId()) {
       String session = request.getSessionId();
-      boolean isAnalysis = OperationCall.cancelIfAnalysis(session, request.getOperationId());
-      return WriteAttempts.cancelOperation(
-          session, request.getOperationId(), onlyJobs || isAnalysis);
+      String user = request.getUserContext().getUserId();
+      String id =
+          OperationSpellings.first(new Operation.Key(user, session, request.getOperationId())).id();
+      boolean isAnalysis = OperationCall.cancelIfAnalysis(session, id);
+      return WriteAttempts.cancelOperation(session, id, onlyJobs || isAnalysis);
     }
     // This request interrupts all operations, or all with a given tag, so it could hit a commit.
     // Ignore it while a write is running. Nothing is lost, because Libra also interrupts each

@@ -10,6 +10,7 @@ import org.apache.spark.connect.proto.ReattachExecuteRequest;
 import org.apache.spark.sql.connect.service.ExecuteHolder;
 import org.apache.spark.sql.connect.service.SessionHolder;
 import org.libra.spark.authorization.RequestContext;
+import org.libra.spark.authorization.early.ConnectPlanInspector;
 import org.libra.spark.cache.tables.ProtectCachesFromRefusals;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
@@ -92,6 +93,12 @@ final class OperationCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
         super.close(Status.INVALID_ARGUMENT.withDescription(message), new Metadata());
         return true;
       }
+      if (!isReattach && !isAnalysis && !OperationSpellings.claim(opened, sender)) {
+        String message =
+            "operation_id " + key.id() + " is in use with another spelling; send a new random UUID";
+        super.close(Status.INVALID_ARGUMENT.withDescription(message), new Metadata());
+        return true;
+      }
       operation = opened;
     }
     if (!isNamed || isAnalysis || forbidsJobs) {
@@ -104,7 +111,8 @@ final class OperationCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
     }
     if (forbidsJobs) {
       JobGate.forbidJobs(unnamed);
-      ProtectCachesFromRefusals.onRequest(request, unnamed);
+      ProtectCachesFromRefusals.onRequest(
+          request, unnamed, ConnectPlanInspector::mayRunRddInAnalysis);
     }
     return false;
   }
@@ -114,7 +122,8 @@ final class OperationCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
       return new Key(it.getUserContext().getUserId(), it.getSessionId(), it.getOperationId());
     }
     if (request instanceof ReattachExecuteRequest it) {
-      return new Key(it.getUserContext().getUserId(), it.getSessionId(), it.getOperationId());
+      return OperationSpellings.first(
+          new Key(it.getUserContext().getUserId(), it.getSessionId(), it.getOperationId()));
     }
     if (request instanceof AnalyzePlanRequest it) {
       String id = Objects.toString(headers.get(Protocol.OPERATION_HEADER), "");
@@ -197,7 +206,7 @@ final class OperationCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
     }
     if (session != null && operation.isNamed()) {
       // The client knows the operation by this id, so its statement must have the same one.
-      ConnectOperations.forget(session, key.id());
+      ConnectOperations.forget(session, DriverContext.idInSpark(key.id()));
       operation.detachAll();
     }
     ServerCall<Q, A> marking =

@@ -107,8 +107,7 @@ final class AnalysisRequests implements AutoCloseable {
   }
 
   /** Like {@link #analyzeAtSecondTry}, for {@code spark.sql(query)}. Both tries have one id. */
-  void checkQueryAtSecondTry(String query) {
-    String id = UUID.randomUUID().toString();
+  void checkQueryAtSecondTry(String query, String id) {
     String field = "operation_id: '" + id + "'";
     String plan = "command { sql_command { input { " + sql(query) + " } } }";
     takeJobs();

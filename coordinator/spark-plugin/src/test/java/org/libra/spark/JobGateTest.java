@@ -1,6 +1,7 @@
 package org.libra.spark;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.libra.spark.AnalysisRequests.pivotOf;
 import static org.libra.spark.AnalysisRequests.schemaOf;
@@ -10,16 +11,20 @@ import static org.libra.spark.AnalysisRequests.succeeded;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import org.apache.spark.connect.proto.InterruptRequest;
+import org.apache.spark.connect.proto.InterruptResponse;
+import org.apache.spark.connect.proto.ReattachExecuteRequest;
 import org.apache.spark.connect.proto.SparkConnectServiceGrpc;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -28,6 +33,8 @@ import org.libra.spark.protocol.Protocol;
 /** A request that is no statement starts no job, and succeeds when it comes again as one. */
 class JobGateTest {
   private static final String PIVOT = schemaOf(pivotOf("SELECT 'v' || id AS k FROM range(2)"));
+  private static final String ENDLESS =
+      "SELECT reflect('java.lang.Thread', 'sleep', 600000L) AS k FROM range(1)";
 
   private static AnalysisRequests requests;
   private static Path file;
@@ -72,7 +79,9 @@ class JobGateTest {
 
   @Test
   void aQueryThatIsOnlyCheckedRunsAgainWithTheSameId() {
-    requests.checkQueryAtSecondTry("SELECT * FROM json.`" + file + "`");
+    String query = "SELECT * FROM json.`" + file + "`";
+    requests.checkQueryAtSecondTry(query, UUID.randomUUID().toString());
+    requests.checkQueryAtSecondTry(query, idInUpperCase());
   }
 
   @Test
@@ -99,6 +108,12 @@ class JobGateTest {
               "explain { explain_mode: EXPLAIN_MODE_SIMPLE plan { root { "
                   + sql("TABLE joined")
                   + " } } }"));
+      // The inference of a schema runs the cached plan, although the request only explains.
+      String parsed = "parse { format: PARSE_FORMAT_JSON input { " + sql("TABLE joined") + " } }";
+      requests.takeJobs();
+      requests.assertRefused(
+          requests.withoutJobs.analyze(
+              "explain { explain_mode: EXPLAIN_MODE_SIMPLE plan { root { " + parsed + " } } }"));
       assertTrue(requests.analyzeAtSecondTry(schemaOf(pivotOf("TABLE joined"))).contains("v1"));
     } finally {
       requests.client.sql("RESET spark.sql.adaptive.enabled");
@@ -108,19 +123,67 @@ class JobGateTest {
   @Test
   void anInterruptCancelsTheJobsOfAnAnalysis() throws Exception {
     String id = UUID.randomUUID().toString();
-    String endless = "SELECT reflect('java.lang.Thread', 'sleep', 600000L) AS k FROM range(1)";
     var statement = requests.with(Protocol.OPERATION_HEADER, id);
     requests.takeJobs();
-    var answer = CompletableFuture.supplyAsync(() -> statement.analyze(schemaOf(pivotOf(endless))));
+    var answer = CompletableFuture.supplyAsync(() -> statement.analyze(schemaOf(pivotOf(ENDLESS))));
     assertEquals(id, requests.jobs.poll(120, TimeUnit.SECONDS));
-    var interrupt =
-        InterruptRequest.newBuilder()
-            .setSessionId(statement.session())
-            .setInterruptType(InterruptRequest.InterruptType.INTERRUPT_TYPE_OPERATION_ID)
-            .setOperationId(id);
-    interrupt.getUserContextBuilder().setUserId("u");
-    SparkConnectServiceGrpc.newBlockingStub(requests.client.channel()).interrupt(interrupt.build());
+    interrupt(id);
     String error = answer.get(120, TimeUnit.SECONDS);
     assertTrue(error.contains("SPARK_JOB_CANCELLED"), error);
+  }
+
+  @Test
+  void anIdInUpperCaseDoesNotProtectAStatementFromItsCancellation() throws Exception {
+    String id = idInUpperCase();
+    requests.takeJobs();
+    var answer =
+        CompletableFuture.supplyAsync(
+            () ->
+                requests.client.execute(
+                    "operation_id: '" + id + "'", "root { " + sql(ENDLESS) + " }"));
+    assertEquals(id, requests.jobs.poll(120, TimeUnit.SECONDS));
+    assertEquals(1, interrupt(id).getInterruptedIdsCount());
+    String error = answer.get(120, TimeUnit.SECONDS);
+    assertTrue(error.contains("OPERATION_CANCELED"), error);
+  }
+
+  @Test
+  void anotherSpellingOfAnIdDoesNotRevealARedactedError() {
+    succeeded(requests.client.sql("CREATE TABLE guarded USING parquet AS SELECT 1 AS id"));
+    requests.server.spark.grant("SELECT", "default.guarded", "bob");
+    requests.server.spark.addPolicy("default.guarded", "", "id > 0");
+    ConnectServer.Client bob = requests.server.client("bob");
+    String plan = "root { " + sql("SELECT raise_error('file:/' || id) FROM guarded") + " }";
+    String id = idInUpperCase();
+    String other = id.toLowerCase(Locale.ROOT);
+    String first = bob.execute("operation_id: '" + id + "'", plan);
+    assertTrue(first.contains("is redacted"), first);
+
+    var reattach =
+        ReattachExecuteRequest.newBuilder().setSessionId(bob.session()).setOperationId(other);
+    reattach.getUserContextBuilder().setUserId("u");
+    var spark = SparkConnectServiceGrpc.newBlockingStub(bob.channel());
+    Executable readAgain = () -> spark.reattachExecute(reattach.build()).forEachRemaining(it -> {});
+    String reattached = assertThrows(Exception.class, readAgain).getMessage();
+    assertTrue(reattached.contains("is redacted"), reattached);
+
+    String repeated = bob.execute("operation_id: '" + other + "'", plan);
+    assertTrue(repeated.contains("another spelling"), repeated);
+  }
+
+  /** The first letter makes sure that the id differs from its lower case. */
+  private static String idInUpperCase() {
+    return "A" + UUID.randomUUID().toString().substring(1).toUpperCase(Locale.ROOT);
+  }
+
+  private static InterruptResponse interrupt(String id) {
+    var request =
+        InterruptRequest.newBuilder()
+            .setSessionId(requests.client.session())
+            .setInterruptType(InterruptRequest.InterruptType.INTERRUPT_TYPE_OPERATION_ID)
+            .setOperationId(id);
+    request.getUserContextBuilder().setUserId("u");
+    return SparkConnectServiceGrpc.newBlockingStub(requests.client.channel())
+        .interrupt(request.build());
   }
 }

@@ -3,6 +3,7 @@ package org.libra.spark.common;
 import java.util.List;
 import java.util.Objects;
 import java.util.Properties;
+import java.util.UUID;
 import java.util.function.UnaryOperator;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkContext$;
@@ -123,8 +124,17 @@ public final class DriverContext {
   public static ExecuteHolder connectExecution(String user, String session, String id) {
     return SparkConnectService$.MODULE$
         .executionManager()
-        .getExecuteHolder(new ExecuteKey(user, session, id))
+        .getExecuteHolder(new ExecuteKey(user, session, idInSpark(id)))
         .getOrElse(() -> null);
+  }
+
+  /** Returns an operation's id as Spark Connect stores it. Returns what is no UUID unchanged. */
+  public static String idInSpark(String id) {
+    try {
+      return UUID.fromString(id).toString();
+    } catch (IllegalArgumentException refusedBySpark) {
+      return id;
+    }
   }
 
   /** Returns the id of this thread's Spark Connect operation, or "" if there is none. */

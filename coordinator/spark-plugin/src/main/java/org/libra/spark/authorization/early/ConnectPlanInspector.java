@@ -15,6 +15,7 @@ import org.apache.spark.connect.proto.CommonInlineUserDefinedFunction;
 import org.apache.spark.connect.proto.DropGlobalTempView;
 import org.apache.spark.connect.proto.ExecutorResourceRequest;
 import org.apache.spark.connect.proto.Plan;
+import org.apache.spark.connect.proto.Relation;
 import org.apache.spark.connect.proto.SQL;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.authorization.Caller;
@@ -157,6 +158,27 @@ public final class ConnectPlanInspector {
       }
     }
     return List.copyOf(needs);
+  }
+
+  /**
+   * Returns whether Spark may run an input as an RDD, outside of any SQL execution, while it builds
+   * a request's relation. That is how it infers the schema of a DataFrame of JSON or CSV texts.
+   */
+  public static boolean mayRunRddInAnalysis(Message request) {
+    Deque<Message> open = new ArrayDeque<>(List.of(request));
+    while (!open.isEmpty()) {
+      Message message = open.pop();
+      if (message instanceof Relation relation
+          && (relation.hasParse() || relation.hasMlRelation() || relation.hasExtension())) {
+        return true;
+      }
+      try {
+        addParts(message instanceof Plan plan ? decompress(plan) : message, open);
+      } catch (IOException unreadable) {
+        return true;
+      }
+    }
+    return false;
   }
 
   private static void addParts(Message message, Deque<Message> open) {

@@ -1,6 +1,7 @@
 package org.libra.spark.cache.tables;
 
 import java.util.List;
+import java.util.function.Predicate;
 import org.apache.spark.connect.proto.AnalyzePlanRequest;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
@@ -34,13 +35,19 @@ public final class ProtectCachesFromRefusals {
 
   private ProtectCachesFromRefusals() {}
 
-  /** Call this for each request whose jobs are forbidden. */
-  public static void onRequest(Object message, Operation request) {
+  /**
+   * Call this for each request whose jobs are forbidden.
+   *
+   * @param mayRunRdd whether an analysis may run one of its inputs outside of any SQL execution
+   */
+  public static void onRequest(
+      Object message, Operation request, Predicate<AnalyzePlanRequest> mayRunRdd) {
     if (message instanceof AnalyzePlanRequest analysis) {
       request.attach(
           PURPOSE,
           switch (analysis.getAnalyzeCase()) {
-            case EXPLAIN, INPUT_FILES, PERSIST -> Purpose.PLANS_WITHOUT_RUNNING;
+            case EXPLAIN, INPUT_FILES, PERSIST ->
+                mayRunRdd.test(analysis) ? null : Purpose.PLANS_WITHOUT_RUNNING;
             case UNPERSIST -> Purpose.UNPERSISTS;
             default -> null;
           });

@@ -14,8 +14,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.LongConsumer;
 import java.util.regex.Pattern;
-import org.apache.spark.sql.connect.service.ExecuteKey;
-import org.apache.spark.sql.connect.service.SparkConnectService$;
+import org.apache.spark.sql.connect.service.ExecuteHolder;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.MayBeAbsent;
@@ -96,15 +95,12 @@ public final class Transfers {
     if (DriverContext.localProperty(DriverContext.UNNAMED_OPERATION_PROPERTY) != null) {
       return true;
     }
-    ExecuteKey key =
-        new ExecuteKey(
+    ExecuteHolder execution =
+        DriverContext.connectExecution(
             DriverContext.localProperty(DriverContext.SESSION_USER_PROPERTY),
             DriverContext.localProperty(DriverContext.SESSION_ID_PROPERTY),
             DriverContext.operationId());
-    return SparkConnectService$.MODULE$
-        .executionManager()
-        .getExecuteHolder(key)
-        .exists(it -> !COORDINATOR.matcher(it.request().getClientType()).find());
+    return execution != null && !COORDINATOR.matcher(execution.request().getClientType()).find();
   }
 
   private static Part fetch(Wanted wanted) throws InterruptedException, ExecutionException {
