@@ -13,6 +13,7 @@ import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.WriteStreamOperationStart;
 import org.apache.spark.sql.catalyst.analysis.UnsupportedOperationChecker;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.streaming.InternalOutputModes;
 import org.apache.spark.sql.classic.SparkSession;
@@ -32,6 +33,7 @@ import org.libra.spark.authorization.early.ConnectPlanInspector;
 import org.libra.spark.authorization.grants.HomeDirectories;
 import org.libra.spark.authorization.owners.ObjectNames;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
+import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.sources.Source;
 import org.libra.spark.catalog.sources.SourceAdapter;
@@ -130,11 +132,17 @@ public final class CheckStreamStart implements RelationPlugin {
         return;
       }
       Table existing = table.isPresent() ? load(table.get()) : null;
+      if (existing instanceof V1Table known) {
+        checkKindAndFormat(known.catalogTable());
+      }
+      // Other catalogs choose the kind of a new table. Iceberg takes Parquet for its file format.
+      boolean hasFileSink =
+          existing == null
+              ? table.isEmpty()
+                  || CatalogAdapter.isOnlyMetastore(Catalogs.get(table.get().get(0), session))
+              : existing instanceof V1Table;
       boolean writesFiles =
-          Source.named(format(), session).adapter() == SourceAdapter.FILES
-              && (existing == null
-                  || (existing instanceof V1Table known
-                      && known.catalogTable().provider().contains(format())));
+          hasFileSink && Source.named(format(), session).adapter() == SourceAdapter.FILES;
       if (writesFiles) {
         checkFileSink(Option.apply((V1Table) existing).map(V1Table::catalogTable));
       }
@@ -145,6 +153,18 @@ public final class CheckStreamStart implements RelationPlugin {
         }
         new ManagedCheckpoints(session, Caller.current()::name)
             .directoryOfQuery(queryName(), input);
+      }
+    }
+
+    private void checkKindAndFormat(CatalogTable table) throws Exception {
+      String name = command.getTableName();
+      if (table.tableType() == CatalogTableType.VIEW()) {
+        throw (Exception) QueryCompilationErrors.streamingIntoViewNotSupportedError(name);
+      }
+      if (table.provider().exists(provider -> !provider.equals(format()))) {
+        throw (Exception)
+            QueryCompilationErrors.inputSourceDiffersFromDataSourceProviderError(
+                format(), name, table);
       }
     }
 

@@ -1,10 +1,13 @@
 package org.libra.spark;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTimeoutPreemptively;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -109,6 +112,26 @@ class LakeSourcesTest {
             "eve", SchemaEvolutionCases.merge("own.evolving", failing), "TASK_WRITE_FAILED"));
     assertEquals("[id]", test.run("eve", "SHOW COLUMNS IN own.evolving"));
     assertEquals("[1,2]", test.run("eve", merge, "TABLE own.evolving"));
+  }
+
+  @Test
+  void aStreamThatCreatesAnIcebergTableWithTheDefaultFormatHasNoFileSink() {
+    test.run("admin", "CREATE TABLE own.counted USING parquet AS SELECT 1 id");
+    ConnectServer.Client admin = test.server.client("admin");
+    String answer =
+        test.send(
+            admin,
+            "Command write_stream_operation_start { input { sql { query: 'SELECT count(*) n FROM"
+                + " STREAM own.counted' } } once: true table_name: 'ice.s.counts' output_mode:"
+                + " 'complete' <checkpointLocation=$OPEN/counts> }");
+    assertFalse(answer.startsWith("ERROR"), answer);
+    assertTimeoutPreemptively(
+        Duration.ofMinutes(2),
+        () -> {
+          while (!test.run("admin", "TABLE ice.s.counts").equals("[1]")) {
+            Thread.sleep(200);
+          }
+        });
   }
 
   @Test

@@ -320,6 +320,27 @@ class NoEffectsTest {
     }
   }
 
+  @Test
+  void aStreamIntoAViewOrATableOfAnotherFormatChangesNothingAndSaysSo() {
+    String checkpoint = " <checkpointLocation=$DIR/checkpoint>";
+    assertRefusedWithoutChange(
+        startOfStream("table_name: 'hr.names'" + checkpoint), "Streaming into views");
+    assertRefusedWithoutChange(
+        startOfStream("table_name: 'hr.staff' format: 'json'" + checkpoint), "input source(json)");
+  }
+
+  @Test
+  void aStreamHidesNoFilesFromOthersIfOnlyItsOwnSessionIgnoresLogs() {
+    test.run("ann", "CREATE TABLE hr.visible USING parquet AS SELECT 1L value");
+    ConnectServer.Client admin = test.server.client("admin");
+    admin.sql("SET spark.sql.streaming.fileStreamSink.ignoreMetadata = true");
+    String answer =
+        test.send(
+            admin, startOfStream("table_name: 'hr.visible' <checkpointLocation=$DIR/checkpoint>"));
+    assertTrue(answer.contains("hide the present rows"), answer);
+    assertEquals("[1]", test.run("ann", "TABLE hr.visible"));
+  }
+
   /** Streams the rows of {@code hr.staff} as a batch or a pipeline does, without Spark Connect. */
   private static void streamDirectly(String query, String table, Map<String, String> options) {
     var admin = test.server.spark.session("admin");

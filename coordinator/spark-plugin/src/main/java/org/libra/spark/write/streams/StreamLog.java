@@ -11,6 +11,7 @@ import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
+import org.apache.spark.SparkEnv;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.CatalogTablePartition;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -39,6 +40,8 @@ import scala.jdk.javaapi.CollectionConverters;
 public final class StreamLog {
   /** Begins the name of the empty file that a start adds to a log without micro-batches. */
   private static final String START_MARKER = "_start-";
+
+  private static final String IGNORE_LOGS = SQLConf.FILESTREAM_SINK_METADATA_IGNORED().key();
 
   private final Path directory;
   private final Path log;
@@ -83,11 +86,13 @@ public final class StreamLog {
 
   /** Returns whether the log exists, and makes Spark ignore the files that it does not list. */
   public boolean hidesOtherFiles() throws IOException {
-    return !isIgnored() && files.exists(log);
+    return !conf.getBoolean(IGNORE_LOGS, false) && files.exists(log);
   }
 
-  private boolean isIgnored() {
-    return conf.getBoolean(SQLConf.FILESTREAM_SINK_METADATA_IGNORED().key(), false);
+  /** If only one session ignores the log, the log still hides files from all other sessions. */
+  private boolean isIgnoredByAllSessions() {
+    return conf.getBoolean(IGNORE_LOGS, false)
+        && SparkEnv.get().conf().getBoolean(IGNORE_LOGS, false);
   }
 
   /**
@@ -97,7 +102,8 @@ public final class StreamLog {
    * @param session may be null if there is no table
    */
   public void refuseToHideFiles(Option<CatalogTable> table, SparkSession session) {
-    if (!isIgnored() && Errors.orThrow(() -> entries().isEmpty() && hasDataFiles(table, session))) {
+    if (!isIgnoredByAllSessions()
+        && Errors.orThrow(() -> entries().isEmpty() && hasDataFiles(table, session))) {
       throw Errors.raise(
           "UNSUPPORTED_FEATURE",
           "0A000",
