@@ -6,6 +6,7 @@ import static org.libra.spark.FailedWrites.changesOf;
 import static org.libra.spark.write.conflicts.WriteConflict.ERROR_CLASS;
 
 import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
@@ -36,11 +37,13 @@ class LakeWriteConflictsTest {
   private static ServerWithAuthorization server;
   private static Session writer;
   private static Session other;
+  private static Path tableRoot;
   private static int tables;
   private String table;
 
   @BeforeAll
   static void start(@TempDir Path warehouse) {
+    tableRoot = warehouse;
     server =
         new ServerWithAuthorization(
             warehouse,
@@ -96,6 +99,7 @@ class LakeWriteConflictsTest {
           SET spark.sql.sources.partitionOverwriteMode = static | INSERT OVERWRITE $t SELECT hold(id), p FROM $t
           SELECT 1 | REPLACE TABLE $t AS SELECT hold(id) AS id, p FROM $t
           SELECT 1 | INSERT OVERWRITE $t SELECT hold((SELECT max(id) FROM $t)), 1 FROM range(1)
+          SELECT 1 | INSERT OVERWRITE $t WITH ('compression-codec' = 'gzip') SELECT hold(id), p FROM $t
           CACHE TABLE c AS SELECT * FROM $t | INSERT OVERWRITE $t SELECT hold(id), p FROM c
           # It only reads the partition, or only replaces it.
           SELECT 1 | INSERT OVERWRITE $t SELECT hold(id), 2 FROM $t WHERE p = 1
@@ -109,17 +113,20 @@ class LakeWriteConflictsTest {
   }
 
   @ParameterizedTest
-  @ValueSource(strings = {"overwrite", "overwritePartitions", "replace"})
+  @ValueSource(strings = {"overwrite", "overwritePartitions", "replace", "save", "insertInto"})
   void aDataFrameThatOverwritesItsOwnTableLosesNoRow(String method) {
     Supplier<String> overwrite =
         () -> {
-          var rows = writer.spark().table(table).selectExpr("hold(id) AS id", "p").writeTo(table);
+          var rows = writer.spark().table(table).selectExpr("hold(id) AS id", "p");
+          var oldWriter = rows.write().mode("overwrite").option("compression-codec", "gzip");
           Errors.orThrow(
               () -> {
                 switch (method) {
-                  case "overwrite" -> rows.overwrite(functions.expr("p > 0"));
-                  case "overwritePartitions" -> rows.overwritePartitions();
-                  default -> rows.replace();
+                  case "overwrite" -> rows.writeTo(table).overwrite(functions.expr("p > 0"));
+                  case "overwritePartitions" -> rows.writeTo(table).overwritePartitions();
+                  case "save" -> oldWriter.format("iceberg").save(table);
+                  case "insertInto" -> oldWriter.insertInto(table);
+                  default -> rows.writeTo(table).replace();
                 }
               });
           return "";
@@ -128,6 +135,19 @@ class LakeWriteConflictsTest {
         Overlap.of(() -> writer.as(overwrite), () -> run(other, "INSERT INTO $t VALUES (3, 1)"));
     assertTrue(overlap.first().contains(ERROR_CLASS), overlap.first());
     assertEquals("[1,1][2,2][3,1]", run(other, "SELECT * FROM $t"));
+    writer.as(overwrite);
+    assertEquals("[1,1][2,2][3,1]", run(other, "SELECT * FROM $t"));
+  }
+
+  @Test
+  void aCopyWithTheSameUuidIsAnotherTable(@TempDir Path directory) throws IOException {
+    String original = tableRoot.resolve(table.replace('.', '/')).toString();
+    String metadata = Files.readString(Path.of(original, "metadata/v1.metadata.json"));
+    Path copy = directory.resolve("copy.metadata.json");
+    Files.writeString(copy, metadata.replace(original + '"', original + "_copy\""));
+    run(other, "CALL ice.system.register_table('$t_copy', '" + copy + "')");
+    run(other, "INSERT INTO $t VALUES (3, 1); INSERT OVERWRITE $t_copy SELECT * FROM $t");
+    assertEquals("[1,1][2,2][3,1]", run(other, "SELECT * FROM $t_copy"));
   }
 
   @Test

@@ -25,12 +25,18 @@ public final class IcebergReads {
 
   /**
    * Returns whether {@code read} has the latest rows of a branch of {@code target}, under any name.
-   * Time travel reads rows that never change.
+   * Time travel reads rows that never change. A copy in another location has the same UUID, but is
+   * another table. Only a staged table can have a new location and still be the same table.
    */
   public static boolean follows(Table read, Table target) {
     return isDataTable(read)
         && Reflection.read(read, "timeTravel") == null
-        && identityOf(read).equals(identityOf(target));
+        && identityOf(read).equals(identityOf(target))
+        && (target instanceof StagedTable || locationOf(read).equals(locationOf(target)));
+  }
+
+  private static String locationOf(Table table) {
+    return callGetterChain(table, "table", "operations", "current", "location");
   }
 
   /** Early tables of format 1 have no UUID. */

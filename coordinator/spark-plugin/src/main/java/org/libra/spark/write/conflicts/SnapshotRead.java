@@ -15,6 +15,7 @@ import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.execution.columnar.InMemoryRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2ScanRelation;
+import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CaseClass;
@@ -70,7 +71,9 @@ public record SnapshotRead(String tableName, Long snapshot, List<Object> filters
     }
     Table oldest = reads.stream().min(Comparator.comparing(IcebergReads::snapshotTimeMs)).get();
     Long snapshot = IcebergReads.snapshotId(oldest);
+    DataSourceV2Relation relation = (DataSourceV2Relation) ((V2WriteCommand) write).table();
     Map<String, String> options = new HashMap<>(optionsOf(write));
+    options.putAll(relation.options().asCaseSensitiveMap());
     // With several targets, the statement's own first commit would count as a change.
     if (isAlone) {
       options.put(SNAPSHOT_OPTION, Objects.toString(snapshot, ""));
@@ -82,7 +85,14 @@ public record SnapshotRead(String tableName, Long snapshot, List<Object> filters
         options.put(VALIDATION_OPTION, snapshot.toString());
       }
     }
-    return CaseClass.copy(write, "writeOptions", Plans.map(options));
+    LogicalPlan changed = CaseClass.copy(write, "writeOptions", Plans.map(options));
+    // If both the command and its table have options, Spark asserts that they are equal.
+    return relation.options().isEmpty()
+        ? changed
+        : CaseClass.copy(
+            changed,
+            "table",
+            CaseClass.copy(relation, "options", new CaseInsensitiveStringMap(options)));
   }
 
   /** Returns the Iceberg table that a command overwrites; null for all other commands. */
