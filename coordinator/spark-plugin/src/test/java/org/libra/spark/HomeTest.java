@@ -7,11 +7,14 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.libra.spark.ServerWithAuthorization.DENIED;
 
 import java.io.IOException;
+import java.io.Serializable;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
 import org.apache.commons.io.FileUtils;
+import org.apache.commons.lang3.SerializationUtils;
+import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
@@ -161,6 +164,16 @@ class HomeTest {
         "RESET");
     var bob = new ServerWithAuthorization.Session("bob", ann.spark());
     assertEquals("[file:" + homes + "/bob]", bob.run("TABLE kept"));
+  }
+
+  /** Delta Lake sends a CHECK constraint to its tasks as it has resolved it. */
+  @Test
+  void aTaskGetsTheHomeOfTheUserWhoHasResolvedTheFunction() {
+    var eve = test.server.spark.session("eve");
+    var plan = eve.as(() -> eve.spark().sql("SELECT home_directory()").queryExecution().analyzed());
+    Expression inTask =
+        (Expression) SerializationUtils.clone((Serializable) plan.expressions().head());
+    assertEquals("file:" + homes + "/eve", inTask.eval(null).toString());
   }
 
   @Test

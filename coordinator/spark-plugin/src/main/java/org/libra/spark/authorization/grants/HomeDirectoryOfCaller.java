@@ -1,5 +1,6 @@
 package org.libra.spark.authorization.grants;
 
+import java.io.Serializable;
 import java.util.List;
 import org.apache.spark.sql.catalyst.InternalRow;
 import org.apache.spark.sql.catalyst.expressions.Expression;
@@ -22,13 +23,17 @@ import scala.collection.immutable.Seq;
  * The function {@code home_directory()}. Like {@code current_user()}, it is replaced before each
  * execution, because one user can resolve a plan that another user runs.
  */
-public final class HomeDirectoryOfCaller extends OwnExpression {
+@SuppressWarnings("serial")
+public final class HomeDirectoryOfCaller extends OwnExpression implements Serializable {
   private static final String NAME = "home_directory";
   private static final Seq<Enumeration.Value> PATTERNS =
       Plans.seq(List.of(TreePattern$.MODULE$.CURRENT_LIKE()));
 
   /** Whether the analysis may evaluate the function, as for {@code IDENTIFIER}. */
   private final boolean isConstant;
+
+  /** Spark serializes tasks on its scheduler's thread, which has no caller. */
+  private final Caller resolvedBy = Caller.current();
 
   public HomeDirectoryOfCaller(boolean isConstant) {
     this.isConstant = isConstant;
@@ -106,19 +111,27 @@ public final class HomeDirectoryOfCaller extends OwnExpression {
 
   @Override
   public Object eval(InternalRow row) {
-    return valueNow().value();
+    return constantFor(Caller.current()).value();
   }
 
   @Override
   public ExprCode doGenCode(CodegenContext context, ExprCode result) {
-    return valueNow().doGenCode(context, result);
+    return constantFor(Caller.current()).doGenCode(context, result);
   }
 
-  private Literal valueNow() {
+  /**
+   * Gives a task the function's value. Delta Lake resolves a CHECK constraint for each write, and
+   * sends it to the tasks without the rule that replaces this function.
+   */
+  private Object writeReplace() {
+    return constantFor(resolvedBy);
+  }
+
+  private Literal constantFor(Caller user) {
     if (!isConstant) {
       throw Errors.raise(
           "UNSUPPORTED_FEATURE", "0A000", "In a policy, " + NAME + "() is not a constant");
     }
-    return valueFor(Caller.current());
+    return valueFor(user);
   }
 }
