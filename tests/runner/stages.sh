@@ -211,6 +211,17 @@ stage_lint() {
   cargo deny --log-level error check --hide-inclusion-graph bans licenses sources
 }
 
+# This stage is in no tier: it downloads the RustSec database from GitHub.
+stage_advisories() {
+  need_tools
+  cargo deny check advisories
+}
+
+# IDEs build the plug-in and its tests with pom.xml, which has its own list of dependencies.
+stage_maven() {
+  mvn --batch-mode --quiet --file coordinator/spark-plugin/pom.xml test-compile
+}
+
 stage_deploy() {
   build --bin libra
   deploy/check/files.sh "$TARGET_DIR/debug/libra"
