@@ -51,11 +51,26 @@ fn redacted(grant: &Grant) -> Option<Grant> {
         .name
         .first()
         .filter(|_| grant.kind() == ObjectKind::Path)?;
-    let shown = redact(url);
+    let shown = without_credentials(url);
     (shown != *url).then(|| Grant {
-        name: vec![shown.into_owned()],
+        name: vec![shown],
         ..grant.clone()
     })
+}
+
+/// Hides the secrets in the authority and the parameters of a URL. The path stays as it is, even with a directory such
+/// as `is_secret=no`: the path decides what the grant allows, so `apply` must be able to compare it.
+fn without_credentials(url: &str) -> String {
+    let parameters = url.find(['?', ';']).unwrap_or(url.len());
+    let authority = url.find("://").map_or(0, |at| at + "://".len());
+    // A password can contain a slash.
+    let host = url.rfind('@').unwrap_or(authority);
+    let path = url[host..].find('/').map_or(url.len(), |at| host + at);
+    if path >= parameters {
+        return redact(url).into_owned();
+    }
+    let (before, after) = (redact(&url[..path]), redact(&url[parameters..]));
+    format!("{before}{}{after}", &url[path..parameters])
 }
 
 fn described(grant: &Grant) -> String {
@@ -265,5 +280,23 @@ impl Planner<'_> {
             }
         }
         self.with_known_grantee(grant)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_exported_url_hides_its_credentials_but_not_its_path() {
+        for (url, expected) in [
+            ("/data/is_secret=no/x", "/data/is_secret=no/x"),
+            ("s3a://b/token=a", "s3a://b/token=a"),
+            ("s3a://id:ab/cd@b/token=a", "s3a://id:*@b/token=a"),
+            ("abfss://c@h/token=a?sig=x", "abfss://c@h/token=a?sig=*"),
+            ("jdbc:x://h;password=a/b", "jdbc:x://h;password=*"),
+        ] {
+            assert_eq!(without_credentials(url), expected.replace('*', REDACTED));
+        }
     }
 }

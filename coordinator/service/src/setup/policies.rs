@@ -24,11 +24,12 @@ const MAX_PROBLEM_CHARS: usize = 400;
 /// How the plug-in begins the problem of a policy whose `columns` do not fit.
 const NO_COLUMN: &str = "the table has no column ";
 
+/// Expressions are exported in full. Behind a placeholder, `apply` could not see that a policy has been changed.
 pub(super) fn export(registry: &Registry, warnings: &mut Vec<String>) -> Vec<SetupPolicy> {
     let policies = registry.policies().map(|policy| {
-        let expression = redact(policy.expression.trim()).into_owned();
-        if expression != policy.expression.trim() {
-            warnings.push(format!("The policy {} has a secret, which is hidden. Another cluster needs the full expression.", policy.label()));
+        let expression = policy.expression.trim().to_owned();
+        if redact(&expression) != expression {
+            warnings.push(format!("The policy {} may contain a secret. Its expression is exported in full: check it before you share the file.", policy.label()));
         }
         let principals = |names: &[String]| {
             sorted_names(names)
@@ -113,6 +114,10 @@ fn read_rule(item: &SetupPolicy) -> Result<Policy, FieldError> {
     if item.expression.trim().is_empty() != (kind == PolicyKind::HideColumns) {
         return Err(FieldError::new("expression", &item.expression, expression));
     }
+    if item.expression.contains(REDACTED) {
+        let allowed = "the full expression, as `libra admin export` prints it";
+        return Err(FieldError::new("expression", &item.expression, allowed));
+    }
     if !item.author.is_empty() {
         item.author
             .parse::<UserName>()
@@ -143,11 +148,7 @@ fn has_same_columns(one: &Policy, other: &Policy) -> bool {
 }
 
 fn described(policy: &Policy) -> String {
-    let shown = Policy {
-        expression: redact(&policy.expression).into_owned(),
-        ..policy.clone()
-    };
-    format!("{} (author: {})", shown.text(), shown.author)
+    format!("{} (author: {})", policy.text(), policy.author)
 }
 
 fn with_sorted_principals(policy: &Policy) -> Policy {
@@ -184,7 +185,6 @@ impl Planner<'_> {
                             .map_or(caller, |it| &it.author)
                             .clone_into(&mut policy.author);
                     }
-                    self.restore_secret(&path, &mut policy, present);
                     self.add_principals(&path, item, &mut policy, present);
                     self.put_policy(&path, policy, present);
                 }
@@ -199,17 +199,6 @@ impl Planner<'_> {
                     command(PolicyAction::Drop, policy.clone()),
                 );
             }
-        }
-    }
-
-    /// An expression as the export has shown it means the stored one.
-    fn restore_secret(&mut self, path: &str, policy: &mut Policy, present: Option<&Policy>) {
-        let stored = present.map(|it| it.expression.trim());
-        if let Some(stored) = stored.filter(|it| redact(it) == policy.expression) {
-            stored.clone_into(&mut policy.expression);
-        } else if policy.expression.contains(REDACTED) {
-            let allowed = "the full expression including its secret, or the exported one unchanged";
-            self.mistake(format!("{path}.expression"), &policy.expression, allowed);
         }
     }
 

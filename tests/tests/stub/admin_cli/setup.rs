@@ -190,7 +190,7 @@ async fn a_secret_is_never_printed_and_stays_if_the_file_omits_it() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_exported_policy_hides_its_secret_and_applies_only_unchanged() -> Result<()> {
+async fn a_changed_policy_is_drift_even_if_its_column_has_the_name_of_a_secret() -> Result<()> {
     const FILE: &str = "
 settings: {authorization: on}
 groups: {staff: [ann, zoe]}
@@ -199,20 +199,36 @@ policies:
   - table: c.s.t
     name: f
     kind: ROW_FILTER
-    expression: url = 'jdbc:x://h?password=hunter2'
+    expression: is_secret = 'no'
     to: [user:zoe, user:ann]
 ";
     let site = Site::start("ada").await?;
     let applied = site.apply(FILE, "").await?.expect(0)?;
     assert_contains(&applied.err, &["sales.orders is read as a schema"]);
-    let exported = site.export().await?;
-    let printed = format!("{applied:?} {exported}");
-    ensure!(!printed.contains("hunter2"), "{printed}");
+    let exported = site.admin.run("export").await?.expect(0)?;
+    assert_contains(&exported.err, &["may contain a secret"]);
+    let exported = exported.out;
     site.expect_no_change(&exported, "--prune").await?;
     site.expect_no_change(FILE, "").await?;
+
+    site.apply(&FILE.replace("'no'", "'yes'"), "")
+        .await?
+        .expect(0)?;
+    let drift = site
+        .apply(&exported, "--prune --dry-run")
+        .await?
+        .expect(5)?;
+    assert_contains(&drift.out, &["'yes'", "'no'"]);
+    site.apply(&exported, "--prune").await?.expect(0)?;
+    assert_eq!(site.export().await?, exported);
+
     site.admin.script("$ users disable zoe").await?;
     for (right, wrong, field) in [
-        ("url =", "uri =", "policies[0].expression"),
+        (
+            "is_secret =",
+            "'*********(redacted)' =",
+            "policies[0].expression",
+        ),
         ("author: ada", "author: zoe", "policies[0].author"),
     ] {
         let refused = site.apply(&exported.replace(right, wrong), "").await?;
