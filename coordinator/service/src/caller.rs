@@ -10,6 +10,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use libra_proto::registry::{
@@ -125,6 +126,8 @@ pub struct Caller {
     pub(crate) accepts_stale: bool,
     /// True if the caller's statements may only read, whatever the credential allows.
     pub(crate) only_reads: bool,
+    /// Set once a step of the call may have changed the cluster. All copies of the caller share this flag.
+    may_have_changed: Arc<AtomicBool>,
 }
 
 impl Caller {
@@ -139,7 +142,17 @@ impl Caller {
             deadline: leader_deadline,
             accepts_stale: false,
             only_reads: false,
+            may_have_changed: Arc::default(),
         }
+    }
+
+    /// Whether a step of this call may have changed the cluster. A later error must then not claim the opposite.
+    pub fn may_have_changed(&self) -> bool {
+        self.may_have_changed.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn record_change(&self) {
+        self.may_have_changed.store(true, Ordering::Relaxed);
     }
 
     /// The same caller, with the identity that its credential has proved.

@@ -27,7 +27,7 @@ use tokio_util::io::ReaderStream;
 use tonic::Streaming;
 
 use super::arguments::SureArguments;
-use super::client::{Client, Stub};
+use super::client::{Client, Effect, Stub};
 use super::confirm::confirm;
 use super::error::AdminError;
 use crate::output::{Cell, Fields, Page, Printable, Sink, bytes, or_empty};
@@ -285,7 +285,8 @@ async fn send(
 ) -> Result<RestoreResponse, AdminError> {
     let file = tokio::fs::File::open(path).await;
     let file = file.map_err(AdminError::file("read", path))?;
-    let (endpoint, mut stub) = client.connected(RESTORE_ACTION).await?;
+    let effect = Effect::unless_dry_run(start.dry_run);
+    let (endpoint, mut stub) = client.connected(effect, RESTORE_ACTION).await?;
     let data = ReaderStream::with_capacity(file, CHUNK_BYTES)
         .take_while(|read| std::future::ready(read.is_ok()))
         .filter_map(async |read| read.ok().map(restore_request::Part::Data));
@@ -293,7 +294,9 @@ async fn send(
     let sent = stub.restore(parts.map(|part| RestoreRequest { part: Some(part) }));
     match timeout(RESTORE_TIMEOUT, sent).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
-        Ok(Err(status)) => Err(client.error_of(RESTORE_ACTION, &endpoint, status).await),
+        Ok(Err(status)) => Err(client
+            .error_of(effect, RESTORE_ACTION, &endpoint, status)
+            .await),
         Err(_) => Err(AdminError::TimedOut {
             action: RESTORE_ACTION.to_owned(),
             endpoint,

@@ -1,7 +1,8 @@
 //! gRPC client. Sends a request to one coordinator after the other until one responds.
 //!
-//! **Invariant:** a call ends within its timeout, even if nodes are dead. The client tries the next node only if the
-//! connection failed or the node reported that it is unavailable. This is safe, because every call may be repeated.
+//! **Invariant:** a call ends within its timeout, even if nodes are dead. A change goes to the next node only if it
+//! certainly had no effect: it was not sent, or the node has refused it as unavailable. A second attempt after a lost
+//! answer could report "nothing to change" after a change, or create a second token.
 
 use std::error::Error;
 use std::time::{Duration, Instant};
@@ -15,6 +16,8 @@ use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 use tonic::{Code, Request, Response, Status, Streaming};
+use tonic_health::pb::HealthCheckRequest;
+use tonic_health::pb::health_client::HealthClient;
 
 use super::error::{AdminError, UnreachableNode};
 use crate::credential::{Certificates, Credential};
@@ -30,17 +33,45 @@ const HTTP1_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum size of a response. Lists can be long, because they contain the text of statements.
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
-/// Short form of [`Client::call`]: `call!(client, "list pools", list_pools(request))`.
+/// Short form of [`Client::call`]: `call!(client, effect, "apply the file", apply_setup(request))`.
 macro_rules! call {
-    ($client:expr, $action:expr, $method:ident($request:expr)) => {
+    ($client:expr, $effect:expr, $action:expr, $method:ident($request:expr)) => {
         $client
-            .call($action, $request, async |admin, request| {
+            .call($effect, $action, $request, async |admin, request| {
                 admin.$method(request).await
             })
             .await
     };
 }
-pub(super) use call;
+
+/// A [`call`] that only reads: `read!(client, "list pools", list_pools(request))`.
+macro_rules! read {
+    ($client:expr, $($call:tt)+) => {
+        $crate::admin::client::call!($client, $crate::admin::client::Effect::Reads, $($call)+)
+    };
+}
+
+/// A [`call`] that can change the cluster.
+macro_rules! change {
+    ($client:expr, $($call:tt)+) => {
+        $crate::admin::client::call!($client, $crate::admin::client::Effect::Changes, $($call)+)
+    };
+}
+pub(super) use {call, change, read};
+
+/// What a call can do to the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    Reads,
+    Changes,
+}
+
+impl Effect {
+    /// The effect of a change that has the option `--dry-run`.
+    pub(super) fn unless_dry_run(dry_run: bool) -> Self {
+        if dry_run { Self::Reads } else { Self::Changes }
+    }
+}
 
 pub(super) type Stub = AdminClient<InterceptedService<Channel, Bearer>>;
 
@@ -99,7 +130,7 @@ pub(super) struct Client {
     endpoints: Vec<Address>,
     timeout: Duration,
     security: Security,
-    connected: Option<(Address, Stub)>,
+    connected: Option<(Address, Channel)>,
 }
 
 /// Which part of a call the timeout applies to.
@@ -145,11 +176,12 @@ impl Client {
     /// Calls `rpc` on the first node that responds. `action` is a verb phrase for errors: "cannot {action}".
     pub(super) async fn call<Q: Clone, A>(
         &mut self,
+        effect: Effect,
         action: &str,
         request: Q,
         rpc: impl AsyncFn(&mut Stub, Request<Q>) -> Result<Response<A>, Status>,
     ) -> Result<A, AdminError> {
-        self.try_each_node(action, request, TimeoutScope::WholeCall, rpc)
+        self.try_each_node(effect, action, request, TimeoutScope::WholeCall, rpc)
             .await
     }
 
@@ -160,20 +192,28 @@ impl Client {
         request: Q,
         rpc: impl AsyncFn(&mut Stub, Request<Q>) -> Result<Response<Streaming<A>>, Status>,
     ) -> Result<Streaming<A>, AdminError> {
-        self.try_each_node(action, request, TimeoutScope::StreamStart, rpc)
-            .await
+        self.try_each_node(
+            Effect::Reads,
+            action,
+            request,
+            TimeoutScope::StreamStart,
+            rpc,
+        )
+        .await
     }
 
     async fn try_each_node<Q: Clone, A>(
         &mut self,
+        effect: Effect,
         action: &str,
         request: Q,
         scope: TimeoutScope,
         rpc: impl AsyncFn(&mut Stub, Request<Q>) -> Result<Response<A>, Status>,
     ) -> Result<A, AdminError> {
-        let mut attempts = Attempts::new(self, action);
+        let mut attempts = Attempts::new(self, effect, action);
         loop {
-            let (endpoint, mut stub) = attempts.connect_next().await?;
+            let (endpoint, channel) = attempts.connect_next().await?;
+            let mut stub = self.stub_on(channel.clone());
             let (mut request, left) = (Request::new(request.clone()), attempts.time_left());
             if scope == TimeoutScope::WholeCall {
                 request.set_timeout(left);
@@ -181,10 +221,10 @@ impl Client {
             let result = timeout(left + DEADLINE_GRACE, rpc(&mut stub, request)).await;
             match result {
                 Ok(Ok(response)) => {
-                    self.prefer(endpoint, stub);
+                    self.prefer(endpoint, channel);
                     return Ok(response.into_inner());
                 }
-                Ok(Err(status)) => attempts.record_failure(endpoint, status).await?,
+                Ok(Err(status)) => attempts.record_failure(effect, endpoint, status).await?,
                 Err(_) => return Err(self.timed_out(action, &endpoint)),
             }
         }
@@ -192,18 +232,24 @@ impl Client {
 
     /// Connects to the first node that accepts a connection, and returns its address and a stub. For calls that cannot
     /// be retried on another node.
-    pub(super) async fn connected(&self, action: &str) -> Result<(Address, Stub), AdminError> {
-        Attempts::new(self, action).connect_next().await
+    pub(super) async fn connected(
+        &self,
+        effect: Effect,
+        action: &str,
+    ) -> Result<(Address, Stub), AdminError> {
+        let (endpoint, channel) = Attempts::new(self, effect, action).connect_next().await?;
+        Ok((endpoint, self.stub_on(channel)))
     }
 
     /// Converts the status of a failed call to `endpoint` to an error message for the user.
     pub(super) async fn error_of(
         &self,
+        effect: Effect,
         action: &str,
         endpoint: &Address,
         status: Status,
     ) -> AdminError {
-        match self.node_error(action, endpoint, status).await {
+        match self.node_error(effect, action, endpoint, status).await {
             NodeError::Call(error) => error,
             NodeError::Connection(reason) => AdminError::Unreachable {
                 action: action.to_owned(),
@@ -216,13 +262,35 @@ impl Client {
     }
 
     pub(super) async fn stub(&self, endpoint: &Address, left: Duration) -> Result<Stub, String> {
+        Ok(self.stub_on(self.channel(endpoint, left).await?))
+    }
+
+    async fn channel(&self, endpoint: &Address, left: Duration) -> Result<Channel, String> {
         match &self.connected {
-            Some((connected, stub)) if connected == endpoint => Ok(stub.clone()),
+            Some((connected, channel)) if connected == endpoint => Ok(channel.clone()),
             Some(_) | None => connect(endpoint, left, &self.security).await,
         }
     }
 
-    async fn node_error(&self, action: &str, endpoint: &Address, status: Status) -> NodeError {
+    fn stub_on(&self, channel: Channel) -> Stub {
+        AdminClient::with_interceptor(channel, self.security.bearer.clone())
+            .max_decoding_message_size(MAX_RESPONSE_BYTES)
+    }
+
+    async fn node_error(
+        &self,
+        effect: Effect,
+        action: &str,
+        endpoint: &Address,
+        status: Status,
+    ) -> NodeError {
+        if effect == Effect::Changes && is_lost_answer(&status) {
+            return NodeError::Call(AdminError::AnswerLost {
+                action: action.to_owned(),
+                endpoint: endpoint.clone(),
+                reason: innermost(&status),
+            });
+        }
         let is_from_server = status.source().is_none();
         if !is_from_libra(&status)
             && self.security.tls.is_none()
@@ -254,17 +322,18 @@ impl Client {
     }
 
     /// Lets the next call begin with this node, on the same connection.
-    fn prefer(&mut self, endpoint: Address, stub: Stub) {
+    fn prefer(&mut self, endpoint: Address, channel: Channel) {
         if let Some(at) = self.endpoints.iter().position(|known| *known == endpoint) {
             self.endpoints[..=at].rotate_right(1);
         }
-        self.connected = Some((endpoint, stub));
+        self.connected = Some((endpoint, channel));
     }
 }
 
 /// The attempts of one call, one for each node. It has no type parameters, so it is not compiled for each call.
 struct Attempts<'a> {
     client: &'a Client,
+    effect: Effect,
     action: &'a str,
     deadline: Instant,
     untried: std::slice::Iter<'a, Address>,
@@ -274,9 +343,10 @@ struct Attempts<'a> {
 }
 
 impl<'a> Attempts<'a> {
-    fn new(client: &'a Client, action: &'a str) -> Self {
+    fn new(client: &'a Client, effect: Effect, action: &'a str) -> Self {
         Self {
             client,
+            effect,
             action,
             deadline: Instant::now() + client.timeout,
             untried: client.endpoints.iter(),
@@ -290,10 +360,14 @@ impl<'a> Attempts<'a> {
     }
 
     /// Connects to the next node that accepts a connection. Fails if no node is left.
-    async fn connect_next(&mut self) -> Result<(Address, Stub), AdminError> {
+    async fn connect_next(&mut self) -> Result<(Address, Channel), AdminError> {
         while let Some(endpoint) = self.untried.next().cloned() {
-            match self.client.stub(&endpoint, self.time_left()).await {
-                Ok(stub) => return Ok((endpoint, stub)),
+            match self.client.channel(&endpoint, self.time_left()).await {
+                Ok(channel) => {
+                    if self.effect == Effect::Reads || self.answers(&endpoint, &channel).await? {
+                        return Ok((endpoint, channel));
+                    }
+                }
                 Err(reason) => self.failed_nodes.push(UnreachableNode { endpoint, reason }),
             }
         }
@@ -303,13 +377,38 @@ impl<'a> Attempts<'a> {
         }))
     }
 
+    /// Whether a gRPC server answers on this connection. A proxy accepts connections even if its node is down. Without
+    /// this check, each change through such a proxy would have an unknown outcome, and never reach the next node.
+    async fn answers(&mut self, endpoint: &Address, channel: &Channel) -> Result<bool, AdminError> {
+        let mut health = HealthClient::new(channel.clone());
+        match timeout(
+            self.time_left(),
+            health.check(HealthCheckRequest::default()),
+        )
+        .await
+        {
+            Ok(Err(status)) if is_lost_answer(&status) => {
+                self.record_failure(Effect::Reads, endpoint.clone(), status)
+                    .await?;
+                Ok(false)
+            }
+            Ok(_) => Ok(true),
+            Err(_) => Err(self.client.timed_out(self.action, endpoint)),
+        }
+    }
+
     /// Records an error that allows a retry on the next node. Returns any other error.
     async fn record_failure(
         &mut self,
+        effect: Effect,
         endpoint: Address,
         status: Status,
     ) -> Result<(), AdminError> {
-        match self.client.node_error(self.action, &endpoint, status).await {
+        match self
+            .client
+            .node_error(effect, self.action, &endpoint, status)
+            .await
+        {
             NodeError::Connection(reason) => {
                 self.failed_nodes.push(UnreachableNode { endpoint, reason })
             }
@@ -321,7 +420,11 @@ impl<'a> Attempts<'a> {
 }
 
 /// Connects to one node. The error is the message of the operating system.
-async fn connect(endpoint: &Address, left: Duration, security: &Security) -> Result<Stub, String> {
+async fn connect(
+    endpoint: &Address,
+    left: Duration,
+    security: &Security,
+) -> Result<Channel, String> {
     let scheme = if security.tls.is_some() {
         "https"
     } else {
@@ -334,9 +437,18 @@ async fn connect(endpoint: &Address, left: Duration, security: &Security) -> Res
     });
     let to = to.map_err(|error| innermost(&error))?;
     let to = to.connect_timeout(left.min(CONNECT_TIMEOUT));
-    let channel = to.connect().await.map_err(|error| innermost(&error))?;
-    let stub = AdminClient::with_interceptor(channel, security.bearer.clone());
-    Ok(stub.max_decoding_message_size(MAX_RESPONSE_BYTES))
+    to.connect().await.map_err(|error| innermost(&error))
+}
+
+/// Whether a status stands for an answer that has not arrived, because a connection has broken. The client or a proxy
+/// creates such a status. The errors of Libra itself have details.
+fn is_lost_answer(status: &Status) -> bool {
+    let is_transport_error = matches!(
+        status.code(),
+        Code::Unavailable | Code::Unknown | Code::Internal
+    );
+    (is_transport_error && status.details().is_empty())
+        || (status.code() != Code::Cancelled && !is_from_libra(status))
 }
 
 fn is_unavailable(error: &AdminError) -> bool {

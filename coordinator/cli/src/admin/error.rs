@@ -15,7 +15,7 @@ use libra_proto::types::Address;
 /// Exit code: no coordinator or no leader could be reached. Nothing was changed.
 const EXIT_UNAVAILABLE: u8 = 3;
 const ADVICE_FOR_CA: &str = "specify the CA of the server's certificate with --ca or LIBRA_CA";
-/// Exit code: timed out. The change may still take effect.
+/// Exit code: the call timed out, or its answer was lost. The change may have taken effect, or may still do so.
 const EXIT_UNKNOWN: u8 = 4;
 /// Exit code: the cluster differs from the file of `apply --dry-run`.
 const EXIT_DRIFT: u8 = 5;
@@ -47,6 +47,15 @@ pub(super) enum AdminError {
         action: String,
         endpoint: Address,
         timeout: Duration,
+    },
+    /// The connection broke after a change was sent.
+    #[error(
+        "the request to {action} was sent to {endpoint}, but its answer was lost ({reason}); the change may have taken effect"
+    )]
+    AnswerLost {
+        action: String,
+        endpoint: Address,
+        reason: String,
     },
     /// The server returned an error.
     #[error("cannot {action}: {}", explain(status).reason)]
@@ -127,7 +136,7 @@ impl AdminError {
             Self::Unreachable { .. } | Self::RestPort { .. } | Self::NeedsTls { .. } => {
                 EXIT_UNAVAILABLE
             }
-            Self::TimedOut { .. } => EXIT_UNKNOWN,
+            Self::TimedOut { .. } | Self::AnswerLost { .. } => EXIT_UNKNOWN,
             Self::Refused { status, .. } => match status.code() {
                 Code::InvalidArgument => EXIT_USAGE,
                 Code::Unavailable => EXIT_UNAVAILABLE,
@@ -162,6 +171,10 @@ impl AdminError {
             }
             Self::NeedsTls { .. } => ADVICE_FOR_CA,
             Self::TimedOut { .. } => ADVICE_AFTER_TIMEOUT,
+            Self::AnswerLost { .. } => {
+                "check with the `list` command whether the change was made, or run the command again. \
+                 A second `tokens create` makes a second token"
+            }
             Self::Refused { status, .. } => return explain(status).next,
             Self::Partial { .. } | Self::InvalidSetup { .. } => {
                 "fix the errors above, and run the command again"

@@ -1,20 +1,25 @@
-//! Checks that every method of the gRPC service has a command. The methods come from the service's descriptors, and a
+//! Checks that every method of the gRPC service has a command, and that no change is sent twice. The
+//! methods come from the service's descriptors, and a
 //! test server records the calls.
 
 use std::collections::BTreeSet;
+use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 
 use axum::Router;
+use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use clap::Parser as _;
 use prost::Message as _;
 use prost_types::FileDescriptorSet;
 use tokio::net::TcpListener;
+use tonic::{Code, Status};
 
 use super::admin;
 use super::backup::tests::example;
 use crate::arguments::{Cli, ClientCommand};
+use crate::report::Failure;
 
 /// A command for each method. `FILE` = a backup file, `NEW` = a file that does not exist,
 /// `SETUP` = a file for `apply`.
@@ -78,16 +83,18 @@ const CALLS: &[(&str, &str)] = &[
     ("Restore", "restore FILE --yes"),
 ];
 
+const ADMIN_SERVICE: &str = "/libra.admin.v1.Admin/";
+
 type RecordedCalls = Arc<Mutex<BTreeSet<String>>>;
 
-/// Starts a gRPC server that rejects all calls as unimplemented and records their paths.
+/// Starts a gRPC server that rejects all calls as unimplemented and records the paths of the admin calls.
 async fn server() -> (String, RecordedCalls) {
     let recorded = RecordedCalls::default();
     let record = |State(recorded): State<RecordedCalls>, request: Request| async move {
-        recorded
-            .lock()
-            .unwrap()
-            .insert(request.uri().path().to_owned());
+        let path = request.uri().path();
+        if path.starts_with(ADMIN_SERVICE) {
+            recorded.lock().unwrap().insert(path.to_owned());
+        }
         let headers = [("content-type", "application/grpc"), ("grpc-status", "12")];
         (StatusCode::OK, headers)
     };
@@ -115,39 +122,92 @@ fn the_test_table_lists_every_admin_rpc_once() {
     assert_eq!(named, calls_of_the_service());
 }
 
-#[tokio::test]
-async fn every_admin_command_calls_its_rpc() {
-    let (endpoint, recorded) = server().await;
+/// Runs a line of [`CALLS`], which must fail.
+async fn failure_of(line: &str, endpoints: &str) -> Failure {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("backup");
     std::fs::write(&file, example()).unwrap();
     let new = directory.path().join("new");
     let setup = directory.path().join("setup");
     std::fs::write(&setup, "grants: []").unwrap();
+    let words = line.split(' ').map(|word| match word {
+        "FILE" => file.display().to_string(),
+        "NEW" => new.display().to_string(),
+        "SETUP" => setup.display().to_string(),
+        word => word.to_owned(),
+    });
+    let before = ["libra", "admin", "--endpoint", endpoints].map(str::to_owned);
+    let ClientCommand::Admin(arguments) = Cli::parse_from(before.into_iter().chain(words)).command
+    else {
+        panic!("it is admin");
+    };
+    let failure = admin(*arguments, |_, _, _, _| unreachable!()).await;
+    assert!(!new.exists());
+    failure.unwrap_err()
+}
+
+#[tokio::test]
+async fn every_admin_command_calls_its_rpc() {
+    let (endpoint, recorded) = server().await;
     for (call, line) in CALLS {
-        let words = line.split(' ').map(|word| match word {
-            "FILE" => file.display().to_string(),
-            "NEW" => new.display().to_string(),
-            "SETUP" => setup.display().to_string(),
-            word => word.to_owned(),
-        });
-        let before = ["libra", "admin", "--endpoint", &endpoint].map(str::to_owned);
-        let ClientCommand::Admin(arguments) =
-            Cli::parse_from(before.into_iter().chain(words)).command
-        else {
-            panic!("it is admin");
-        };
-        let failed = admin(*arguments, |_, _, _, _| unreachable!())
-            .await
-            .unwrap_err()
-            .to_string();
+        let failed = failure_of(line, &endpoint).await.to_string();
         assert!(
             failed.contains("does not support this call"),
             "{line}: {failed}"
         );
-        let path = format!("/libra.admin.v1.Admin/{call}");
         let recorded = std::mem::take(&mut *recorded.lock().unwrap());
-        assert_eq!(recorded, BTreeSet::from([path]), "{line}");
+        assert_eq!(
+            recorded,
+            BTreeSet::from([format!("{ADMIN_SERVICE}{call}")]),
+            "{line}"
+        );
     }
-    assert!(!new.exists());
+}
+
+/// Starts a proxy that passes each admin call on, and then reports that it has lost the connection to its node.
+async fn proxy_that_loses_answers() -> String {
+    let answer = |request: Request| async move {
+        let is_admin_call = request.uri().path().starts_with(ADMIN_SERVICE);
+        let code = if is_admin_call {
+            Code::Unavailable
+        } else {
+            Code::Unimplemented
+        };
+        Status::new(code, "upstream reset").into_http::<Body>()
+    };
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let endpoint = listener.local_addr().unwrap().to_string();
+    tokio::spawn(async move { axum::serve(listener, Router::new().fallback(answer)).await });
+    endpoint
+}
+
+#[tokio::test]
+async fn after_a_lost_answer_only_reads_go_to_the_next_node() {
+    const READS: [&str; 8] = [
+        "List",
+        "Get",
+        "ClusterStatus",
+        "Diagnose",
+        "GatherFacts",
+        "ExportSetup",
+        "WatchEvents",
+        "Backup",
+    ];
+    let (next_node, recorded) = server().await;
+    let endpoints = format!("{},{next_node}", proxy_that_loses_answers().await);
+    let dry_runs = [
+        ("Get", "apply -f SETUP --dry-run"),
+        ("Get", "statements cancel --all --dry-run"),
+    ];
+    for (call, line) in CALLS.iter().chain(&dry_runs) {
+        let failure = failure_of(line, &endpoints).await;
+        let was_repeated = !std::mem::take(&mut *recorded.lock().unwrap()).is_empty();
+        let is_read = READS.iter().any(|prefix| call.starts_with(prefix));
+        assert_eq!(was_repeated, is_read, "{line}: {failure}");
+        assert_eq!(
+            failure.report() == ExitCode::from(4),
+            !is_read,
+            "{line}: {failure}"
+        );
+    }
 }

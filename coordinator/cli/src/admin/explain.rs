@@ -9,7 +9,7 @@ use tonic_types::{ErrorDetails, FieldViolation, StatusExt as _};
 use crate::output::without_control_characters;
 
 pub(super) const ADVICE_AFTER_TIMEOUT: &str = "the change may still take effect: check with `libra admin status`, \
-    or run the command again, which is safe; --timeout sets a longer limit";
+    or run the command again; --timeout sets a longer limit";
 
 /// Description of an error.
 #[derive(Debug, Clone, PartialEq, Eq)]

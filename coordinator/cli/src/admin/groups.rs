@@ -5,7 +5,7 @@ use clap::{Args, Subcommand};
 use libra_proto::admin::{ChangeGroupRequest, Group, ListGroupsRequest, ListGroupsResponse};
 
 use super::arguments::WatchArguments;
-use super::client::{Client, call};
+use super::client::{Client, change, read};
 use super::error::AdminError;
 use super::warned::Warned;
 use crate::output::{Cell, Change, Page, Printable, Sink, watch};
@@ -38,7 +38,7 @@ pub(super) async fn groups(
 ) -> Result<(), AdminError> {
     match command {
         GroupsCommand::List(every) => {
-            let read = async || call!(client, "list groups", list_groups(ListGroupsRequest {}));
+            let read = async || read!(client, "list groups", list_groups(ListGroupsRequest {}));
             watch(sink, every.every, "libra admin groups list", read).await
         }
         GroupsCommand::Add(members) => change(client, sink, members, false).await,
@@ -63,7 +63,7 @@ async fn change(
         users,
         remove,
     };
-    let response = call!(
+    let response = change!(
         client,
         &format!("change the group {group}"),
         change_group(request)

@@ -5,7 +5,7 @@ use clap::Subcommand;
 use libra_proto::admin::{ListLocksRequest, ListLocksResponse, ReleaseLocksRequest, TableLock};
 
 use super::arguments::{SureArguments, WatchArguments};
-use super::client::{Client, call};
+use super::client::{Client, change, read};
 use super::confirm::confirm;
 use super::error::AdminError;
 use crate::output::{Cell, Change, Page, Printable, Sink, age, state, watch};
@@ -34,7 +34,7 @@ pub(super) async fn locks(
     match command {
         LocksCommand::List(every) => {
             let request = ListLocksRequest {};
-            let read = async || call!(client, "list locks", list_locks(request));
+            let read = async || read!(client, "list locks", list_locks(request));
             watch(sink, every.every, "libra admin locks list", read).await
         }
         LocksCommand::Release { owner, sure } => {
@@ -45,7 +45,7 @@ pub(super) async fn locks(
             let request = ReleaseLocksRequest {
                 owner: owner.clone(),
             };
-            let changed = call!(client, &action, release_locks(request))?.changed;
+            let changed = change!(client, &action, release_locks(request))?.changed;
             let done = if changed {
                 format!(
                     "the locks of {owner} were released. Check the tables that it locked: they may be partly \

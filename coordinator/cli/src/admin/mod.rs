@@ -1,8 +1,8 @@
 //! `libra admin`: commands for operators of a cluster, over gRPC, through any of its nodes.
 //!
 //! Exit codes: 0 success; 1 the command failed or was refused; 2 wrong arguments, or no terminal to ask for
-//! confirmation; 3 no coordinator or no leader can be reached; 4 timed out, the change may still take effect;
-//! 5 `apply --dry-run` found differences. `doctor`: 0 no problems, 1 problems found, 2 the check failed.
+//! confirmation; 3 no coordinator or no leader can be reached; 4 timed out or no answer, the outcome is
+//! unknown; 5 `apply --dry-run` found differences. `doctor`: 0 no problems, 1 problems found, 2 the check failed.
 //!
 //! - Each group of commands ([`nodes`], [`sessions`], …) is one file: arguments, gRPC calls and output tables.
 //! - [`client`] sends a request to one node after the other; [`error`] and [`explain`] describe errors.
@@ -59,7 +59,7 @@ Exit codes:
   1  the command failed or was refused
   2  wrong arguments, or the command needs --yes because there is no terminal for a prompt
   3  no coordinator or no leader can be reached; nothing was changed
-  4  timed out; the change may still take effect, and the command is safe to repeat
+  4  timed out, or the answer was lost; the change may have taken effect
   5  `apply --dry-run` found differences
 
 `libra admin doctor` has its own exit codes: 0 no problems, 1 problems found, 2 the check failed.";
@@ -71,7 +71,7 @@ Exit codes:
     long_about = "\
 Manages a cluster over gRPC, through any of its nodes.
 
-Nodes forward leader-only requests to the leader. Every command is safe to repeat. \
+Nodes forward leader-only requests to the leader. Every command is safe to repeat, but each `tokens create` makes a new token. \
 Commands that cannot be undone ask for confirmation; without a terminal they need --yes."
 )]
 pub struct AdminArguments {

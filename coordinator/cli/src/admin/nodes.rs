@@ -12,7 +12,7 @@ use libra_proto::types::Address;
 use serde::Serialize;
 
 use super::arguments::{SureArguments, WatchArguments};
-use super::client::{Client, call};
+use super::client::{Client, change, read};
 use super::confirm::confirm;
 use super::error::AdminError;
 use crate::output::{
@@ -117,7 +117,7 @@ async fn cluster(
         local,
         with_state_hash,
     };
-    call!(client, "show the cluster", cluster_status(request))
+    read!(client, "show the cluster", cluster_status(request))
 }
 
 /// Runs a command for nodes.
@@ -140,7 +140,7 @@ pub(super) async fn nodes(
                 node => format!("show node {node}"),
             };
             let request = DiagnoseRequest { node_id: node };
-            let read = async || call!(client, &action, diagnose(request));
+            let read = async || read!(client, &action, diagnose(request));
             watch(sink, every.every, "libra admin nodes show", read).await
         }
         NodesCommand::Add {
@@ -152,7 +152,7 @@ pub(super) async fn nodes(
                 node_id: node,
                 address: address.to_string(),
             };
-            let response = call!(client, &format!("add node {node}"), add_node(request))?;
+            let response = change!(client, &format!("add node {node}"), add_node(request))?;
             if also_promote {
                 return promote(client, sink, node).await;
             }
@@ -175,7 +175,7 @@ pub(super) async fn nodes(
             let action = format!("remove node {node}");
             confirm_leaving(client, node, &sure, &action).await?;
             let request = RemoveNodeRequest { node_id: node };
-            let response = call!(client, &action, remove_node(request))?;
+            let response = change!(client, &action, remove_node(request))?;
             let done = format!("node {node} is no longer in the cluster: you can stop its process");
             sink.show(&Change::new(done, None, response))
         }
@@ -183,7 +183,7 @@ pub(super) async fn nodes(
         NodesCommand::Undrain(NodeArguments { node }) => {
             let action = format!("undrain node {node}");
             let request = UndrainNodeRequest { node_id: node };
-            let response = call!(client, &action, undrain_node(request))?;
+            let response = change!(client, &action, undrain_node(request))?;
             let done = if response.changed {
                 format!(
                     "node {node} accepts sessions again; to move some back: libra admin sessions rebalance"
@@ -200,7 +200,7 @@ pub(super) async fn nodes(
 async fn promote(client: &mut Client, sink: &Sink, node: u64) -> Result<(), AdminError> {
     let action = format!("promote node {node}");
     let request = PromoteNodeRequest { node_id: node };
-    let response = call!(client, &action, promote_node(request))?;
+    let response = change!(client, &action, promote_node(request))?;
     let done = format!("node {node} has a vote");
     sink.show(&Change::new(done, None, response))
 }
@@ -244,7 +244,7 @@ async fn drain(
     let action = format!("drain node {node}");
     confirm_leaving(client, node, &arguments.sure, &action).await?;
     let request = DrainNodeRequest { node_id: node };
-    let response = call!(client, &action, drain_node(request))?;
+    let response = change!(client, &action, drain_node(request))?;
     let left = match response.sessions_left {
         0 => "none are left".to_owned(),
         left => format!("{left} remain because no other node can take them"),
@@ -265,7 +265,7 @@ async fn transfer(client: &mut Client, sink: &Sink, node: u64) -> Result<(), Adm
         node => format!("transfer leadership to node {node}"),
     };
     let request = TransferLeadershipRequest { to_node: node };
-    let response = call!(client, &action, transfer_leadership(request))?;
+    let response = change!(client, &action, transfer_leadership(request))?;
     let changed = response.leader != response.from_node;
     let before = match (changed, response.from_node) {
         (false, _) => ", as before".to_owned(),
@@ -286,7 +286,7 @@ pub(super) async fn snapshot(
     let request = TriggerSnapshotRequest {
         node_id: arguments.node,
     };
-    let response = call!(client, "write a snapshot", trigger_snapshot(request))?;
+    let response = change!(client, "write a snapshot", trigger_snapshot(request))?;
     let (node, index) = (response.node_id, response.snapshot_index);
     let done = if response.written {
         format!("node {node} has written a snapshot at log index {index}")

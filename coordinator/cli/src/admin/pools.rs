@@ -9,7 +9,7 @@ use libra_proto::registry::{Members, PoolRecord};
 use serde::Serialize;
 
 use super::arguments::{SureArguments, WatchArguments};
-use super::client::{Client, call};
+use super::client::{Client, Effect, change, read};
 use super::confirm::confirm;
 use super::error::AdminError;
 use super::field_options::{FieldOptions, key_and_value};
@@ -64,7 +64,7 @@ pub(super) async fn pools(
     let (done, pool) = match command {
         PoolsCommand::List(every) => {
             let read = async || {
-                let response = call!(client, "list pools", list_pools(ListPoolsRequest {}))?;
+                let response = read!(client, "list pools", list_pools(ListPoolsRequest {}))?;
                 let pools = response.pools.into_iter().map(PoolView::from).collect();
                 Ok(Pools { pools })
             };
@@ -83,7 +83,7 @@ pub(super) async fn pools(
                 remove_config,
             };
             let action = format!("set pool {name}");
-            let setting = client.call(&action, request, async |admin, request| {
+            let setting = client.call(Effect::Changes, &action, request, async |admin, request| {
                 let response = admin.set_pool(request).await?;
                 if let Some(warning) = response.metadata().get("libra-warning") {
                     warn(&[warning.to_str().unwrap_or_default().to_owned()]);
@@ -110,12 +110,12 @@ pub(super) async fn pools(
                  names this pool is refused.",
             )?;
             let done = format!("pool {name} was removed");
-            call!(client, &action, remove_pool(RemovePoolRequest { name }))?;
+            change!(client, &action, remove_pool(RemovePoolRequest { name }))?;
             return sink.show(&Change::new(done, true, ()));
         }
         PoolsCommand::Pause(PoolArguments { name }) => {
             let request = PausePoolRequest { name: name.clone() };
-            let response = call!(client, &format!("pause pool {name}"), pause_pool(request))?;
+            let response = change!(client, &format!("pause pool {name}"), pause_pool(request))?;
             let already = if response.changed { "" } else { " already" };
             let done = "it queues statements, but starts none";
             (
@@ -125,7 +125,7 @@ pub(super) async fn pools(
         }
         PoolsCommand::Resume(PoolArguments { name }) => {
             let request = ResumePoolRequest { name: name.clone() };
-            let response = call!(client, &format!("resume pool {name}"), resume_pool(request))?;
+            let response = change!(client, &format!("resume pool {name}"), resume_pool(request))?;
             let done = if response.changed {
                 "starts statements again"
             } else {

@@ -9,7 +9,7 @@ use libra_proto::json::rfc3339;
 use serde::Serialize;
 
 use super::arguments::WatchArguments;
-use super::client::{Client, call};
+use super::client::{Client, change, read};
 use super::error::AdminError;
 use crate::output::{Cell, Change, Page, Printable, Sink, or_empty, watch};
 
@@ -86,7 +86,7 @@ pub(super) async fn privileges(
                 user,
                 object,
             };
-            let read = async || call!(client, "list privileges", list_grants(request.clone()));
+            let read = async || read!(client, "list privileges", list_grants(request.clone()));
             return watch(sink, every.every, "libra admin privileges list", read).await;
         }
         PrivilegesCommand::Missing => {
@@ -95,7 +95,7 @@ pub(super) async fn privileges(
                 ..ListGrantsRequest::default()
             };
             let ListGrantsResponse { grants } =
-                call!(client, "list missing privileges", list_grants(request))?;
+                read!(client, "list missing privileges", list_grants(request))?;
             return sink.show(&Missing { grants });
         }
         PrivilegesCommand::Grant { what, to } => (what, to, false),
@@ -107,7 +107,7 @@ pub(super) async fn privileges(
         to,
         revoke,
     };
-    let response = call!(client, "change privileges", change_grants(request))?;
+    let response = change!(client, "change privileges", change_grants(request))?;
     let done = match (response.changed, revoke) {
         (true, false) => "granted",
         (true, true) => "revoked",

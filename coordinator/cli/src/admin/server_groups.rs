@@ -11,7 +11,7 @@ use libra_proto::types::DEFAULT_GROUP;
 use serde::Serialize;
 
 use super::arguments::{SureArguments, WatchArguments};
-use super::client::{Client, call};
+use super::client::{Client, change, read};
 use super::confirm::confirm;
 use super::error::AdminError;
 use super::field_options::{FieldOptions, key_and_value};
@@ -86,7 +86,7 @@ pub(super) async fn server_groups(
     match command {
         ServerGroupsCommand::List(every) => {
             let request = ListServerGroupsRequest {};
-            let read = async || call!(client, "list server groups", list_server_groups(request));
+            let read = async || read!(client, "list server groups", list_server_groups(request));
             watch(sink, every.every, "libra admin server-groups list", read).await
         }
         ServerGroupsCommand::Show {
@@ -97,7 +97,7 @@ pub(super) async fn server_groups(
             let title = format!("libra admin server-groups show {name}");
             let read = async || {
                 let request = GetServerGroupRequest { name: name.clone() };
-                let response = call!(client, &action, get_server_group(request))?;
+                let response = read!(client, &action, get_server_group(request))?;
                 Ok(response.server_group.unwrap_or_default())
             };
             watch(sink, every.every, &title, read).await
@@ -117,7 +117,7 @@ pub(super) async fn server_groups(
                 "Its sessions are closed, and its servers are stopped.",
             )?;
             let request = RemoveServerGroupRequest { name: name.clone() };
-            let changed = call!(client, &action, remove_server_group(request))?.changed;
+            let changed = change!(client, &action, remove_server_group(request))?.changed;
             let done = match (changed, name == DEFAULT_GROUP) {
                 (false, _) => {
                     "already has the settings of the configuration file: nothing has changed"
@@ -142,7 +142,7 @@ async fn set(client: &mut Client, sink: &Sink, arguments: SetArguments) -> Resul
         config: arguments.config.into_iter().collect(),
         remove_config: arguments.remove_config,
     };
-    let response = call!(
+    let response = change!(
         client,
         &format!("set server group {name}"),
         set_server_group(request)
@@ -177,7 +177,7 @@ async fn replace(
         name: name.to_owned(),
         force,
     };
-    let response = call!(client, &action, replace_servers(request))?;
+    let response = change!(client, &action, replace_servers(request))?;
     let server_group = response.server_group.unwrap_or_default();
     let done = if response.changed {
         format!(

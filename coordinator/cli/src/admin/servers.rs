@@ -12,7 +12,7 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use super::arguments::{SureArguments, WatchArguments};
-use super::client::{Client, call};
+use super::client::{Client, change, read};
 use super::confirm::confirm;
 use super::error::AdminError;
 use super::server_groups::{notes, server_row};
@@ -108,12 +108,12 @@ pub(super) async fn servers(
     let (id, slots, draining, done) = match command {
         ServersCommand::List(every) => {
             let request = ListServersRequest {};
-            let read = async || call!(client, "list servers", list_servers(request));
+            let read = async || read!(client, "list servers", list_servers(request));
             return watch(sink, every.every, "libra admin servers list", read).await;
         }
         ServersCommand::Guarantees => {
             let request = ListGuaranteesRequest::default();
-            let guarantees = call!(client, "list guarantees", list_guarantees(request))?.guarantees;
+            let guarantees = read!(client, "list guarantees", list_guarantees(request))?.guarantees;
             return sink.show(&Guarantees { guarantees });
         }
         ServersCommand::Add {
@@ -126,7 +126,7 @@ pub(super) async fn servers(
                 slots,
                 server_group,
             };
-            let response = call!(client, "add a server", add_server(request))?;
+            let response = change!(client, "add a server", add_server(request))?;
             let done = if response.changed {
                 "was added"
             } else {
@@ -149,7 +149,7 @@ pub(super) async fn servers(
             confirm(sure.yes, &action, consequence)?;
             let done = format!("server {id} was removed");
             let request = RemoveServerRequest { id, force };
-            let warnings = call!(client, &action, remove_server(request))?.warnings;
+            let warnings = change!(client, &action, remove_server(request))?.warnings;
             return sink.show(&Change::new(
                 done,
                 true,
@@ -189,7 +189,7 @@ pub(super) async fn servers(
     if warm_up {
         client.extend_timeout(WARM_UP_TIMEOUT);
     }
-    let response = call!(client, &action, change_server(request))?;
+    let response = change!(client, &action, change_server(request))?;
     show(sink, response, &done)?;
     if waits_until_empty {
         until_empty(client, &id).await?;
@@ -203,7 +203,13 @@ async fn until_empty(client: &mut Client, id: &str) -> Result<(), AdminError> {
     let mut used_at = Instant::now();
     while used_at.elapsed() < AFTER_LAST_STATEMENT {
         sleep(POLL_INTERVAL).await;
-        let servers = call!(client, &action, list_servers(ListServersRequest {}))?.servers;
+        // The server is draining already, so the error must not say that nothing was changed.
+        let servers = read!(client, "watch it", list_servers(ListServersRequest {}))
+            .map_err(|error| AdminError::Partial {
+                action: action.clone(),
+                failures: vec![format!("the server is draining, but this command {error}")],
+            })?
+            .servers;
         let Some(server) = servers.iter().find(|it| it.id == id) else {
             break;
         };

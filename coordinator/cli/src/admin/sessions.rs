@@ -11,7 +11,7 @@ use libra_proto::json::rfc3339;
 use serde::Serialize;
 
 use super::arguments::{SureArguments, WatchArguments, one_of};
-use super::client::{Client, call, page_size};
+use super::client::{Client, change, page_size, read};
 use super::confirm::confirm;
 use super::error::AdminError;
 use super::statements::{error_text, rows};
@@ -123,7 +123,7 @@ pub(super) async fn sessions(
                 format!("Up to {limit} sessions move; their running statements continue.");
             confirm(sure.yes, action, &consequence)?;
             let request = RebalanceSessionsRequest { limit };
-            sink.show(&call!(client, action, rebalance_sessions(request))?)
+            sink.show(&change!(client, action, rebalance_sessions(request))?)
         }
         SessionsCommand::Close {
             session: SessionArguments { session },
@@ -147,7 +147,7 @@ async fn list(
     let mut all = ListSessionsResponse::default();
     while let Some(limit) = page_size(arguments.limit, all.sessions.len()) {
         request.limit = limit;
-        let page = call!(client, "list sessions", list_sessions(request.clone()))?;
+        let page = read!(client, "list sessions", list_sessions(request.clone()))?;
         request.after.clone_from(&page.next);
         all.total = page.total;
         all.sessions.extend(page.sessions);
@@ -163,7 +163,7 @@ async fn get(client: &mut Client, session: &str) -> Result<GetSessionResponse, A
         session_id: session.to_owned(),
     };
     let action = format!("show session {session}");
-    call!(client, &action, get_session(request))
+    read!(client, &action, get_session(request))
 }
 
 async fn move_one(
@@ -190,7 +190,7 @@ async fn move_one(
         to_node: arguments.to,
         epoch: arguments.epoch,
     };
-    let response = call!(client, &action, move_session(request))?;
+    let response = change!(client, &action, move_session(request))?;
     let to = response.session.as_ref().map_or(0, |it| it.owner_node);
     let from = response.from_node;
     let done = if response.moved {
@@ -223,7 +223,7 @@ async fn close(
     let request = CloseSessionRequest {
         session_id: session.clone(),
     };
-    let response = call!(client, &action, close_session(request))?;
+    let response = change!(client, &action, close_session(request))?;
     let closed = response.session.as_ref().map(Session::state) == Some(SessionState::Closed);
     let done = if closed {
         format!("session {session} is closed")

@@ -8,7 +8,7 @@ use libra_proto::admin::{
 };
 
 use super::arguments::WatchArguments;
-use super::client::{Client, call};
+use super::client::{Client, change, read};
 use super::error::AdminError;
 use crate::output::{Cell, Change, Page, Printable, Sink, Tone, watch};
 use crate::tell;
@@ -45,7 +45,7 @@ pub(super) async fn settings(
     let changes: Vec<SettingChange> = match command {
         SettingsCommand::List(every) => {
             let request = ListSettingsRequest {};
-            let read = async || call!(client, "list settings", list_settings(request));
+            let read = async || read!(client, "list settings", list_settings(request));
             return watch(sink, every.every, "libra admin settings list", read).await;
         }
         SettingsCommand::Set { words } => pairs(&words)?,
@@ -58,7 +58,7 @@ pub(super) async fn settings(
     };
     let names: Vec<String> = changes.iter().map(|change| change.name.clone()).collect();
     let request = ChangeSettingsRequest { changes };
-    let mut response = call!(client, "change settings", change_settings(request))?;
+    let mut response = change!(client, "change settings", change_settings(request))?;
     let mode = response.settings.iter().find(|it| it.name == SESSION_MODE);
     let mode = mode.map(|it| it.value.clone()).unwrap_or_default();
     let named = |setting: &Setting| names.iter().any(|name| refers_to(name, &setting.name));

@@ -12,7 +12,7 @@ use libra_proto::admin::{
 use serde::Serialize;
 
 use super::arguments::{SureArguments, WatchArguments, one_of};
-use super::client::{Client, call, page_size};
+use super::client::{Client, Effect, call, page_size, read};
 use super::confirm::confirm;
 use super::error::AdminError;
 use crate::output::{
@@ -155,7 +155,7 @@ pub(super) async fn statements(
             let action = format!("show {job}");
             let request = GetStatementRequest { job_id: job };
             let read = async || {
-                let response = call!(client, &action, get_statement(request.clone()))?;
+                let response = read!(client, &action, get_statement(request.clone()))?;
                 Ok(response.statement.unwrap_or_default())
             };
             watch(sink, every.every, "libra admin statements show", read).await
@@ -177,7 +177,7 @@ async fn list(
     let mut all = ListStatementsResponse::default();
     while let Some(limit) = page_size(max_statements, all.statements.len()) {
         request.limit = limit;
-        let page = call!(client, "list statements", list_statements(request.clone()))?;
+        let page = read!(client, "list statements", list_statements(request.clone()))?;
         request.after.clone_from(&page.next);
         all.next = page.next;
         all.statements.extend(page.statements);
@@ -214,7 +214,12 @@ async fn cancel(
     };
     let mut cancel = async |request: CancelStatementsRequest| {
         let dry_run = request.dry_run;
-        let response = call!(client, "cancel statements", cancel_statements(request))?;
+        let response = call!(
+            client,
+            Effect::unless_dry_run(dry_run),
+            "cancel statements",
+            cancel_statements(request)
+        )?;
         Ok::<_, AdminError>(Cancelled { dry_run, response })
     };
     // A single statement that is selected by its id needs no confirmation.

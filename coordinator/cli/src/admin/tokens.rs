@@ -10,7 +10,7 @@ use libra_proto::admin::{
 use serde::Serialize;
 
 use super::arguments::{SureArguments, WatchArguments};
-use super::client::{Client, call};
+use super::client::{Client, change, read};
 use super::confirm::confirm;
 use super::error::AdminError;
 use super::warned::Warned;
@@ -80,7 +80,7 @@ pub(super) async fn tokens(
     match command {
         TokensCommand::List(every) => {
             let request = ListTokensRequest {};
-            let read = async || call!(client, "list tokens", list_tokens(request));
+            let read = async || read!(client, "list tokens", list_tokens(request));
             watch(sink, every.every, "libra admin tokens list", read).await
         }
         TokensCommand::Create(arguments) => {
@@ -95,7 +95,7 @@ pub(super) async fn tokens(
                     .unwrap_or_default(),
                 lifetime_ms: u64::try_from(lifetime).unwrap_or(u64::MAX),
             };
-            let response = call!(client, "create a token", create_token(request))?;
+            let response = change!(client, "create a token", create_token(request))?;
             let token = response.token.unwrap_or_default();
             sink.show(&Created {
                 token,
@@ -112,7 +112,7 @@ pub(super) async fn tokens(
                  user owns can stop working: transfer them first with `libra admin users reassign-owned`.",
             )?;
             let request = RevokeTokenRequest { id: id.clone() };
-            let response = call!(client, &action, revoke_token(request))?;
+            let response = change!(client, &action, revoke_token(request))?;
             let done = if response.changed {
                 format!("token {id} was revoked")
             } else {

@@ -8,7 +8,7 @@ use libra_proto::admin::{
 };
 
 use super::arguments::WatchArguments;
-use super::client::{Client, call};
+use super::client::{Client, change, read};
 use super::error::AdminError;
 use super::tokens::{ago, with_tokens};
 use super::warned::Warned;
@@ -63,12 +63,12 @@ pub(super) async fn users(
 ) -> Result<(), AdminError> {
     match command {
         UsersCommand::List(every) => {
-            let read = async || call!(client, "list users", list_users(ListUsersRequest {}));
+            let read = async || read!(client, "list users", list_users(ListUsersRequest {}));
             watch(sink, every.every, "libra admin users list", read).await
         }
         UsersCommand::Show { user: name } => {
             let action = format!("show user {name}");
-            sink.show(&call!(client, &action, get_user(GetUserRequest { name }))?)
+            sink.show(&read!(client, &action, get_user(GetUserRequest { name }))?)
         }
         UsersCommand::Disable { user, force, .. } => disable(client, sink, &user, force).await,
         UsersCommand::Enable { user } => enable(client, sink, &user).await,
@@ -88,7 +88,7 @@ async fn disable(
         name: name.to_owned(),
         force,
     };
-    let response = call!(client, &format!("disable {name}"), disable_user(request))?;
+    let response = change!(client, &format!("disable {name}"), disable_user(request))?;
     let done = match &response.stopped {
         Some(stopped) => format!("{name} is disabled; that ends {}", work(stopped)),
         None => format!("nothing was changed: {name} is already disabled"),
@@ -107,7 +107,7 @@ async fn enable(client: &mut Client, sink: &Sink, name: &str) -> Result<(), Admi
     let request = EnableUserRequest {
         name: name.to_owned(),
     };
-    let response = call!(client, &format!("enable {name}"), enable_user(request))?;
+    let response = change!(client, &format!("enable {name}"), enable_user(request))?;
     let user = response.user.unwrap_or_default();
     let done = if response.changed {
         format!(
@@ -138,7 +138,7 @@ async fn reassign_owned(
         from: from.to_owned(),
         to: to.to_owned(),
     };
-    let response = call!(client, &action, reassign_owned(request))?;
+    let response = change!(client, &action, reassign_owned(request))?;
     let (objects, failures) = (response.objects.len() as u64, response.failures.clone());
     let done = if objects == 0 && failures.is_empty() {
         format!("nothing was changed: {from} owns nothing")

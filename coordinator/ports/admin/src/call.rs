@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use futures::{Stream, TryStreamExt as _};
 use libra_middleware::tls::Peer;
-use libra_middleware::{Access, Failure, Middleware};
+use libra_middleware::{Access, Failure, Middleware, status_code};
 use libra_service::{Caller, Claims, Credentials, ErrorCode, Purpose, ServiceError};
 use tokio::time::{Instant, timeout_at};
-use tonic::Status;
 use tonic::metadata::{AsciiMetadataValue, BinaryMetadataValue, MetadataMap, MetadataValue};
+use tonic::{Code, Status};
 
 /// Timeout of calls without the header `grpc-timeout`.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -198,14 +198,28 @@ impl Call {
         request
     }
 
-    /// Runs `work` until the call's deadline. If a change times out, the error says that its outcome is unknown.
+    pub(super) fn may_change(&self) -> bool {
+        matches!(self.kind, CallKind::Changes | CallKind::Restores)
+    }
+
+    /// Runs `work` until the call's deadline. If a change times out, or the cluster becomes unavailable between two of
+    /// its steps, the error says that its outcome is unknown.
     pub(super) async fn run<T>(
         &self,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Status> {
-        let may_change = matches!(self.kind, CallKind::Changes | CallKind::Restores);
-        let result = self.limits.run(may_change, work).await;
-        result.map_err(|failure| self.access.operator_status(failure))
+        let result = self.limits.run(self.may_change(), work).await;
+        result.map_err(|failure| {
+            self.access.operator_status(match failure {
+                Failure::Refused(error)
+                    if self.caller.may_have_changed()
+                        && status_code(error.code) == Code::Unavailable =>
+                {
+                    ServiceError::outcome_unknown(&error.message).into()
+                }
+                failure => failure,
+            })
+        })
     }
 }
 

@@ -1,11 +1,14 @@
 //! Forwards calls that another node must answer. A call is forwarded at most once.
 
+use std::error::Error as _;
+use std::iter;
+
 use libra_middleware::Failure;
 use libra_proto::admin::admin_client::AdminClient;
 use libra_proto::types::NodeId;
 use libra_service::{ErrorCode, ServiceError};
 use tonic::transport::Channel;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Code, ConnectError, Request, Response, Status};
 
 use super::AdminService;
 use super::call::Call;
@@ -54,14 +57,29 @@ impl AdminService {
         })?;
         match send(AdminClient::new(channel), call.forward(message)).await {
             Ok(response) => Ok(response.into_inner()),
-            // A status without details comes from the gRPC client on this node: the other node was not reached.
-            Err(status) if status.code() == Code::Unavailable && status.details().is_empty() => {
-                let message = status.message();
-                Err(unreachable(format!(
-                    "node {node} does not answer: {message}"
-                )))
+            // A status without details comes from the gRPC client on this node: the other node has not answered.
+            Err(status) if is_transport_error(&status) => {
+                let message = format!("node {node} does not answer: {}", status.message());
+                Err(if call.may_change() && was_sent(&status) {
+                    ServiceError::outcome_unknown(&message).into()
+                } else {
+                    unreachable(message)
+                })
             }
             Err(status) => Err(Failure::Status(Box::new(status))),
         }
     }
+}
+
+fn is_transport_error(status: &Status) -> bool {
+    matches!(
+        status.code(),
+        Code::Unavailable | Code::Unknown | Code::Internal
+    ) && status.details().is_empty()
+}
+
+/// Whether a failed call may have reached the other node. It has not if no connection could be made.
+fn was_sent(status: &Status) -> bool {
+    let mut causes = iter::successors(status.source(), |error| (*error).source());
+    !causes.any(|error| error.is::<ConnectError>())
 }

@@ -112,6 +112,7 @@ impl ClusterService {
     /// Returns a handle for changes of the cluster's members. The changes time out shortly before the call does, so
     /// that the caller still learns why a change failed.
     fn handle_for_changes(&self, caller: &Caller) -> Handle {
+        caller.record_change();
         let limit = caller.time_left().saturating_sub(RESPONSE_MARGIN);
         self.core.registry.handle.with_change_timeout(limit)
     }

@@ -238,7 +238,7 @@ table! {
     Stopped: "stopped", 503, "The node has stopped",
         "send the request to another node; `libra admin` selects it with --endpoint";
     OutcomeUnknown: "outcome-unknown", 504, "The outcome is unknown",
-        "the change may still take effect: check the state first, or repeat the request with the same Idempotency-Key. Commands of `libra admin` are safe to repeat";
+        "the change may still take effect: check the state first, or repeat the request with the same Idempotency-Key. Commands of `libra admin` other than `tokens create` are safe to repeat";
 }
 
 #[cfg(test)]

@@ -149,7 +149,10 @@ impl Core {
         match answered {
             Some(Ok(applied)) => match applied.result {
                 Some(applied::Result::Rejected(rejection)) => Ok(Err(rejection)),
-                Some(result) => Ok(Ok(result)),
+                Some(result) => {
+                    caller.record_change();
+                    Ok(Ok(result))
+                }
                 None => Err(ServiceError::internal(
                     "the registry applied a command, but returned no result",
                 )),

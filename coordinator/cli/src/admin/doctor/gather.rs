@@ -10,7 +10,7 @@ use libra_proto::admin::{
 use libra_proto::types::Address;
 use tokio::time::timeout;
 
-use crate::admin::client::{Client, call};
+use crate::admin::client::{Client, read};
 use crate::admin::error::AdminError;
 
 const ACTION: &str = "check the cluster";
@@ -19,11 +19,11 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Collects the facts for the checks.
 pub(super) async fn gather(client: &mut Client) -> Result<Facts, AdminError> {
-    let gathered = call!(client, ACTION, gather_facts(GatherFactsRequest {}))?;
+    let gathered = read!(client, ACTION, gather_facts(GatherFactsRequest {}))?;
     let check_views = gathered.cluster.as_ref().is_some_and(|it| it.leader != 0);
     // A call of its own, so that a Spark server that hangs does not cost the other facts.
     let request = ListGuaranteesRequest { check_views };
-    let guarantees = match call!(client, ACTION, list_guarantees(request)) {
+    let guarantees = match read!(client, ACTION, list_guarantees(request)) {
         Ok(response) => response.guarantees,
         Err(error) => vec![Guarantee {
             server: "any server".to_owned(),

@@ -18,7 +18,7 @@ use libra_proto::admin::{ApplySetupRequest, ExportSetupRequest, SetupAction, Set
 use serde::Serialize;
 use tonic_types::StatusExt as _;
 
-use super::client::{Client, call};
+use super::client::{Client, Effect, call, read};
 use super::error::AdminError;
 use crate::output::{Page, Printable, Sink, count, without_control_characters};
 use crate::tell;
@@ -39,7 +39,7 @@ pub(super) struct ApplyArguments {
 
 /// Prints the setup of the cluster.
 pub(super) async fn export(client: &mut Client, sink: &Sink) -> Result<(), AdminError> {
-    let response = call!(
+    let response = read!(
         client,
         "export the setup",
         export_setup(ExportSetupRequest {})
@@ -75,8 +75,13 @@ pub(super) async fn apply(
         dry_run,
         prune: if prune { file.sections() } else { Vec::new() },
     };
-    let response = call!(client, "apply the file", apply_setup(request))
-        .map_err(|error| with_lines(error, path, &file))?;
+    let response = call!(
+        client,
+        Effect::unless_dry_run(dry_run),
+        "apply the file",
+        apply_setup(request)
+    )
+    .map_err(|error| with_lines(error, path, &file))?;
     let differs = !response.differences.is_empty();
     let applied = Applied {
         changed: differs && !dry_run,
