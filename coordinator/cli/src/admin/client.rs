@@ -5,6 +5,7 @@
 //! answer could report "nothing to change" after a change, or create a second token.
 
 use std::error::Error;
+use std::iter;
 use std::time::{Duration, Instant};
 
 use libra_proto::admin::admin_client::AdminClient;
@@ -15,7 +16,7 @@ use tonic::metadata::AsciiMetadataValue;
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
-use tonic::{Code, Request, Response, Status, Streaming};
+use tonic::{Code, Request, Response, Status, Streaming, TimeoutExpired};
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_client::HealthClient;
 
@@ -304,9 +305,10 @@ impl Client {
             });
         }
         match status.code() {
-            // The client itself creates this status after a timeout.
-            Code::Cancelled if !is_from_server => NodeError::Call(self.timed_out(action, endpoint)),
-            Code::Unavailable | Code::Unknown | Code::Internal if !is_from_server => {
+            _ if is_timeout(&status) => NodeError::Call(self.timed_out(action, endpoint)),
+            Code::Unavailable | Code::Unknown | Code::Internal | Code::Cancelled
+                if !is_from_server =>
+            {
                 NodeError::Connection(innermost(&status))
             }
             _ => NodeError::Call(AdminError::refused(action, status)),
@@ -448,7 +450,13 @@ fn is_lost_answer(status: &Status) -> bool {
         Code::Unavailable | Code::Unknown | Code::Internal
     );
     (is_transport_error && status.details().is_empty())
-        || (status.code() != Code::Cancelled && !is_from_libra(status))
+        || (!is_timeout(status) && !is_from_libra(status))
+}
+
+/// Whether the client has created this status after its timeout. A closed connection gives the same code.
+fn is_timeout(status: &Status) -> bool {
+    let mut causes = iter::successors(status.source(), |error| (*error).source());
+    causes.any(|error| error.is::<TimeoutExpired>())
 }
 
 fn is_unavailable(error: &AdminError) -> bool {

@@ -74,7 +74,7 @@ impl AdminService {
 fn is_transport_error(status: &Status) -> bool {
     matches!(
         status.code(),
-        Code::Unavailable | Code::Unknown | Code::Internal
+        Code::Unavailable | Code::Unknown | Code::Internal | Code::Cancelled
     ) && status.details().is_empty()
 }
 

@@ -206,7 +206,9 @@ impl Connect {
             let (upstream, operation) = (Arc::clone(&call.upstream), call.ids.operation_id.clone());
             let response = match method {
                 Method::AddArtifacts => return self.add_artifacts(call, first, messages).await,
-                _ if call.upstream.keeps_state => self.dispatch_until_moved(call, first).await,
+                _ if call.upstream.keeps_state => {
+                    Box::pin(self.dispatch_until_moved(call, first)).await
+                }
                 _ => self.dispatch(call, first).await,
             };
             let executed = operation.filter(|_| method == Method::ExecutePlan);
@@ -335,9 +337,8 @@ impl Connect {
                 return status.into_http();
             }
             let response = loop {
-                let response = connect
-                    .dispatch_until_moved(call.clone(), message.clone())
-                    .await;
+                let response =
+                    Box::pin(connect.dispatch_until_moved(call.clone(), message.clone())).await;
                 let record = call.upstream.statement(id);
                 match record.filter(|it| !it.state().has_ended()) {
                     Some(record)

@@ -2,10 +2,11 @@
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::{free_port, libra_on_terminal, until};
+use libra_tests::scene::TIME_LIMIT;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::support::{Admin, TIME_LIMIT, assert_contains, one_node};
+use crate::support::{Admin, assert_contains, one_node};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_report_the_cause_and_the_next_step() -> Result<()> {
@@ -162,36 +163,37 @@ async fn errors_report_the_cause_and_the_next_step() -> Result<()> {
 async fn relay_that_drops_the_answer(target: &str, marker: &'static str) -> Result<String> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let (address, target) = (listener.local_addr()?.to_string(), target.to_owned());
-    let relay = async move |mut client: TcpStream, target: String| -> Result<()> {
-        let mut server = TcpStream::connect(target).await?;
-        let (mut sent, mut answered) = (Vec::new(), Vec::new());
-        loop {
-            let passed = sent.len();
-            tokio::select! {
-                read = client.read_buf(&mut sent) => {
-                    ensure!(read? > 0);
-                    server.write_all(&sent[passed..]).await?;
-                }
-                read = server.read_buf(&mut answered) => {
-                    ensure!(read? > 0);
-                    client.write_all(&std::mem::take(&mut answered)).await?;
-                }
-            }
-            if String::from_utf8_lossy(&sent).contains(marker) && ends_request(&sent) {
-                break;
-            }
-        }
-        drop(client);
-        // The node would abandon the call if its own connection ended too.
-        server.read_to_end(&mut answered).await?;
-        Ok(())
-    };
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
-            tokio::spawn(relay(client, target.clone()));
+            tokio::spawn(relay(client, target.clone(), marker));
         }
     });
     Ok(address)
+}
+
+async fn relay(mut client: TcpStream, target: String, marker: &str) -> Result<()> {
+    let mut server = TcpStream::connect(target).await?;
+    let (mut sent, mut answered) = (Vec::new(), Vec::new());
+    loop {
+        let passed = sent.len();
+        tokio::select! {
+            read = client.read_buf(&mut sent) => {
+                ensure!(read? > 0);
+                server.write_all(&sent[passed..]).await?;
+            }
+            read = server.read_buf(&mut answered) => {
+                ensure!(read? > 0);
+                client.write_all(&std::mem::take(&mut answered)).await?;
+            }
+        }
+        if String::from_utf8_lossy(&sent).contains(marker) && ends_request(&sent) {
+            break;
+        }
+    }
+    drop(client);
+    // The node would abandon the call if its own connection ended too.
+    server.read_to_end(&mut answered).await?;
+    Ok(())
 }
 
 /// Whether the last DATA frame that a client of HTTP/2 has sent is complete and ends its request (RFC 9113, section 4.1).

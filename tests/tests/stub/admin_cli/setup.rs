@@ -224,11 +224,7 @@ policies:
 
     site.admin.script("$ users disable zoe").await?;
     for (right, wrong, field) in [
-        (
-            "is_secret =",
-            "'*********(redacted)' =",
-            "policies[0].expression",
-        ),
+        ("'no'", "'*********(redacted)'", "policies[0].expression"),
         ("author: ada", "author: zoe", "policies[0].author"),
     ] {
         let refused = site.apply(&exported.replace(right, wrong), "").await?;
