@@ -35,8 +35,11 @@ case "${1:-}" in
 esac
 # An embedded metastore keeps its database in thread-local variables. So each class with one needs its own JVM.
 # So does a class that counts compilations, because Spark's thread pools keep the class loaders of earlier tests.
+# The short tier disables some classes, and a JVM without a test would fail.
+skipped=@NeedsLake
+[ "${LIBRA_TEST_TIER:-}" != short ] || skipped="$skipped|^@DisabledIfEnvironmentVariable"
 with_own_jvm="$(cd "$here/src/test/java/org/libra/spark" && grep -l -e 'new RemoteWarehouse(' -e CodegenMetrics -- *Test.java |
-  xargs grep -L @NeedsLake | sed 's/[.]java$//')"
+  xargs grep -LE "$skipped" | sed 's/[.]java$//')"
 selected='' alone=''
 if [ $# -eq 0 ]; then
   selected="--select-package org.libra.spark"
