@@ -73,7 +73,7 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
     LockedCommand locked = new LockedCommand(session, plan);
     commands.forEach(command -> add(command, locked));
     if (FileOverwrite.readsItsTarget(plan)) {
-      locked.isNeededByCommit();
+      locked.keepForCommit();
     }
     if (locked.changesNothing() || isExplained()) {
       return plan;
@@ -146,7 +146,7 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
     // Replacements of a table share the lock: with Delta's saveAsTable, each can be one partition.
     boolean isExclusive = lock == Lock.VIEW;
     if (lock == Lock.REPLACED_TABLE) {
-      locked.isNeededByCommit();
+      locked.keepForCommit();
     }
     for (ResolvedIdentifier resolved : fields(command, ResolvedIdentifier.class)) {
       if (!UserCatalogs.isUserCatalog(resolved.catalog().name())) {

@@ -126,7 +126,7 @@ public final class LockedCommand implements Plans.Wrapper {
     needsGrantAtOnce = true;
   }
 
-  void isNeededByCommit() {
+  void keepForCommit() {
     isNeededByCommit = true;
   }
 
