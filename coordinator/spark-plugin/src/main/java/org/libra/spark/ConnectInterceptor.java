@@ -128,6 +128,7 @@ final class ConnectInterceptor implements ServerInterceptor {
       call.close(DriverContext.CONTEXT_STOPPED_STATUS, new Metadata());
       return new ServerCall.Listener<Q>() {};
     }
+    forgetJobProperties();
     if (headers.containsKey(Protocol.PLUGIN_CALL_HEADER)) {
       String version = headers.get(Protocol.PLUGIN_CALL_HEADER);
       return new SimpleForwardingServerCallListener<Q>(
@@ -230,7 +231,6 @@ final class ConnectInterceptor implements ServerInterceptor {
         if (isRefused) {
           return;
         }
-        forgetJobProperties();
         RequestContext context = createContext();
         context.setTicket(ticket);
         if (revision != null) {
@@ -340,7 +340,8 @@ final class ConnectInterceptor implements ServerInterceptor {
 
   /**
    * Removes {@link #JOB_PROPERTIES} from the server's SparkConf. Otherwise each new session, and
-   * each {@code RESET}, would copy them from there.
+   * each {@code RESET}, would copy them from there. Call this before the proof of the hooks: Spark
+   * copies the SparkConf once, for the first session that plans a query.
    */
   private static void forgetJobProperties() {
     Option<SparkContext> context = SparkContext$.MODULE$.getActive();
