@@ -287,11 +287,12 @@ stage_catalogs() {
 }
 
 stage_plugin-4.1() {
-  local release
+  local release releases
   # The proof of the hooks, privileges and fresh reads. ListingsTest has a Hive metastore, if the release is accepted with one.
   local guarantees=(HookProofTest SinglePassAnalyzerTest StatementKindsTest ViewPrivilegesTest PoliciesTest NoEffectsTest ListingsTest)
   # The oldest accepted releases of each version, without Hive and with it, unless they are also the newest.
-  for release in $(awk '!/^#/ { if ($2 != $3) print $2; if ($4 != $2 && $4 != $3) print $4 }' coordinator/spark-plugin/spark-versions); do
+  mapfile -t releases < <(awk '!/^#/ { if ($2 != $3) print $2; if ($4 != $2 && $4 != $3) print $4 }' coordinator/spark-plugin/spark-versions)
+  for release in "${releases[@]}"; do
     coordinator/spark-plugin/test.sh "$release" compat "${guarantees[@]}"
   done
   coordinator/spark-plugin/test.sh 4.2 compat catalog.commands session.settings.SettingRulesTest "${guarantees[@]}" \
