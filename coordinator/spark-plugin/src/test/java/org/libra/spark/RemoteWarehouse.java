@@ -12,7 +12,7 @@ import org.libra.spark.compat.SparkVersion;
 
 /** Spark with a Hive metastore and a file system whose calls are counted. */
 final class RemoteWarehouse implements AutoCloseable {
-  /** False on the releases that the plug-in refuses with Hive. They get a catalog in memory. */
+  /** Whether the plug-in accepts this Spark with Hive. If not, the catalog is in memory. */
   static final boolean HAS_HIVE =
       !HookProofTest.REFUSED_WITH_HIVE.contains(SparkVersion.runtimeVersion());
 

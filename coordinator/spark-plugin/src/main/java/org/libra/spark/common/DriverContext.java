@@ -64,7 +64,7 @@ public final class DriverContext {
   /** The local property with a statement's id. Executors put it into their logging context. */
   public static final String STATEMENT_PROPERTY = "mdc.libra.statement";
 
-  /** The local property with the random id of an operation that is only one request. */
+  /** The local property that identifies a single request. The plug-in generates its value. */
   public static final String UNNAMED_OPERATION_PROPERTY = "libra.operation.unnamed";
 
   /** The local property that is set while a client only asks for the analysis of a plan. */

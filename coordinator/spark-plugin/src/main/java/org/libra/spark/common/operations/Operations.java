@@ -95,7 +95,7 @@ public final class Operations {
     return Operation.NONE;
   }
 
-  /** Like {@link #find(Key)}, for the calls of coordinators that name no user. */
+  /** Finds an operation without its session's user, which a coordinator's call omits. */
   public static Operation find(String session, String id) {
     for (Operation operation : withId(id)) {
       if (operation.key().session().equals(session) && !operation.attachments.isEmpty()) {

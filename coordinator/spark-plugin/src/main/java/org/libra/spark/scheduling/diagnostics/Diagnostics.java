@@ -82,7 +82,7 @@ public final class Diagnostics {
     return operation.get(DIAGNOSTICS);
   }
 
-  /** Returns those of the statement's last session, or null. */
+  /** Returns the diagnostics from the last session that ran the statement, or null. */
   private static Diagnostics of(Key key) {
     Diagnostics last = null;
     for (Operation operation : Operations.withId(key.operation())) {
