@@ -5,10 +5,13 @@
 /// cluster can be replaced by newer versions one by one.
 ///
 /// If a released version knows a command or a record, any change to what `apply` does with it needs a new level.
-pub const FEATURE_LEVEL: u32 = SECOND_LEVEL;
+pub const FEATURE_LEVEL: u32 = THIRD_LEVEL;
 
 /// The feature level of an empty registry. It is the same in all builds, because all must replay a log in the same way.
 pub const FIRST_LEVEL: u32 = 1;
 
 /// The level of the fields and rules that version 1.0.0 lacks.
 pub const SECOND_LEVEL: u32 = 2;
+
+/// The level of express slots, and of a pool's limit on the time in its queue.
+pub const THIRD_LEVEL: u32 = 3;

@@ -70,6 +70,12 @@ public final class DriverContext {
   /** The local property that is set while a client only asks for the analysis of a plan. */
   public static final String ANALYSIS_PROPERTY = "libra.isAnalysis";
 
+  /**
+   * The local property of the jobs that belong to the small path. Such a job ends within its
+   * budget, so it may use a core that is reserved for another pool (I18).
+   */
+  public static final String SMALL_JOB_PROPERTY = "libra.isSmallJob";
+
   /** The local properties that tie a thread and its jobs to one operation. */
   public static final List<String> OPERATION_PROPERTIES =
       List.of(
