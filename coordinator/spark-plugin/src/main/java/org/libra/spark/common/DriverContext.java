@@ -76,6 +76,9 @@ public final class DriverContext {
    */
   public static final String SMALL_JOB_PROPERTY = "libra.isSmallJob";
 
+  /** The local property that is set while a waiting statement is probed, and does not run. */
+  public static final String PROBE_PROPERTY = "libra.isProbe";
+
   /** The local properties that tie a thread and its jobs to one operation. */
   public static final List<String> OPERATION_PROPERTIES =
       List.of(
@@ -87,6 +90,7 @@ public final class DriverContext {
           GUARDED_PROPERTY,
           STATEMENT_PROPERTY,
           ANALYSIS_PROPERTY,
+          PROBE_PROPERTY,
           SESSION_ID_PROPERTY,
           SESSION_USER_PROPERTY);
 
