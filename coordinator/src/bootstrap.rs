@@ -11,7 +11,7 @@ use libra_proto::registry::{
     RemoveServerGroup, SeedPools, ServerRecord, command,
 };
 use libra_proto::secrets::redact_pool;
-use libra_proto::types::{DEFAULT_GROUP, SECOND_LEVEL};
+use libra_proto::types::DEFAULT_GROUP;
 use libra_service::{NodeIdentity, ProposalError, RaftRegistry, servers_of_file};
 use sha2::{Digest as _, Sha256};
 
@@ -59,15 +59,19 @@ pub(crate) async fn register(
     // A pool must not run on other servers than those that its file names.
     registry
         .view(|it| pools.retain(|pool| it.server_group_names().any(|name| name == pool.group())));
-    // Older nodes would store such a pool without its budget.
-    if registry.view(|it| it.feature_level() < SECOND_LEVEL) {
-        for pool in pools.extract_if(.., |it| it.max_core_seconds_per_day != 0) {
+    // Older nodes would store such a pool without its limit.
+    let level = registry.view(|it| it.feature_level());
+    pools.retain(|pool| {
+        let unknown = pool.limits_unknown_at(level).next();
+        if let Some(limit) = unknown {
             tracing::warn!(
                 pool = pool.name,
-                "a pool with maxCoreSecondsPerDay is taken from the file only when all coordinators are upgraded"
+                "a pool with {} is taken from the file only when all coordinators are upgraded",
+                limit.name
             );
         }
-    }
+        unknown.is_none()
+    });
     let seed = command::Kind::SeedPools(SeedPools { pools });
     propose(registry, "seeding the pools", seed).await?;
     warn_of_different_pools(registry, config);

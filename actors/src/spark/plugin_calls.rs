@@ -89,6 +89,10 @@ pub struct SparkOperation {
     pub preempted_core_ms: u64,
     /// Set while all its tasks wait for cores.
     pub core_wait: Option<CoreWait>,
+    /// Set while the operation waits for work that other operations have begun. It has the ids of those operations.
+    pub shared_work: Option<Vec<String>>,
+    /// Whether the operation's query took the small path.
+    pub small_query: bool,
     /// The table that the operation waits for, because other operations are writing to the table.
     pub waits_for: Option<TableWait>,
     /// Names of the tables and views that the operation has read and changed.

@@ -45,10 +45,10 @@ pub use http::http_client;
 pub use me::{LoginToken, Me};
 pub use moment::{ALLOWED_DURATIONS, ALLOWED_TIMES, parse_duration, parse_time};
 pub use policy::{Policy, PolicyList};
-pub use pool::{Pool, PoolList, running_summary};
+pub use pool::{Pool, PoolList, UserCores, running_summary};
 pub use privileges::{Granted, PrivilegeRequest, PrivilegesOfUser, Reason, ReasonKind};
 pub use problem::{Allowed, FieldError, Problem};
-pub use profile::{Insight, PlanOperator, PlanStep, Profile, SparkStage, StageTask};
+pub use profile::{Insight, PlanOperator, PlanStep, Profile, QueryPath, SparkStage, StageTask};
 pub use request::{CreateSessionRequest, ReassignOwnedRequest, SubmitRequest};
 pub use result::{Column, ResultPage, Rows, StatementResult};
 pub use session::{

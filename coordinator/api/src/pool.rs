@@ -35,6 +35,9 @@ pub struct Pool {
     /// Number of running statements whose tasks all wait for cores; missing if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waiting_for_core: Option<u64>,
+    /// The cores that each user's running statements hold, the most first. An ordinary user sees only their own entry.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub user_cores: Vec<UserCores>,
     /// Start time of the running statement that started first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub running_since: Option<Timestamp>,
@@ -42,6 +45,19 @@ pub struct Pool {
     /// users who may not use the pool.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub core_seconds_today: Option<f64>,
+}
+
+/// What one user runs in a pool, on all Spark servers together.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+pub struct UserCores {
+    /// The user's name.
+    #[schema(example = "ann")]
+    pub user: String,
+    /// Number of running statements.
+    pub statements: u64,
+    /// Number of their running tasks, as of the last second. It needs Libra's plug-in in Spark. The tasks of a statement
+    /// under a policy count only for administrators.
+    pub cores: u64,
 }
 
 /// All pools, sorted by name.
@@ -63,6 +79,7 @@ impl Pool {
             running,
             running_since: None,
             waiting_for_core: None,
+            user_cores: Vec::new(),
             core_seconds_today: None,
         }
     }

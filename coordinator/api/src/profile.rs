@@ -13,6 +13,9 @@ pub struct Profile {
     pub time_ms: u64,
     /// Where most of the time went, in words. Column and table names are in backticks.
     pub slowest_step: String,
+    /// Which path the query took, and why. Missing if Spark planned no query, or if a policy applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub path: Option<QueryPath>,
     /// What has made the statement slow, each with advice. The one that concerns the most time comes first.
     #[serde(default)]
     pub insights: Vec<Insight>,
@@ -23,9 +26,10 @@ pub struct Profile {
 }
 
 impl Profile {
-    /// The slowest step and the insights, as lines of plain text.
+    /// The slowest step, the path and the insights, as lines of plain text.
     pub fn summary(&self) -> Vec<String> {
         let mut lines = vec![self.slowest_step.clone()];
+        lines.extend(self.path.as_ref().map(QueryPath::in_words));
         for insight in &self.insights {
             lines.push(format!("{}: {}", insight.kind, insight.message));
             lines.push(format!("Advice: {}", insight.advice));
@@ -34,10 +38,28 @@ impl Profile {
     }
 }
 
+/// Whether a query ran as one task on the small path, or with Spark's normal plan.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct QueryPath {
+    /// True for the small path.
+    pub is_small: bool,
+    /// Why the query took this path, as a sentence.
+    pub reason: String,
+}
+
+impl QueryPath {
+    /// The path and its reason, as sentences.
+    pub fn in_words(&self) -> String {
+        let path = if self.is_small { "small" } else { "normal" };
+        format!("The query took the {path} path. {}", self.reason)
+    }
+}
+
 /// Something that has made a statement slow. Names and SQL in its texts are in backticks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Insight {
-    /// `skew`, `spill`, `small-files`, `all-partitions`, `exploding-join`, `queue-wait`, `core-wait`, `lock-wait` or
+    /// `skew`, `spill`, `small-files`, `all-partitions`, `exploding-join`, `queue-wait`, `core-wait`, `lock-wait`, `shared-work` or
     /// `planning`. Later versions can add kinds.
     #[schema(example = "skew")]
     pub kind: String,

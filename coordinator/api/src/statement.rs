@@ -120,6 +120,10 @@ pub struct Statement {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(example = json!(["by_region on spark_catalog.hr.pay"]))]
     pub policies: Vec<String>,
+    /// True if the statement's query took the small path; otherwise missing. Known like `usage`. A statement with
+    /// `policies` never has it, because the path tells the size of hidden rows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub small_query: Option<bool>,
     /// The streaming queries that the statement has started, at most 100. Ended ones keep their last progress.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub streams: Vec<Stream>,
@@ -171,6 +175,7 @@ pub struct WaitingFor {
     /// query runs, and this one will get its result. `server-starting`: a Spark server of its server group is starting.
     /// `group-at-max`: its server group needs more servers than it may have. `no-capacity`: Spark's cluster has no capacity
     /// for another server. `recovery`: its server was lost during its commit, and the outcome is not known yet.
+    /// `shared-work`: the statement runs, and needs work that other statements have begun, such as filling a cache.
     #[schema(value_type = String, example = "slot")]
     pub reason: WaitReason,
     /// Number of statements that this one waits for. If it is queued, these are the statements of the same pool that
@@ -354,6 +359,7 @@ impl Statement {
             reads: record.reads.clone(),
             writes: record.writes.clone(),
             policies: record.policies.clone(),
+            small_query: record.small_query.then_some(true),
             streams: record.streams.iter().map(Stream::from).collect(),
             cache: CacheStatus::of(record),
             error: record.error.as_ref().map(Error::of),

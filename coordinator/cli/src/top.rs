@@ -1,4 +1,4 @@
-//! `libra top`: shows the current pools, sessions, and running and queued statements.
+//! `libra top`: shows the current pools, each user's cores, the sessions, and running and queued statements.
 //!
 //! On a terminal the output is refreshed every second until `q` or Ctrl-C. Elsewhere it is printed once.
 //!
@@ -94,8 +94,14 @@ impl Printable for Overview {
         queued.sort_by_key(|it| (&it.pool, it.waiting_for.as_ref().map(|it| it.ahead)));
         let page = Page::default()
             .line(head)
-            .grid("no pools", self.pools.iter().map(|it| pool(it, now)))
-            .grid("no sessions", sessions.into_iter().map(session));
+            .grid("no pools", self.pools.iter().map(|it| pool(it, now)));
+        let users: Vec<Fields> = self.pools.iter().flat_map(user_cores).collect();
+        let page = if users.is_empty() {
+            page
+        } else {
+            page.grid("", users.into_iter())
+        };
+        let page = page.grid("no sessions", sessions.into_iter().map(session));
         let now_ms = now.timestamp_millis().try_into().unwrap_or(0);
         let page = match running_summary(&self.pools, now_ms) {
             // Users see only their own statements. The summary tells them that they are waiting for statements of
@@ -138,6 +144,17 @@ fn pool(pool: &Pool, now: DateTime<Utc>) -> Fields {
     ]
 }
 
+fn user_cores(pool: &Pool) -> impl Iterator<Item = Fields> {
+    pool.user_cores.iter().take(MAX_ROWS).map(|user| {
+        vec![
+            ("USER", Cell::text(&user.user)),
+            ("POOL", Cell::text(&pool.name)),
+            ("RUNNING", Cell::number(user.statements)),
+            ("CORES", Cell::number(user.cores)),
+        ]
+    })
+}
+
 fn session(session: &Session) -> Fields {
     let statements = session.statements;
     vec![
@@ -161,6 +178,7 @@ fn running_statement(statement: &Statement, now: DateTime<Utc>) -> Fields {
         let first = waiting_for.job_ids.first();
         match (waiting_for.reason, first) {
             (WaitReason::Core, Some(job)) => format!("waits for a core of {job}"),
+            (WaitReason::SharedWork, None) => "waits for shared work".to_owned(),
             (_, Some(job)) => format!("waits for {job}"),
             (reason, None) => format!("waits for a {}", json_name(reason)),
         }
@@ -241,7 +259,8 @@ mod tests {
                 {"name": "default", "weight": 1, "minShare": 2, "schedulingMode": "FAIR",
                  "state": "active", "queued": 0, "running": 1, "runningSince": "2026-01-01T00:00:00.000Z"},
                 {"name": "high-priority", "weight": 3, "minShare": 4, "maxRunning": 8,
-                 "schedulingMode": "FIFO", "state": "paused", "queued": 12, "running": 5},
+                 "schedulingMode": "FIFO", "state": "paused", "queued": 12, "running": 5,
+                 "userCores": [{"user": "ann", "statements": 4, "cores": 3}, {"user": "bob", "statements": 1, "cores": 2}]},
             ],
             "sessions": [{"sessionId": "default", "state": "busy", "mode": "SHARED", "user": "ann",
                 "server": "sc://h:15002", "owner": {"nodeId": 1, "http": "h:8080"}, "epoch": 1,
@@ -279,6 +298,10 @@ libra   6 running, 12 queued   2 of 3 nodes up, leader 2
 POOL           STATE   RUNNING  QUEUED  LONGEST  WEIGHT  MINSHARE  MAX  ORDER
 default        active        1       0   1m 30s       1         2    -  FAIR
 high-priority  paused        5      12        -       3         4    8  FIFO
+
+USER  POOL           RUNNING  CORES
+ann   high-priority        4      3
+bob   high-priority        1      2
 
 SESSION  STATE  RUNNING  QUEUED  TOTAL  NODE  USER  SERVER
 default  busy         6      12     99     1  ann   sc://h:15002

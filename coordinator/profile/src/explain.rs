@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use libra_api::{PlanOperator, PlanStep, Profile, SparkStage, StageTask, readable_duration};
+use libra_api::{
+    PlanOperator, PlanStep, Profile, QueryPath, SparkStage, StageTask, readable_duration,
+};
 use libra_proto::types::JobId;
 use serde::Deserialize;
 
@@ -24,6 +26,9 @@ pub struct Report {
     /// How long all its tasks have waited for cores.
     core_wait_ms: u64,
     lock_wait_ms: Option<u64>,
+    /// How long it has waited for work that other statements had begun.
+    shared_work_wait_ms: Option<u64>,
+    path: Option<QueryPath>,
     /// The time before its first stage, without the waits for locks.
     planning_ms: Option<u64>,
     /// The plug-in of protocol 8 does not say so, but also leaves out what a policy hides.
@@ -72,6 +77,7 @@ pub fn explain(statement: &Statement<'_>, report: Report) -> Profile {
         insights::core_wait(core_wait_ms),
     ];
     findings.extend(report.lock_wait_ms.map(insights::lock_wait));
+    findings.extend(report.shared_work_wait_ms.map(insights::shared_work));
     let has_policies = report.has_policies || statement.has_policies;
     if has_policies {
         stages.clear();
@@ -114,6 +120,7 @@ pub fn explain(statement: &Statement<'_>, report: Report) -> Profile {
             true => NO_NUMBERS.to_owned(),
             false => slowest_step(&steps, &stages, core_wait_ms, time_ms),
         },
+        path: report.path.filter(|_| !has_policies),
         insights: insights::largest_first(findings, statement.queue_ms + time_ms),
         plan: steps,
         stages,
@@ -321,6 +328,24 @@ mod tests {
         let words: Vec<_> = profile.plan.iter().map(what_it_does).collect();
         assert!(words.contains(&"reading `orders`".to_owned()), "{words:?}");
         assert!(words.iter().any(|it| it.contains("joining")), "{words:?}");
+    }
+
+    #[test]
+    fn the_path_is_named_unless_a_policy_applies() {
+        let summary = |has_policies| {
+            let path = json!({"isSmall": false, "reason": "It reads 2 GB."});
+            let report =
+                json!({"plans": [], "coreWaitMs": 0, "sharedWorkWaitMs": 9_000, "path": path});
+            let statement = Statement {
+                has_policies,
+                ..STATEMENT
+            };
+            let profile = explain(&statement, serde_json::from_value(report).unwrap());
+            profile.summary().join("\n")
+        };
+        assert!(summary(false).contains("The query took the normal path. It reads 2 GB."));
+        assert!(summary(false).contains("shared-work: The statement waited 9.0 s"));
+        assert!(!summary(true).contains("path"));
     }
 
     /// Changes fields of a stage.

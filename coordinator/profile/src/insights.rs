@@ -80,6 +80,14 @@ pub(super) fn lock_wait(time_ms: u64) -> Finding {
     Finding::new("lock-wait", time_ms, message, advice)
 }
 
+pub(super) fn shared_work(time_ms: u64) -> Finding {
+    let time = readable_duration(time_ms);
+    let message = format!("The statement waited {time} for work that another statement had begun.");
+    let advice = "Such work is the replay of a Delta log, or filling a cache. Let it end before the short queries \
+        begin, or run it in a pool with a higher weight.";
+    Finding::new("shared-work", time_ms, message, advice)
+}
+
 pub(super) fn planning(time_ms: u64) -> Finding {
     let time = readable_duration(time_ms);
     let message = format!("Spark prepared the statement for {time} before it ran the first step.");

@@ -36,6 +36,8 @@ pub struct StatementSnapshot {
     pub usage: Option<Usage>,
     /// The policies that have applied so far. With any, `usage` has only times.
     pub policies: Vec<String>,
+    /// Whether the statement's query is known to have taken the small path. Never true under a policy.
+    pub is_small_query: bool,
     /// True if only the history still has the statement.
     pub is_past: bool,
     /// The statement whose result this one has got, and where that result is stored.
@@ -134,18 +136,21 @@ impl StatementService {
             let measured = self.measured_usage(&record.server, &record.operation_id);
             measured.filter(|it| it.is_bound || it.has_tasks || it.usage.tasks > 0)
         };
-        let policies = match self
+        let operation = self
             .servers
-            .spark_operation(&record.server, &record.operation_id)
-        {
+            .spark_operation(&record.server, &record.operation_id);
+        let policies = match &operation {
             Some(operation) if record.policies.is_empty() => operation.policies.clone(),
             _ => record.policies.clone(),
         };
+        let is_small_query = policies.is_empty()
+            && (record.small_query || operation.is_some_and(|it| it.small_query));
         let mut live = self.core.live.status(JobId(record.job));
         live.progress = live.progress.filter(|_| policies.is_empty());
         StatementSnapshot {
             record: Arc::clone(record),
             policies,
+            is_small_query,
             owner: NodeId(session.map_or(0, |s| s.owner_node)),
             reset_ms: if resets >= record.submitted_at_ms {
                 resets

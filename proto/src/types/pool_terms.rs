@@ -25,6 +25,10 @@ impl StatementRecord {
     pub fn limit_error(&self) -> Option<StatementError> {
         let exceeded = self.exceeded_limit.as_ref()?;
         let (excess, limit) = match exceeded.limit() {
+            StatementLimit::QueueSeconds => (
+                "has not run, because it was queued for longer",
+                "maxQueueSeconds",
+            ),
             StatementLimit::RunSeconds => ("ran longer", "maxRunSeconds"),
             StatementLimit::ReadBytes | StatementLimit::Unspecified => {
                 ("read more", "maxReadBytes")

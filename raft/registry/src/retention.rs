@@ -25,7 +25,7 @@ const MIN_SUSPENDED_TIMEOUT_MS: u64 = 86_400_000;
 
 impl Registry {
     /// Returns at most `limit` overdue statements. Statements whose timeout has passed come first, starting with the
-    /// longest overdue. Statements that have run longer than their pools allow come next. Statements that are being
+    /// longest overdue. Statements that have run or been queued for longer than their pools allow come next. Statements that are being
     /// ended already are left out.
     pub fn overdue(&self, now_ms: u64, limit: usize) -> Vec<JobId> {
         let due = self
@@ -34,7 +34,10 @@ impl Registry {
             .iter()
             .take_while(|(deadline, _)| *deadline <= now_ms);
         let due = due.map(|(_, job)| *job);
-        due.chain(self.over_run_time(now_ms)).take(limit).collect()
+        let over_limit = self
+            .over_run_time(now_ms)
+            .chain(self.over_queue_time(now_ms));
+        due.chain(over_limit).take(limit).collect()
     }
 
     /// Sessions that have reached their idle timeout, each with the time of its last activity. The shared session has

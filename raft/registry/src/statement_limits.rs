@@ -1,7 +1,7 @@
-//! The limits that a pool sets for each of its statements: run time, and bytes read.
+//! The limits that a pool sets for each of its statements: queue time, run time, and bytes read.
 //!
-//! A new limit also counts for statements that are running already. Streaming queries have no limits, because they run
-//! until somebody stops them.
+//! A new limit also counts for statements that are queued or running already. Streaming queries have no limits, because
+//! they run until somebody stops them.
 
 use std::sync::Arc;
 
@@ -14,6 +14,20 @@ use super::records::{has_intent, holds_slot};
 use super::state::Registry;
 
 impl Registry {
+    /// The statements that have been queued for longer than their pools allow, the oldest first.
+    pub(super) fn over_queue_time(&self, now_ms: u64) -> impl Iterator<Item = JobId> {
+        let limits = self.pools().map(|pool| u64::from(pool.max_queue_seconds));
+        let shortest_ms = limits.filter(|it| *it != 0).min().map(|it| it * 1_000);
+        // Job ids rise with the time of acceptance, so the search ends at the first statement that is too young.
+        let active = self.index.active.iter();
+        let old = active.filter_map(|job| self.statement(*job));
+        let old = old.take_while(move |statement| {
+            shortest_ms.is_some_and(|limit_ms| statement.submitted_at_ms + limit_ms < now_ms)
+        });
+        old.filter(move |statement| self.exceeded_queue_time(statement, now_ms).is_some())
+            .map(|statement| JobId(statement.job))
+    }
+
     /// The statements that have run longer than their pools allow.
     pub(super) fn over_run_time(&self, now_ms: u64) -> impl Iterator<Item = JobId> {
         let limited = self.running_in(|pool| pool.max_run_seconds != 0);
@@ -40,6 +54,9 @@ impl Registry {
         now_ms: u64,
         read_bytes: u64,
     ) -> Option<ExceededLimit> {
+        if let Some(exceeded) = self.exceeded_queue_time(statement, now_ms) {
+            return Some(exceeded);
+        }
         let pool = self
             .pool(&statement.pool)
             .filter(|_| is_limited(statement))?;
@@ -56,6 +73,22 @@ impl Registry {
         Some(ExceededLimit {
             limit: limit.into(),
             value,
+        })
+    }
+
+    /// A statement that waits to run again is not in the state `queued`. It has started, so it is exempt.
+    fn exceeded_queue_time(
+        &self,
+        statement: &StatementRecord,
+        now_ms: u64,
+    ) -> Option<ExceededLimit> {
+        let seconds = u64::from(self.pool(&statement.pool)?.max_queue_seconds);
+        let is_exceeded = seconds != 0
+            && statement.state() == StatementState::Queued
+            && now_ms.saturating_sub(statement.submitted_at_ms) > seconds * 1_000;
+        is_exceeded.then(|| ExceededLimit {
+            limit: StatementLimit::QueueSeconds.into(),
+            value: seconds,
         })
     }
 

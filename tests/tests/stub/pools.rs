@@ -214,6 +214,16 @@ async fn a_statement_that_runs_too_long_is_stopped_in_spark() -> Result<()> {
     let message = ended.error.context("no error")?.message;
     assert_contains(&message, &["`interactive`", "maxRunSeconds is 1"]);
     assert_eq!(api.statement(&other).await?.state, State::Running);
+
+    Client::new(api)
+        .json(r#"PATCH pools/default {"maxRunning": 1, "maxQueueSeconds": 1}"#)
+        .await?;
+    let queued = api.submit("default", &hang("default")).await?.job_id;
+    let ended = api.ended(&queued, TIME_LIMIT).await?;
+    assert_eq!(ended.error_class(), Some("LIBRA_LIMIT_EXCEEDED"));
+    let message = ended.error.context("no error")?.message;
+    assert_contains(&message, &["has not run", "maxQueueSeconds is 1"]);
+    assert_eq!(api.statement(&other).await?.state, State::Running);
     Ok(())
 }
 

@@ -179,7 +179,7 @@ impl Printable for ChangedPool {
 fn row(view: &PoolView) -> Fields {
     let pool = view.pool.record.clone().unwrap_or_default();
     let limit = (pool.max_running != 0).then_some(pool.max_running);
-    let seconds = (pool.max_run_seconds != 0).then(|| format!("{} s", pool.max_run_seconds));
+    let seconds = |limit: u32| Cell::number(or_empty((limit != 0).then(|| format!("{limit} s"))));
     let read = (pool.max_read_bytes != 0).then(|| bytes(pool.max_read_bytes));
     let reserved = (pool.reserved_slots + pool.reserved_cores > 0).then(|| {
         format!(
@@ -211,7 +211,8 @@ fn row(view: &PoolView) -> Fields {
         ("MAX", Cell::number(or_empty(limit))),
         ("ORDER", Cell::text(json_name(pool.scheduling_mode()))),
         ("SERVERGROUP", Cell::text(pool.group()).optional()),
-        ("MAXTIME", Cell::number(or_empty(seconds)).optional()),
+        ("MAXQUEUE", seconds(pool.max_queue_seconds).optional()),
+        ("MAXTIME", seconds(pool.max_run_seconds).optional()),
         ("MAXREAD", Cell::number(or_empty(read)).optional()),
         ("BUDGET", Cell::number(or_empty(budget)).optional()),
         ("OPENTO", Cell::text(open_to).optional()),

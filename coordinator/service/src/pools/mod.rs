@@ -3,8 +3,10 @@
 pub(crate) mod members;
 mod spark_settings;
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use libra_api::UserCores;
 use libra_proto::registry::{DeletePool, PausePool, PoolRecord, PutPool, SeedPools, command};
 use libra_proto::secrets::redact_pool;
 use libra_raft::registry::{PoolLoad, Registry};
@@ -25,6 +27,8 @@ pub struct PoolSnapshot {
     pub running_since_ms: u64,
     /// Number of running statements whose tasks all wait for cores.
     pub waiting_for_core: u64,
+    /// The cores that each user's statements hold now, the most first. Only what the caller may see.
+    pub user_cores: Vec<UserCores>,
     /// What counts against the pool's daily budget. `None` without a budget, or if the caller may not see it.
     pub core_ms_today: Option<u64>,
     /// Only in the result of a change: what the administrator must know about it.
@@ -54,8 +58,10 @@ impl PoolService {
     pub(crate) fn pool_snapshots(&self, registry: &Registry, caller: &Caller) -> Vec<PoolSnapshot> {
         let sees_members = caller.may_observe().is_ok();
         let (since, core_waits) = (registry.running_since(), self.count_core_waits(registry));
+        let mut user_cores = self.user_cores(registry, caller);
         let pools = registry.pools().map(|pool| {
             let mut found = self.pool_snapshot(registry, pool, &since, &core_waits);
+            found.user_cores = user_cores.remove(pool.name.as_str()).unwrap_or_default();
             if !sees_members {
                 if !members::is_open_to(&found.record, caller) {
                     found.core_ms_today = None;
@@ -138,19 +144,15 @@ impl PoolService {
         let stored = pool.conf.clone();
         let mut errors = change.apply(&mut pool);
         errors.extend(self.check_settings(&mut pool, &stored));
-        if !self.supports_settings() {
-            if pool.max_core_seconds_per_day != 0 {
-                errors.push(FieldError::new(
-                    "maxCoreSecondsPerDay",
-                    pool.max_core_seconds_per_day.to_string(),
-                    "no limit, until all coordinators are upgraded",
-                ));
-            }
-            // Older nodes refuse a change that names one of these fields.
-            change.0.retain(|name, _| {
-                !["config", "locked", "maxCoreSecondsPerDay"].contains(&name.as_str())
-            });
-        }
+        let level = self.core.view(Registry::feature_level);
+        errors.extend(pool.limits_unknown_at(level).map(|limit| {
+            let allowed = "no limit, until all coordinators are upgraded";
+            FieldError::new(limit.name, limit.text(&pool), allowed)
+        }));
+        // Older nodes refuse a change that names a field which they do not know.
+        change
+            .0
+            .retain(|name, _| PoolRecord::is_field_known_at(name, level));
         ServiceError::check_fields(errors)?;
         if let Some(Value::String(group)) = change.0.get("serverGroup") {
             let names: Vec<String> = self
@@ -257,12 +259,48 @@ impl PoolService {
             record: redact_pool(&self.with_members(pool)),
             waiting_for_core: core_waits.get(&pool.name).copied().unwrap_or_default(),
             load: registry.pool_load(&pool.name),
+            user_cores: Vec::new(),
             warning: None,
             core_ms_today: registry
                 .budget(&pool.name)
                 .map(|_| registry.core_ms_today(&pool.name, now_ms().max(registry.clock_ms()))),
             running_since_ms: running_since.get(&*pool.name).copied().unwrap_or_default(),
         }
+    }
+
+    /// The cores of the users whose statements the caller may see, by pool. A user whose statements hold no core is
+    /// listed with 0, because that is what a starved user looks like.
+    fn user_cores<'a>(
+        &self,
+        registry: &'a Registry,
+        caller: &Caller,
+    ) -> BTreeMap<&'a str, Vec<UserCores>> {
+        let sees_hidden_counts = caller.may_administer().is_ok();
+        let mut sums: BTreeMap<(&str, &str), UserCores> = BTreeMap::new();
+        let visible = registry.running_statements();
+        for statement in visible.filter(|it| caller.sees(&it.user)) {
+            let operation = self
+                .servers
+                .spark_operation(&statement.server, &statement.operation_id);
+            let sum = sums.entry((&statement.pool, &statement.user)).or_default();
+            sum.statements += 1;
+            // The number of tasks can tell the size of what a policy hides (I23).
+            sum.cores += operation
+                .filter(|it| sees_hidden_counts || it.policies.is_empty())
+                .map_or(0, |it| it.running_tasks);
+        }
+        let mut by_pool: BTreeMap<&str, Vec<UserCores>> = BTreeMap::new();
+        for ((pool, user), sum) in sums {
+            let user = user.to_owned();
+            by_pool
+                .entry(pool)
+                .or_default()
+                .push(UserCores { user, ..sum });
+        }
+        for users in by_pool.values_mut() {
+            users.sort_by_key(|it| Reverse(it.cores));
+        }
+        by_pool
     }
 
     /// The number of running statements whose tasks all wait for cores, by pool.

@@ -49,7 +49,7 @@ impl Known {
 
 impl SparkOperations {
     /// Stores operations that have changed on a server. `are_all` is true if the server has no other operations.
-    /// Returns the ids of the operations that have started or stopped waiting for a table or a core.
+    /// Returns the ids of the operations that have started or stopped waiting for a table, a core or shared work.
     fn put(
         &self,
         server: &str,
@@ -71,6 +71,7 @@ impl SparkOperations {
             }
             if before.and_then(|it| it.waits_for.as_ref()) != operation.waits_for.as_ref()
                 || before.and_then(|it| it.core_wait.as_ref()) != operation.core_wait.as_ref()
+                || before.and_then(|it| it.shared_work.as_ref()) != operation.shared_work.as_ref()
             {
                 waits_changed.push(id.clone());
             }

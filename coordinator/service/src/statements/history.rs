@@ -312,6 +312,7 @@ fn add_running_uses(
 fn past(record: StatementRecord) -> StatementSnapshot {
     StatementSnapshot {
         policies: record.policies.clone(),
+        is_small_query: record.small_query,
         owner: NodeId(record.ended_on_node),
         usage: record.usage,
         record: Arc::new(record),

@@ -66,6 +66,7 @@ pub async fn run(registry: RaftRegistry, service: BackgroundService) {
                     .lifecycle_changes
                     .clone_from(&operation.lifecycle_changes);
                 usage.policies.clone_from(&operation.policies);
+                usage.small_query = operation.small_query;
                 usage.streams = StreamProgress::bounded(&operation.streams);
             }
         }
@@ -136,6 +137,7 @@ fn interim_usage(
         policies: operation.policies.clone(),
         streams,
         is_interim: true,
+        small_query: false,
     })
 }
 

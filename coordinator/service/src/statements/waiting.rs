@@ -1,7 +1,7 @@
 //! Finds out what statements wait for. For a statement that is queued or waits to run again, the reason comes from the
 //! registry and the state of the Spark servers.
 //! For a running statement, the reason comes from Libra's plug-in in Spark: the statement can wait for
-//! a table, or for a core.
+//! a table, for shared work, or for a core.
 
 use std::collections::BTreeMap;
 
@@ -87,6 +87,7 @@ impl StatementService {
             let waiting_for = waiting_after_skip(record)
                 .or_else(|| waiting_for_recovery(registry, record))
                 .or_else(|| self.waiting_for_table(registry, record))
+                .or_else(|| self.waiting_for_shared_work(registry, record))
                 .or_else(|| self.waiting_for_ended(registry, record))
                 .or_else(|| self.waiting_for_core(registry, record))?;
             Some((JobId(record.job), waiting_for))
@@ -152,6 +153,25 @@ impl StatementService {
             table: wait.table.clone(),
             job_ids: jobs.iter().map(JobId::to_string).collect(),
             message: describe_wait(registry, &statement.operation_id),
+        })
+    }
+
+    /// If a running statement waits for work that other statements have begun, returns those statements.
+    fn waiting_for_shared_work(
+        &self,
+        registry: &Registry,
+        statement: &StatementRecord,
+    ) -> Option<WaitingFor> {
+        let operation = self
+            .servers
+            .spark_operation(&statement.server, &statement.operation_id)?;
+        let workers = operation.shared_work.as_ref()?;
+        let jobs = registry.jobs_of_operations(workers);
+        Some(WaitingFor {
+            reason: WaitReason::SharedWork.into(),
+            ahead: workers.len() as u64,
+            job_ids: jobs.iter().map(JobId::to_string).collect(),
+            ..WaitingFor::default()
         })
     }
 

@@ -398,6 +398,7 @@ fn add_usage(
         writes: statement.writes.clone(),
         lifecycle_changes: statement.lifecycle_changes.clone(),
         policies: statement.policies.clone(),
+        small_query: statement.small_query,
         streams: statement.streams.clone(),
         lineage_number: statement.lineage_number,
         ..record

@@ -449,6 +449,7 @@ async fn a_profile_is_stored_and_replicated_with_its_statement() {
         job_id: "job-1".to_owned(),
         time_ms: 45_000,
         slowest_step: "Nothing stands out.".to_owned(),
+        path: None,
         insights: Vec::new(),
         plan: Vec::new(),
         stages: Vec::new(),

@@ -1,7 +1,7 @@
 //! Records what statements have consumed, and the progress of their streaming queries.
 
 use libra_proto::registry::{RecordUsage, StatementState, Usage};
-use libra_proto::types::{JobId, SECOND_LEVEL};
+use libra_proto::types::{JobId, SECOND_LEVEL, THIRD_LEVEL};
 
 use super::{Outcome, Step, done};
 use crate::streams::note_running_total;
@@ -63,12 +63,16 @@ impl Step<'_> {
                 lifecycle_changes.clear();
                 let _ = usage.as_mut().map(Usage::take_hidden_counts);
             }
+            let small_query = entry.small_query
+                && policies.is_empty()
+                && self.registry.feature_level() >= THIRD_LEVEL;
             self.registry
                 .charge_statement(job, usage.unwrap_or_default().core_ms, self.now);
             self.registry.update_statement(job, |statement| {
                 statement.usage = usage;
                 statement.reads = reads;
                 statement.policies = policies;
+                statement.small_query = small_query;
                 statement.writes.clone_from(&entry.writes);
                 statement.lifecycle_changes = lifecycle_changes;
                 statement.streams.clone_from(&entry.streams);

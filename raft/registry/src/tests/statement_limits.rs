@@ -58,6 +58,42 @@ fn a_statement_is_stopped_when_it_has_run_too_long() {
 }
 
 #[test]
+fn a_statement_that_is_queued_for_too_long_fails_and_has_not_run() {
+    let mut bench = Bench::with_open_session(1);
+    bench.run_many(2);
+    bench.now += 30_000;
+    bench.run("op-3");
+    assert_eq!(bench.registry.overdue(bench.now + 3_600_000, 10), []);
+    bench.done(put_pool(PoolRecord {
+        max_queue_seconds: 60,
+        ..pool("default", 0)
+    }));
+    let submitted_at = bench.statement(2).submitted_at_ms;
+    assert_eq!(bench.registry.overdue(submitted_at + 60_000, 10), []);
+    bench.now = submitted_at + 60_001;
+    assert_eq!(bench.registry.overdue(bench.now, 10), [JobId(2)]);
+    assert_eq!(
+        bench.jobs(time_out(&[1, 2, 3])),
+        [2],
+        "the first statement runs, and the last one is younger"
+    );
+    assert_eq!(
+        (bench.state(2), bench.error_class(2)),
+        (Failed, "LIBRA_LIMIT_EXCEEDED")
+    );
+    assert_eq!(bench.statement(2).started_at_ms, 0);
+    let message = bench.error_message(2);
+    assert!(message.contains("maxQueueSeconds is 60"), "{message}");
+
+    // The leader has found the statement overdue, but the statement's start is committed first.
+    bench.now += 30_000;
+    bench.done(ends(1, Cancelled));
+    bench.done(start(&[3]));
+    assert_eq!(bench.jobs(time_out(&[3])), [0; 0]);
+    assert_eq!(bench.state(3), Running);
+}
+
+#[test]
 fn a_statement_is_stopped_when_it_has_read_too_much() {
     let mut bench = Bench::with_open_session(1);
     bench.run("op-1");

@@ -79,3 +79,24 @@ fn a_streaming_query_records_its_usage_daily() {
     let totals = totals.map(|it| (it.day, it.usage.unwrap().core_ms));
     assert_eq!(Vec::from_iter(totals), [(today, 5), (today + 1, 9)]);
 }
+
+#[test]
+fn the_small_path_is_not_recorded_under_a_policy() {
+    let mut bench = Bench::with_open_session(2);
+    bench.run_many(2);
+    let small = |job, policies: &[&str]| StatementUsage {
+        job,
+        small_query: true,
+        policies: policies.iter().map(ToString::to_string).collect(),
+        ..StatementUsage::default()
+    };
+    for job in [1, 2] {
+        bench.done(ends(job, StatementState::Succeeded));
+    }
+    bench.done(Kind::RecordUsage(RecordUsage {
+        statements: vec![small(1, &[]), small(2, &["by_region on t"])],
+        ..RecordUsage::default()
+    }));
+    assert!(bench.statement(1).small_query);
+    assert!(!bench.statement(2).small_query);
+}

@@ -312,6 +312,7 @@ fn numbers(
     let reasons = [
         (&[WaitReason::Core, WaitReason::SparkBusy][..], "a core"),
         (&[WaitReason::Table][..], "a lock"),
+        (&[WaitReason::SharedWork][..], "shared work"),
     ];
     let reasons = reasons.into_iter().filter_map(|(reasons, noun)| {
         let count = blocked.iter().filter(|it| reasons.contains(it)).count();

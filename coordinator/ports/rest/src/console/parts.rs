@@ -133,6 +133,9 @@ pub(crate) fn waiting(statement: &StatementSnapshot) -> Option<Cow<'static, str>
         }
         WaitReason::Table => return in_use(&format!("table {} is", waiting_for.table)),
         WaitReason::Core => return in_use("the cores are"),
+        WaitReason::SharedWork => {
+            return in_use("work that it shares, such as a table's log or a cache, is");
+        }
         WaitReason::ServerStarting => return with_message("it needs a new Spark server"),
         WaitReason::GroupAtMax => {
             return with_message("its server group is not allowed to start more servers");

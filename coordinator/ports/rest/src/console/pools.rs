@@ -41,7 +41,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
             "statements than its minimum share goes first."
         }
         @if visit.is_admin() && (is_new || changed.is_some()) { (form(&visit, &pools, changed).await?) }
-        section #pools { (table(&pools, visit.is_admin())) }
+        section #pools { (table(&pools, visit.is_admin())) (user_cores(&pools)) }
     };
     Ok(visit.page("Pools", "/pools", &content))
 }
@@ -106,6 +106,39 @@ fn table(pools: &[PoolSnapshot], may_change: bool) -> Markup {
     }
 }
 
+/// The cores of each user, for each pool that runs statements.
+fn user_cores(pools: &[PoolSnapshot]) -> Markup {
+    let columns = [
+        ("User", ""),
+        ("Running", "number"),
+        ("Cores", "number"),
+        ("Share of the pool's cores", ""),
+    ];
+    html! {
+        @for pool in pools.iter().filter(|it| !it.user_cores.is_empty()) {
+            @let total: u64 = pool.user_cores.iter().map(|it| it.cores).sum();
+            // A user who sees only their own statements cannot know the pool's total.
+            @let is_complete = pool.user_cores.iter().map(|it| it.statements).sum::<u64>() == pool.load.running;
+            h2 { "Cores in the pool " (pool.record.name) }
+            table.stacked id={ "cores-" (pool.record.name) } {
+                (head(&columns[..if is_complete { 4 } else { 3 }]))
+                tbody {
+                    @for user in &pool.user_cores {
+                        @let share = percent(user.cores, total).round();
+                        @let text = format!("{share} %");
+                        tr {
+                            th scope="row" { a href=(statements_with("user", &user.user)) { (user.user) } }
+                            td.number data-label="Running" { (user.statements) }
+                            td.number data-label="Cores" { (user.cores) }
+                            @if is_complete { td { span.meter { (bar(&text, &[("running", share)])) (text) } } }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
 fn name_and_load(
     PoolSnapshot {
         record,
@@ -158,10 +191,13 @@ fn budget(pool: &PoolSnapshot) -> Markup {
 /// The limits and reservations that are set, in words.
 fn limits(pool: &PoolRecord) -> Vec<String> {
     let count = |name: &str, value: u32| (value != 0).then(|| format!("{name}: {value}"));
-    let run_ms = u64::from(pool.max_run_seconds) * 1_000;
+    let time = |name: &str, seconds: u32| {
+        (seconds != 0).then(|| format!("{name}: {}", duration(u64::from(seconds) * 1_000)))
+    };
     let limits = [
         count("most statements at once", pool.max_running),
-        (run_ms != 0).then(|| format!("longest run time: {}", duration(run_ms))),
+        time("longest queue time", pool.max_queue_seconds),
+        time("longest run time", pool.max_run_seconds),
         (pool.max_read_bytes != 0)
             .then(|| format!("most bytes read: {}", readable_bytes(pool.max_read_bytes))),
         count("reserved slots", pool.reserved_slots),

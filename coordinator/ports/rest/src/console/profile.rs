@@ -59,6 +59,7 @@ fn explanation(job: JobId, profile: &Profile) -> Markup {
         div data-final {
             (title(job))
             p.verdict { (with_names(&profile.slowest_step)) }
+            @if let Some(path) = &profile.path { p.muted #path { (with_names(&path.in_words())) } }
             @for insight in &profile.insights {
                 div.insight {
                     h3 { (insight.kind.replace('-', " ")) }

@@ -38,6 +38,7 @@ fn failed(code: &str) -> StatementSnapshot {
         is_spark_busy: false,
         usage: None,
         policies: Vec::new(),
+        is_small_query: false,
         is_past: false,
         cached_result: None,
     }

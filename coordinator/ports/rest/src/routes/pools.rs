@@ -103,6 +103,7 @@ pub(crate) fn view(pool: &PoolSnapshot) -> Pool {
     Pool {
         running_since: Timestamp::if_set(pool.running_since_ms),
         waiting_for_core: Some(pool.waiting_for_core).filter(|it| *it > 0),
+        user_cores: pool.user_cores.clone(),
         core_seconds_today: pool.core_seconds_today(),
         ..Pool::of(&pool.record, pool.load.queued, pool.load.running)
     }

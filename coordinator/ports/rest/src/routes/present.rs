@@ -67,6 +67,7 @@ fn with_summary(
     view.spark_busy = snapshot.is_spark_busy.then_some(true);
     view.usage = snapshot.usage.map(Usage::from);
     view.policies.clone_from(&snapshot.policies);
+    view.small_query = snapshot.is_small_query.then_some(true);
     view.result = summary.map(|summary| StatementResult {
         schema: columns(&summary.schema),
         row_count: summary.row_count,
