@@ -22,6 +22,9 @@ final class CoreAccount {
   private final int weight;
   private final int minShare;
 
+  /** How the pool's users share its cores; null for a FIFO pool. */
+  final Turns turns;
+
   /** The value of the pool's {@code reservedCores} setting. */
   int configuredReservation;
 
@@ -39,6 +42,11 @@ final class CoreAccount {
 
   int youngWaitingTasks;
 
+  /** The waiting tasks that cannot borrow a core, because their jobs are not small. */
+  private int unboundedWaitingTasks;
+
+  private int youngUnboundedWaitingTasks;
+
   /** The pool's fair share: how many cores it would get if all cores were reassigned now. */
   int share;
 
@@ -48,9 +56,28 @@ final class CoreAccount {
   /** Once the pool runs this many tasks, its reserved cores are no longer kept free. */
   private int reservationLimit = Integer.MAX_VALUE;
 
-  CoreAccount(int weight, int minShare) {
+  CoreAccount(int weight, int minShare, boolean isFair) {
     this.weight = weight;
     this.minShare = minShare;
+    turns = isFair ? new Turns() : null;
+  }
+
+  void clearCounts() {
+    runningTasks = waitingTasks = youngTasks = youngWaitingTasks = 0;
+    unboundedWaitingTasks = youngUnboundedWaitingTasks = 0;
+  }
+
+  /** Adds tasks of a claim to the counts. The numbers can be negative. */
+  void count(Claim<?> claim, int running, int waiting) {
+    int unbounded = claim.isSmall ? 0 : waiting;
+    runningTasks += running;
+    waitingTasks += waiting;
+    unboundedWaitingTasks += unbounded;
+    if (claim.isYoung) {
+      youngTasks += running;
+      youngWaitingTasks += waiting;
+      youngUnboundedWaitingTasks += unbounded;
+    }
   }
 
   /** Computes each pool's reserved cores and fair share. Ties go to the pool listed first. */
@@ -109,6 +136,20 @@ final class CoreAccount {
   int kept() {
     int claimed = Math.max(0, held - runningTasks);
     return claimed + unusedReservation(claimed, waitingTasks == youngWaitingTasks);
+  }
+
+  /** Returns how many reserved cores the pool's own tasks wait for, apart from small jobs. */
+  int neededReservation() {
+    int takers =
+        youngWaitingTasks > 0
+            ? youngUnboundedWaitingTasks
+            : Math.min(unboundedWaitingTasks, Math.max(0, reservation - runningTasks));
+    return Math.min(takers, unusedReservation(0, false));
+  }
+
+  /** Returns how many reserved cores the pool neither uses nor needs. Small jobs borrow these. */
+  int spareReservation() {
+    return unusedReservation(0, false) - neededReservation();
   }
 
   /** Returns how many reserved cores would remain unused if {@code tasks} more tasks started. */

@@ -22,19 +22,12 @@ final class CoreGuarantee {
    */
   static List<GuaranteeReport> check(
       SparkContext context, CoreGate gate, int configuredReservations, boolean preempts) {
-    if (configuredReservations == 0 && !preempts) {
-      return List.of(
-          report(
-              "limited",
-              "no pool has reserved cores, so this guarantee holds only while all tasks are short",
-              "add one executor core to Spark, then reserve it for a pool of this server's group:"
-                  + " libra admin pools set POOL --reserved-slots 1 --reserved-cores 1"));
-    }
     if (!context.getSchedulingMode().equals(SchedulingMode.FAIR())) {
       return List.of(
           report(
               "off",
-              "Spark's scheduler has no pools",
+              "Spark's scheduler has no pools, so no core is reserved, and users do not get equal"
+                  + " shares",
               "start Spark with spark.scheduler.mode=FAIR"));
     }
     if (!HiddenTasks.isSupported()) {
@@ -43,6 +36,14 @@ final class CoreGuarantee {
               "off",
               "this build of Spark has an unsupported scheduler",
               "use a release of Apache" + " Spark"));
+    }
+    if (configuredReservations == 0 && !preempts) {
+      return List.of(
+          report(
+              "limited",
+              "no pool has reserved cores, so this guarantee holds only while all tasks are short",
+              "add one executor core to Spark, then reserve it for a pool of this server's group:"
+                  + " libra admin pools set POOL --reserved-slots 1 --reserved-cores 1"));
     }
     List<GuaranteeReport> reports = new ArrayList<>();
     int reserved = gate.reservedCores();

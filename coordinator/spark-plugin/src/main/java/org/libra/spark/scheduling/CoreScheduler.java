@@ -8,6 +8,7 @@ import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.TimeUnit;
 import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.SchedulingMode;
+import org.apache.spark.scheduler.TaskSchedulerImpl;
 import org.apache.spark.scheduler.TaskSetManager;
 import org.apache.spark.scheduler.cluster.CoarseGrainedSchedulerBackend;
 import org.apache.spark.util.ThreadUtils;
@@ -46,7 +47,7 @@ public final class CoreScheduler {
 
   private CoreScheduler(SparkContext context) {
     this.context = context;
-    gate = new CoreGate(context.taskScheduler().rootPool());
+    gate = new CoreGate((TaskSchedulerImpl) context.taskScheduler());
     preemption = new Preemption(context, gate);
   }
 

@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentHashMap;
@@ -85,7 +86,7 @@ final class Preemption {
     whySpared.clear();
     int missing = Math.min(holdCores(now), gate.keptCores() - gate.freeCores()) - stopping.size();
     List<Victim> victims = new ArrayList<>();
-    for (Victim victim : missing > 0 ? youngestFirst(now) : List.<Victim>of()) {
+    for (Victim victim : missing > 0 ? inOrderOfLoss(now) : List.<Victim>of()) {
       if (victims.size() == missing) {
         break;
       }
@@ -160,19 +161,33 @@ final class Preemption {
     return now - since.computeIfAbsent(pool.name(), name -> now);
   }
 
-  private List<Victim> youngestFirst(long now) {
-    List<Victim> tasks = new ArrayList<>();
+  /**
+   * Returns the tasks that could be killed. The pool with the newest task loses first. In a FAIR
+   * pool, the user with most tasks loses. A small job is spared, because it ends soon anyway.
+   */
+  private List<Victim> inOrderOfLoss(long now) {
+    Comparator<Victim> newestFirst = Comparator.comparingLong(it -> -it.task().taskId());
+    Map<Long, Victim> byPlace = new TreeMap<>(Comparator.reverseOrder());
     for (GatedPool pool : gate.pools()) {
+      List<Victim> tasks = new ArrayList<>();
       for (TaskSetManager stage : Stages.below(pool)) {
         for (TaskInfo task : Stages.runningTasks(stage)) {
-          if (!stopping.containsKey(task.taskId())) {
+          if (!stopping.containsKey(task.taskId()) && gate.isOrdinary(stage, task.taskId())) {
             tasks.add(new Victim(stage, task, now));
           }
         }
       }
+      tasks.sort(newestFirst);
+      List<Victim> losers =
+          pool.account.turns == null
+              ? tasks
+              : Turns.inOrderOfLoss(
+                  tasks, Claim.partiesOf(tasks, it -> gate.requesterOf(it.stage())));
+      for (int index = 0; index < tasks.size(); index++) {
+        byPlace.put(tasks.get(index).task().taskId(), losers.get(index));
+      }
     }
-    tasks.sort(Comparator.comparingLong(it -> -it.task().taskId()));
-    return tasks;
+    return List.copyOf(byPlace.values());
   }
 
   /**

@@ -1,9 +1,8 @@
 package org.libra.spark.scheduling;
 
-import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Properties;
-import java.util.stream.Stream;
 import org.apache.spark.resource.ResourceProfile;
 import org.apache.spark.scheduler.Schedulable;
 import org.apache.spark.scheduler.TaskInfo;
@@ -13,12 +12,6 @@ import scala.jdk.javaapi.CollectionConverters;
 
 /** Reads the stages in Spark's scheduler. The caller must hold the scheduler's lock. */
 final class Stages {
-  /**
-   * How long a new statement counts as "young", and so may use its pool's reserved cores. The
-   * coordinator uses the same duration.
-   */
-  private static final Duration YOUNG_FOR = Duration.ofSeconds(10);
-
   private Stages() {}
 
   /**
@@ -26,10 +19,15 @@ final class Stages {
    * because they run on separate executors.
    */
   static List<TaskSetManager> below(Schedulable pool) {
-    return pool.schedulableQueue().stream()
-        .flatMap(it -> it instanceof TaskSetManager stage ? Stream.of(stage) : below(it).stream())
-        .filter(Stages::usesSharedCores)
-        .toList();
+    List<TaskSetManager> stages = new ArrayList<>();
+    for (Schedulable entry : pool.schedulableQueue()) {
+      if (!(entry instanceof TaskSetManager stage)) {
+        stages.addAll(below(entry));
+      } else if (usesSharedCores(stage)) {
+        stages.add(stage);
+      }
+    }
+    return stages;
   }
 
   static boolean usesSharedCores(TaskSetManager stage) {
@@ -61,17 +59,5 @@ final class Stages {
       }
     }
     return 0;
-  }
-
-  /** Returns whether the stage's statement started recently and has not been cancelled. */
-  static boolean isYoung(TaskSetManager stage) {
-    try {
-      String started = property(stage, DriverContext.OPERATION_START_PROPERTY);
-      return !started.isEmpty()
-          && !stage.isZombie()
-          && System.nanoTime() - Long.parseLong(started) < YOUNG_FOR.toNanos();
-    } catch (NumberFormatException setByUser) {
-      return false;
-    }
   }
 }

@@ -8,9 +8,9 @@ import java.util.List;
 import org.junit.jupiter.api.Test;
 
 class CoreAccountTest {
-  private final CoreAccount low = new CoreAccount(1, 0);
-  private final CoreAccount high = new CoreAccount(3, 0);
-  private final CoreAccount interactive = new CoreAccount(1, 0);
+  private final CoreAccount low = new CoreAccount(1, 0, true);
+  private final CoreAccount high = new CoreAccount(3, 0, true);
+  private final CoreAccount interactive = new CoreAccount(1, 0, true);
   private final List<CoreAccount> pools = List.of(low, high, interactive);
 
   CoreAccountTest() {
