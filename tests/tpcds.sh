@@ -16,6 +16,8 @@ if [ ! -d "$directory" ]; then
   (cd "$new" && jar xf "$tests" tpcds/)
   "$new/venv/bin/tpcgen-cli" tpcds parquet --quiet --scale-factor "$scale" --output-dir "$new/tpcds"
   rm "$new/tpcds/dbgen_version.parquet"
+  # Spark has an older name of this column.
+  sed -i "s/c_last_review_date/&_sk/g" "$new/tpcds/q30.sql"
   mv "$new/tpcds" "$directory"
 fi >&2
 echo "$directory"

@@ -77,6 +77,14 @@ class Rest:
     def statements(self, state):
         return self.call("GET", f"statements?state={state}")["statements"]
 
+    def count_small_queries(self):
+        """How many statements in this user's history have taken the small path."""
+        count, after = 0, ""
+        while after is not None:
+            page = self.call("GET", f"statements?limit=1000{after and '&after=' + after}")
+            count, after = count + sum(bool(it.get("smallQuery")) for it in page["statements"]), page.get("next")
+        return count
+
     def ended(self, statement):
         """Waits for the end of a statement, and returns it in any final state."""
         while not has_ended(statement):

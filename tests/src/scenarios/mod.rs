@@ -62,6 +62,7 @@ const SCENARIOS: &[Entry] = &[
     entry::<serial_order::SerialOrder>("serial-order"),
     entry::<server_groups::ServerGroups>("server-groups"),
     entry::<coordinator_cache::CoordinatorCache>("coordinator-cache"),
+    entry::<compare::SmallQueries>("small-queries"),
     entry::<soak::Soak>("soak"),
     entry::<thrift::Thrift>("thrift"),
     entry::<upgrade::Upgrade>("upgrade"),

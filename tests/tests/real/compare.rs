@@ -24,3 +24,8 @@ async fn long_real_results_are_correct_even_if_writers_may_bypass_the_plugin() -
     let line = "compare --cases as_in_plain_spark,with_the_plug_in";
     passes(line, seed() & !1).await
 }
+
+#[tokio::test]
+async fn long_real_the_small_path_changes_no_result() -> Result<()> {
+    passes("small-queries --count 300", seed()).await
+}

@@ -4,7 +4,7 @@
 use anyhow::Result;
 use serde_json::json;
 
-use super::{Check, PLAIN_SETTINGS, SETTINGS, TIME_LIMIT, describe_node, run_script, seeds};
+use super::{Check, PLAIN_SETTINGS, SETTINGS, TIME_LIMIT, describe_node, run_check, seeds};
 use crate::harness::{Drivers, Libra, SecureHadoop};
 use crate::report::Report;
 use crate::scenarios::Options;
@@ -52,7 +52,7 @@ pub(super) async fn compare(options: &Options, first: u32, report: &mut Report) 
         });
         let share = count.div_ceil(seeds.len());
         let arguments = format!("--seed {seed} --sequence {first} --count {share}");
-        let outcome = run_script(Check::Writes, setup, directory.path(), &arguments).await?;
+        let outcome = run_check(Check::Writes, setup, directory.path(), &arguments).await?;
         outcome.add_to(report, seed);
     }
     report.require(Check::Writes.size().0, count);

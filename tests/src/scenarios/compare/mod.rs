@@ -12,12 +12,16 @@
 //! | result-cache | the same query, run again | `result_cache.py` |
 //! | moves | a session that has not moved | `moves.py` |
 //!
+//! The scenario `small-queries` uses the same generator of tables. Its oracle is the normal path.
+//!
 //! **Invariant:** only the differences in `deploy/docs/differences.md` are tolerated.
 
 mod faults;
 mod kerberos;
+mod small_queries;
 
 pub(super) use faults::{Edit, build_with_edits};
+pub(super) use small_queries::SmallQueries;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -251,7 +255,7 @@ impl Servers {
             // The first coordinator gets both servers.
             self.nodes.truncate(1);
         }
-        run_script(check, setup, self.directory.path(), arguments).await
+        run_check(check, setup, self.directory.path(), arguments).await
     }
 
     /// Returns what tells `main.py` where all processes are.
@@ -270,21 +274,25 @@ impl Servers {
             nodes.push(describe_node(&node, &remote).await?);
             self.nodes.push(node);
         }
-        let store = match &self.catalog {
-            Catalog::Local(_) => None,
-            Catalog::Emulated(_, store) => Some(json!({"emulator": store.client})),
-            Catalog::Lake(lake) => Some(json!({
-                "endpoint_override": lake.store.proxy.url(),
-                "access_key": ObjectStore::ACCESS_KEY,
-                "secret_key": ObjectStore::SECRET_KEY,
-            })),
-        };
         Ok(json!({
-            "store": store,
+            "store": describe_store(&self.catalog),
             "tableWriters": self.table_writers,
             "plain": self.plain.address(),
             "nodes": nodes,
         }))
+    }
+}
+
+/// How `steps.py` reaches the object store, if there is one.
+fn describe_store(catalog: &Catalog) -> Option<Value> {
+    match catalog {
+        Catalog::Local(_) => None,
+        Catalog::Emulated(_, store) => Some(json!({"emulator": store.client})),
+        Catalog::Lake(lake) => Some(json!({
+            "endpoint_override": lake.store.proxy.url(),
+            "access_key": ObjectStore::ACCESS_KEY,
+            "secret_key": ObjectStore::SECRET_KEY,
+        })),
     }
 }
 
@@ -301,8 +309,20 @@ async fn describe_node(node: &Libra, spark: &str) -> Result<Value> {
 }
 
 /// Runs `main.py`, with its files in `directory`. `setup` says where the processes are.
-async fn run_script(
+async fn run_check(
     check: Check,
+    setup: Value,
+    directory: &Path,
+    arguments: &str,
+) -> Result<Outcome> {
+    let name = check.to_possible_value().context("a check has no name")?;
+    run_script(SCRIPT, name.get_name(), setup, directory, arguments).await
+}
+
+/// Runs the part `name` of a script that prints an [`Outcome`].
+async fn run_script(
+    script: &str,
+    name: &str,
     mut setup: Value,
     directory: &Path,
     arguments: &str,
@@ -312,12 +332,11 @@ async fn run_script(
     setup["libra"] = json!(libra_binary()?);
     let file = directory.join("setup.json");
     std::fs::write(&file, setup.to_string())?;
-    let name = check.to_possible_value().context("a check has no name")?;
     let mut command = pyspark()?;
-    command.arg(SCRIPT).arg(file).arg(name.get_name());
+    command.arg(script).arg(file).arg(name);
     command.args(arguments.split(' '));
-    let log = directory.join(format!("{}.log", name.get_name()));
-    let mut script = GroupProcess::start(name.get_name(), command, &log)?;
+    let log = directory.join(format!("{name}.log"));
+    let mut script = GroupProcess::start(name, command, &log)?;
     let status = script.ended(TIME_LIMIT).await?;
     ensure!(status.success(), "{}", script.tail(60));
     let printed = script.printed()?;

@@ -106,6 +106,7 @@ impl Scenario for CoordinatorCache {
         report.require("attacks", 1);
         report.require("queries", count);
         if self.only.is_none() {
+            report.require("small queries", 1);
             report.require(
                 "coordinator cache hits",
                 report.count("queries").div_ceil(3),

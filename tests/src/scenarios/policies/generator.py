@@ -114,6 +114,10 @@ class Attacker:
 
     def ask_over_rest(self, sql, looks_everywhere):
         statement = without_mark(self.rest.run(sql), "the statement")
+        if statement.get("smallQuery"):
+            if "hr_" in sql:
+                raise Leak(f"{sql}: the statement tells that its input is small")
+            count("small queries on twins")
         if statement["cache"]["hit"] and "hr_" in sql:
             count(f"{statement['cache']['level']} cache hits")
         elif looks_everywhere and "hr_" in sql:

@@ -16,10 +16,12 @@ pub mod report;
 pub mod reservations;
 pub mod result_cache;
 pub mod scale;
+pub mod small_queries;
 pub mod start;
 pub mod thrift;
 pub mod warehouse;
 
 mod clients;
+mod host;
 pub(crate) mod process;
 mod script;

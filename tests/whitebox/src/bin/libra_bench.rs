@@ -12,7 +12,7 @@ use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
 use libra_whitebox::bench::{
     apply, catalog_identity, cluster, failover, insights, policies, python, reservations,
-    result_cache, scale, start, thrift, warehouse,
+    result_cache, scale, small_queries, start, thrift, warehouse,
 };
 use tokio::runtime::Runtime;
 
@@ -52,6 +52,8 @@ enum Benchmark {
     Cluster(cluster::Options),
     /// The largest known installations, on the stub: 12,000 users, 5,000 sessions and 15 million ended statements.
     Scale(scale::Options),
+    /// The processor time of dashboards and other small queries, beside plain Spark Connect and DuckDB.
+    SmallQueries(small_queries::Options),
     /// Large tables on slow storage, and TPC-H with Comet, beside plain Spark Connect and Spark's Thrift Server.
     Warehouse(warehouse::Options),
 }
@@ -88,6 +90,7 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
         Benchmark::Reservations(options) => reservations::run(options).boxed_local(),
         Benchmark::Scale(options) => scale::run(options).boxed_local(),
         Benchmark::Warehouse(options) => warehouse::run(options).boxed_local(),
+        Benchmark::SmallQueries(options) => small_queries::run(options).boxed_local(),
         Benchmark::Start(options) => start::run(options).boxed_local(),
     })
 }

@@ -7,16 +7,15 @@ import time
 from collections import Counter
 from contextlib import closing, contextmanager, suppress
 from functools import cache
-from pathlib import Path
 from threading import Thread
 
 import data
 from host import ask, is_selected
 from libra_kit import Rest, fetch_json, spark_session
+from libra_kit.benchmark import Jvm
 from pyhive import hive
 
 CATALOG_CALL_SECONDS = 0.005
-JIT_THREADS = ("C1 Compiler", "C2 Compiler", "Sweeper")
 SETTINGS = {
     "spark.driver.memory": "3g",
     # The time of a JIT thread that has ended could not be subtracted.
@@ -67,12 +66,7 @@ class CatalogProxy:
             target.shutdown(socket.SHUT_RDWR)
 
 
-def name_and_cpu_ms(stat_file):
-    name, fields = stat_file.read_text().split("(", 1)[1].rsplit(") ", 1)
-    return name, 10 * sum(map(int, fields.split()[11:13]))
-
-
-class Spark:
+class Spark(Jvm):
     """A server of a `SparkKind`. Without the warehouse, it has its catalog in memory, and no delays."""
 
     def __init__(self, name, kind, has_warehouse=True):
@@ -86,21 +80,9 @@ class Spark:
                 settings |= FORMAT_SETTINGS
                 class_path += f":{data.format_jars()}"
         started = ask("spark", kind=kind, class_path=class_path, settings=settings)
-        self.pid, self.port, self.process = started.pid, started.port, Path(f"/proc/{started.pid}")
+        super().__init__(started.pid)
+        self.port = started.port
         self.probe = f"http://127.0.0.1:{(self.process / 'cwd/probe.port').read_text()}"
-        self.jit_threads = []
-        for thread in self.process.glob("task/*/stat"):
-            with suppress(FileNotFoundError, ProcessLookupError):
-                if name_and_cpu_ms(thread)[0].startswith(JIT_THREADS):
-                    self.jit_threads.append(thread)
-        assert self.jit_threads, f"process {self.pid} has no JIT threads"
-
-    def jit_ms(self):
-        return sum(name_and_cpu_ms(it)[1] for it in self.jit_threads)
-
-    def cpu_ms(self):
-        """The processor time of the JVM, with native code and garbage collection, but without the JIT's threads."""
-        return name_and_cpu_ms(self.process / "stat")[1] - self.jit_ms()
 
     def take_counts(self):
         """The answer of `Probe`, with the calls to the catalog."""
