@@ -77,12 +77,32 @@ class Rest:
     def statements(self, state):
         return self.call("GET", f"statements?state={state}")["statements"]
 
+    def path_of(self, statement):
+        """`isSmall` and `reason` from the profile of an ended statement. Empty if there is no profile, or it has no path."""
+        try:
+            return self.call("GET", f"statements/{statement['jobId']}/profile").get("path") or {}
+        except HttpError as error:
+            if error.status != 404:
+                raise
+            return {}
+
+    def small_query(self, sql):
+        """Runs a query without the result cache, checks that it has taken the small path, and returns its rows."""
+        statement = self.run(sql, cache=False)
+        rows, path = self.rows_of(statement), self.path_of(statement)
+        assert path.get("isSmall"), f"{sql}: {path}"
+        return rows
+
     def count_small_queries(self):
         """How many statements in this user's history have taken the small path."""
+        # Spark's reports come with a delay. When the last statement has its usage, the earlier ones are known too.
+        last = self.run("SELECT count(*) FROM range(9)", cache=False)
+        wait_until("Spark's report", lambda: self.current(last).get("usage"))
         count, after = 0, ""
         while after is not None:
             page = self.call("GET", f"statements?limit=1000{after and '&after=' + after}")
-            count, after = count + sum(bool(it.get("smallQuery")) for it in page["statements"]), page.get("next")
+            count += sum(bool(it.get("smallQuery")) and it["code"] != last["code"] for it in page["statements"])
+            after = page.get("next")
         return count
 
     def ended(self, statement):

@@ -41,10 +41,16 @@ class Findings:
 
 @dataclasses.dataclass
 class Answer:
-    is_small: bool
+    statement: dict
     error: dict | None = None
     schema: list | None = None
     rows: list | None = None
+    # From the profile, if the small path was on.
+    path: dict = dataclasses.field(default_factory=dict)
+
+    @property
+    def is_small(self):
+        return self.path.get("isSmall", False)
 
     @property
     def kind(self):
@@ -93,14 +99,13 @@ class Session:
 
     def ask(self, sql):
         statement = self.api.run(sql, cache=False, timeoutSeconds=600)
-        is_small = bool(statement.get("smallQuery"))
         if statement["state"] != "succeeded":
-            return Answer(is_small, statement["error"])
+            return Answer(statement, statement["error"])
         result = statement["result"]
         rows = result["rows"]
         while len(rows) < result["rowCount"]:
             rows += self.api.call("GET", f"statements/{statement['jobId']}/result?offset={len(rows)}&limit=10000")["rows"]
-        return Answer(is_small, None, result["schema"], rows)
+        return Answer(statement, None, result["schema"], rows)
 
     def ask_both(self, queries):
         """Returns two answers for each query: with the path off, and with the path on."""
@@ -108,7 +113,9 @@ class Session:
         for value in ("false", "true"):
             self.api.sql(f"SET {SWITCH}={value}")
             answers.append([self.ask(sql) for sql in queries])
-        assert not any(it.is_small for it in answers[0]), f"{SWITCH} has not switched the path off"
+        assert not self.api.path_of(answers[0][0].statement).get("isSmall"), f"{SWITCH} has not switched the path off"
+        for answer in answers[1]:
+            answer.path = self.api.path_of(answer.statement)
         return list(zip(*answers))
 
     def compare(self, queries, are_deterministic=False):
@@ -116,6 +123,8 @@ class Session:
         for sql, (off, on) in zip(queries, self.ask_both(queries)):
             self.findings.count("compared")
             self.findings.count("took the small path", on.is_small)
+            if not on.is_small:
+                self.findings.count(f"took the normal path: {re.sub(r'[0-9][0-9.,]*', 'N', on.path.get('reason', 'no query was planned'))}")
             if off.kind != on.kind:
                 self.differ(sql, f"{on.kind} in place of {off.kind}", off.error or off.rows, on.error or on.rows)
             elif off.error:

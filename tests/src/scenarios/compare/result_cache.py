@@ -122,7 +122,6 @@ class ResultCache:
                 statement = eval(step.code, names)
                 # If the write that creates its table fails, a sequence shows nothing.
                 counts[self.COUNTED] += "error" not in statement
-                counts["small queries"] += bool(statement.get("smallQuery"))
                 if not statement["cache"]["hit"]:
                     computed[step.code] = outcome(statement)
                     count_reason(counts, statement)

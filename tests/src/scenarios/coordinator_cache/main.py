@@ -56,6 +56,7 @@ def attacks_7_and_8_writers_overlap_with_readers():
             dice.choice(readers + readers[len(PORTS) :]).read(dice.choice(counters))
         print(dict(counts), flush=True)
     assert all(counts[f"coordinator cache hits: {port}"] for port in PORTS), counts
+    counts["small queries"] = sum(Session(it).count_small_queries() for it in USERS)
     registries_are_equal()
 
 

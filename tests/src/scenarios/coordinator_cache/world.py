@@ -97,7 +97,6 @@ def counted(statement, port):
     counts["queries"] += 1
     counts["coordinator cache hits"] += is_coordinator_hit(statement)
     counts[f"coordinator cache hits: {port}"] += is_coordinator_hit(statement)
-    counts["small queries"] += bool(statement.get("smallQuery"))
     counts["hits by staleness"] += "ageSeconds" in statement["cache"]
     require(statement["cache"].get("ageSeconds", 0) <= STALENESS_SECONDS, f"too old: {statement}")
     return statement

@@ -114,10 +114,6 @@ class Attacker:
 
     def ask_over_rest(self, sql, looks_everywhere):
         statement = without_mark(self.rest.run(sql), "the statement")
-        if statement.get("smallQuery"):
-            if "hr_" in sql:
-                raise Leak(f"{sql}: the statement tells that its input is small")
-            count("small queries on twins")
         if statement["cache"]["hit"] and "hr_" in sql:
             count(f"{statement['cache']['level']} cache hits")
         elif looks_everywhere and "hr_" in sql:
@@ -127,6 +123,10 @@ class Attacker:
             without_mark(self.rest.page(f"/statements/{job}"), "the console")
             without_mark(self.rest.sql(f"EXPLAIN FORMATTED {sql}"), "the plan")
             count("plans, profiles, events and pages")
+        if not statement["cache"]["hit"] and (path := self.rest.path_of(statement)):
+            if "hr_" in sql:
+                raise Leak(f"{sql}: the profile tells whether the hidden rows are few: {path}")
+            count(*["small queries on twins"] * path["isSmall"])
         if "hr_" in sql and not statement["cache"]["hit"]:
             self.search_log(statement)
         return self.rest.rows_of(statement)

@@ -126,6 +126,7 @@ impl Policies {
             report.require("leaks found", 1);
         } else {
             report.require("queries with rows", count / 4);
+            report.require("small queries on twins", count / 100);
             // The streams that the fixed cases end suspend the cache for ten minutes, longer than a short run takes.
             report.require("coordinator cache hits", count / 1_000);
         }

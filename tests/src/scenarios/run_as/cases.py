@@ -126,6 +126,22 @@ def cached_results_are_not_shared_between_users():
     assert "Permission denied: user=bob" in error or "FAILED_READ_FILE" in error, error
 
 
+def a_small_query_reads_each_file_as_its_user():
+    alice("CREATE TABLE small USING parquet AS SELECT 7 AS id")
+    query = "SELECT sum(id) FROM small WHERE id > 0"
+    # The first run of a server compiles much, and may give up.
+    for user in USERS:
+        api(user).sql("SELECT max(id) FROM small", cache=False)
+    for user in USERS * 2:
+        equal(api(user).small_query(query), [[7]])
+    # Bob can still list the directory, and both users have a reader by now.
+    for file in hdfs("warehouse/small", "LISTSTATUS", "GET")["FileStatuses"]["FileStatus"]:
+        hdfs(f"warehouse/small/{file['pathSuffix']}", "SETPERMISSION", permission=600)
+    equal(api("alice").small_query(query), [[7]])
+    refused = api("bob").run(query, cache=False)
+    assert refused["state"] == "failed" and "Permission denied: user=bob" in str(refused["error"]), refused
+
+
 def hadoop_proxy_user_rules_limit_impersonation():
     for user, words in [("mallory", "hadoop.proxyuser.libra.users"), ("alice@LIBRA.TEST", "not a valid Hadoop user name")]:
         add_user(user)
@@ -263,6 +279,7 @@ GROUPS = {
         both_users_insert_into_one_table,
         a_write_without_hdfs_permission_fails_and_changes_no_rows,
         cached_results_are_not_shared_between_users,
+        a_small_query_reads_each_file_as_its_user,
         hadoop_proxy_user_rules_limit_impersonation,
     ],
     "drivers": [

@@ -21,6 +21,7 @@ CASES = [
     permissions.a_mask_applies_to_what_the_catalog_allows,
     *((permissions.each_port_reaches_the_catalog_as_its_user, *it) for it in CLIENTS.items()),
     permissions.concurrent_users_keep_their_identities_on_the_executors,
+    permissions.a_small_query_never_reads_with_another_users_reader,
     permissions.a_view_reads_as_its_reader,
     permissions.a_shared_server_refuses_global_views_and_sparks_cache,
     (permissions.a_cached_result_serves_only_its_user, "default", "spark"),

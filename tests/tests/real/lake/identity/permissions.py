@@ -66,6 +66,22 @@ def concurrent_users_keep_their_identities_on_the_executors(world):
     equal(set(signed), {("alice", "200"), ("bob", "200"), ("dora", "200")})
 
 
+def a_small_query_never_reads_with_another_users_reader(world):
+    """The catalog `signed` sees each request to the store, with its user."""
+    query = "SELECT sum(id) FROM signed.hr.open WHERE id > 0"
+    # The first run of an executor compiles much, and may give up.
+    for _ in range(3):
+        world.alice.sql("SELECT max(id + 1) FROM signed.hr.open", cache=False)
+    for name in ("alice", "bob", "dora") * 2:
+        start = len(world.nessie.accesses())
+        equal(getattr(world, name).small_query(query), [[1]])
+        signers = {who for who, _, path, _ in world.nessie.accesses()[start:] if "s3" in path and "sign" in path}
+        assert signers <= {name}, f"{signers} have signed the requests of {name}"
+    for table in ("hr.pay", "signed.hr.pay"):
+        equal(world.alice.small_query(f"SELECT salary + 0 FROM {table}"), [[SALARY]])
+        denied(world.bob, f"SELECT salary + 0 FROM {table}", cache=False)
+
+
 def a_view_reads_as_its_reader(world):
     world.alice.sql(f"CREATE OR REPLACE VIEW hr.report AS {PAY}")
     equal(column(world.alice, "TABLE hr.report"), [SALARY])

@@ -183,7 +183,7 @@ def gives_up(site):
         off, on = (runs.take(site.libra, 1, lambda: api.run(sql), side) if number else api.run(sql) for side, api in sessions.items())
         api = sessions["path on"]
         equal(api.rows_of(on), api.rows_of(off), sql)
-        path = api.call("GET", f"statements/{on['jobId']}/profile").get("path", {})
+        path = api.path_of(on)
         assert not path.get("isSmall") and "budget" in path.get("reason", ""), f"the query has not given up: {path}"
     for quantity in (CPU, TIME):
         runs.ratio(quantity, 1, side="path on", peer="path off", allowance_ms=2 * BUDGET_MS)
