@@ -7,6 +7,10 @@
 //! start is longest ago comes first, so that a pool with one slot serves all users in turn. If there is still a tie,
 //! the user whose next statement is older comes first. The same rules apply between the sessions of a user. Within a
 //! session, the statement that was accepted first starts first.
+//!
+//! A long statement that has passed the queue on an express slot waits here for an ordinary slot. Such statements count
+//! as a session of their own. So they come before the queued statements of their user, but a flood of them takes
+//! no turn of another user, and only every second turn of their own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,11 +38,12 @@ pub struct Queue {
     waiting: usize,
 }
 
-/// Identifies a lane: one user in one session.
+/// Identifies a lane: one user in one session, or all statements of one user that have passed the queue.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct LaneKey {
     user: Arc<str>,
-    session: SessionId,
+    /// `None` for the statements that have passed the queue.
+    session: Option<SessionId>,
 }
 
 #[derive(Debug)]
@@ -137,7 +142,8 @@ impl Queue {
     /// Sets whether the session allows its statements to start. If not, they keep waiting.
     pub fn set_open(&mut self, session: &SessionId, open: bool) {
         let lanes = self.lanes.iter();
-        let other = lanes.filter(|(key, lane)| key.session == *session && lane.open != open);
+        let other =
+            lanes.filter(|(key, lane)| key.session.as_ref() == Some(session) && lane.open != open);
         let other: Vec<Arc<LaneKey>> = other.map(|(key, _)| Arc::clone(key)).collect();
         for key in other {
             self.edit(&key, |lane, _| lane.open = open);
@@ -204,13 +210,15 @@ impl Queue {
     /// Returns the key of the statement's lane. To save memory, reuses the key and the user name if they are
     /// already stored.
     fn key(&self, statement: &QueueEntry) -> Arc<LaneKey> {
-        if let Some(entry) = self.entries.get(&statement.job) {
+        if let Some(entry) = self.entries.get(&statement.job)
+            && entry.key.session.is_none() == statement.has_passed_queue
+        {
             return Arc::clone(&entry.key);
         }
         let known = self.users.get_key_value(statement.user.as_str());
         let key = LaneKey {
             user: known.map_or_else(|| Arc::from(&*statement.user), |(user, _)| Arc::clone(user)),
-            session: statement.session.clone(),
+            session: (!statement.has_passed_queue).then(|| statement.session.clone()),
         };
         let known = self.lanes.get_key_value(&key);
         known.map_or_else(|| Arc::new(key), |(known, _)| Arc::clone(known))

@@ -412,6 +412,7 @@ impl RegistryPort for FakeRegistry {
             taken: 0,
             order: SchedulingMode::Fair,
             pools: Vec::new(),
+            express: Default::default(),
         }
     }
 

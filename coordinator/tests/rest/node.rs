@@ -68,6 +68,7 @@ pub(crate) fn settings(mode: Mode) -> Settings {
         authorization: AuthorizationMode::Off.into(),
         running_batches: 4,
         uploaded_bytes: 10 << 30,
+        express_slots: Some(0),
         ..Settings::default()
     }
 }

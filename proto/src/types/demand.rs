@@ -1,6 +1,6 @@
 //! The demand for slots, which the scheduler reads from the registry.
 
-use super::{JobId, SessionId};
+use super::{ExpressDemand, JobId, SessionId};
 use crate::registry::SchedulingMode;
 
 /// The demand of one pool for the slots of one server.
@@ -17,8 +17,11 @@ pub struct PoolDemand {
     pub order: SchedulingMode,
     /// Number of the pool's statements that hold a slot on this server.
     pub running: u32,
-    /// Number of the pool's queued statements that may start as soon as they get a slot.
+    /// Number of the pool's statements that may take a slot: queued ones, and long ones that have passed the queue.
     pub eligible: u32,
+    /// Only if the pool is paused or at its limit: its long statements that have passed the queue, oldest first. They
+    /// run already, so they may still take a slot.
+    pub promotions: Vec<JobId>,
     /// Number of slots that are kept free for the pool.
     pub unused_reservation: u32,
 }
@@ -34,6 +37,8 @@ pub struct ServerDemand {
     pub order: SchedulingMode,
     /// The pools with statements or a reservation on this server, sorted by name.
     pub pools: Vec<PoolDemand>,
+    /// `slots` and `taken` do not include the express slots.
+    pub express: ExpressDemand,
 }
 
 /// Identifies a queue of statements: there is one for each pool on each server. A statement never changes its queue.
@@ -63,6 +68,8 @@ pub struct QueueEntry {
     pub user: String,
     pub session: SessionId,
     pub state: EntryState,
-    /// When the statement started to run, in milliseconds since the Unix epoch; 0 if it has not started.
+    /// When the statement got its ordinary slot, in milliseconds since the Unix epoch; 0 if it has had none.
     pub started_at_ms: u64,
+    /// Whether the statement has started on an express slot.
+    pub has_passed_queue: bool,
 }

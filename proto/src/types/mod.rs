@@ -8,6 +8,7 @@ mod change;
 mod coordinator_cache;
 mod demand;
 mod error_class;
+mod express;
 mod fair_share;
 mod grants;
 mod guarded_write;
@@ -38,6 +39,7 @@ pub use causes::with_causes;
 pub use change::Change;
 pub use demand::{EntryState, PoolDemand, QueueEntry, QueueId, ServerDemand};
 pub use error_class::ErrorClass;
+pub use express::{DEFAULT_EXPRESS_SLOTS, ExpressClaim, ExpressDemand};
 pub use fair_share::{PoolShare, compare_pools, shares};
 pub use grants::{
     DEFAULT_CATALOG_KEY, EVERYONE, GrantError, Naming, PRIVILEGES, SESSION_CATALOG, folded_name,

@@ -16,6 +16,7 @@ pub enum PluginFeature {
     PythonPrivilege,
     UploadedFiles,
     CatalogIdentity,
+    ExpressSlots,
 }
 
 impl PluginFeature {
@@ -28,6 +29,7 @@ impl PluginFeature {
         Self::PythonPrivilege,
         Self::UploadedFiles,
         Self::CatalogIdentity,
+        Self::ExpressSlots,
     ];
 
     /// The name in messages.
@@ -39,6 +41,7 @@ impl PluginFeature {
             Self::PythonPrivilege => "the privilege PYTHON",
             Self::UploadedFiles => "`libra load`",
             Self::CatalogIdentity => "catalogs with `identity: user`",
+            Self::ExpressSlots => "express slots for small queries",
             Self::PoolSettings => "the Spark settings and locks of pools",
         }
     }

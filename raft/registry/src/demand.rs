@@ -20,11 +20,12 @@ impl Registry {
     /// The names of the servers on which statements run, or are still being stopped.
     pub fn busy_servers(&self) -> impl Iterator<Item = &str> {
         let servers = self.index.servers.iter();
-        let busy = servers.filter(|(_, server)| server.taken > 0 || server.streaming > 0);
+        let busy = servers
+            .filter(|(_, it)| it.taken > 0 || it.streaming > 0 || !it.express.is_empty());
         busy.map(|(name, _)| name.as_str())
     }
 
-    /// Number of slots in use on a server.
+    /// Number of ordinary slots in use on a server.
     pub fn slots_taken(&self, server: &str) -> u32 {
         let found = self.index.servers.get(server);
         found.map_or(0, |server| server.taken)
@@ -46,6 +47,7 @@ impl Registry {
             taken: found.map_or(0, |server| server.taken),
             order: order.unwrap_or_default(),
             pools: pools.collect(),
+            express: self.express_demand(server),
         }
     }
 
@@ -65,7 +67,11 @@ impl Registry {
             user: statement.user.clone(),
             session: statement.session_id.parse().ok()?,
             state: self.entry_state(job, statement),
-            started_at_ms: statement.started_at_ms,
+            started_at_ms: match statement.promoted_at_ms {
+                0 if !statement.is_express() => statement.started_at_ms,
+                promoted_at_ms => promoted_at_ms,
+            },
+            has_passed_queue: statement.is_express() || statement.promoted_at_ms != 0,
         })
     }
 
@@ -78,6 +84,12 @@ impl Registry {
             return EntryState::Waiting {
                 open: self.lets_start(statement),
             };
+        }
+        if self.is_promotable(statement) {
+            return EntryState::Waiting { open: true };
+        }
+        if statement.is_express() {
+            return EntryState::Ended;
         }
         match statement.state() {
             StatementState::Running if holds_slot(statement) => EntryState::Holding,
@@ -165,7 +177,7 @@ impl Registry {
         self.free_slots(server, pool) > 0 && self.room_in_pool(server, limits) > 0
     }
 
-    /// Whether a queued statement could take a free slot of the server now. New statements must be queued behind such
+    /// Whether a waiting statement could take a free slot of the server now. New statements must be queued behind such
     /// a statement.
     pub(super) fn has_waiting(&self, server: &str) -> bool {
         // New statements must then bypass the queue, because the scheduler enforces the slot limit too.
@@ -173,23 +185,34 @@ impl Registry {
             return false;
         }
         self.index.servers.get(server).is_some_and(|found| {
-            found
-                .pools
-                .iter()
-                .any(|(pool, usage)| !usage.eligible.is_empty() && self.has_room(server, pool))
+            found.pools.iter().any(|(pool, usage)| {
+                !usage.eligible.is_empty() && self.has_room(server, pool)
+                    || !usage.promotable.is_empty() && self.free_slots(server, pool) > 0
+            })
         })
     }
 
     /// Whether the queued statement may start now (invariant I7 in `ARCHITECTURE.md`): its session is open, a slot is
     /// free, and its pool has not reached its limit of running statements.
     pub(super) fn may_start(&self, statement: &StatementRecord) -> bool {
-        let eligible = self
-            .index
-            .servers
-            .get(&statement.server)
-            .and_then(|server| server.pools.get(&statement.pool))
-            .is_some_and(|usage| usage.eligible.contains(&JobId(statement.job)));
-        eligible && self.has_room(&statement.server, &statement.pool)
+        self.is_eligible(statement) && self.has_room(&statement.server, &statement.pool)
+    }
+
+    /// Whether the statement waits, and can start as soon as it gets a slot.
+    pub(super) fn is_eligible(&self, statement: &StatementRecord) -> bool {
+        let usage = self.usage_of(statement);
+        usage.is_some_and(|it| it.eligible.contains(&JobId(statement.job)))
+    }
+
+    /// Whether the statement has passed the queue, is long, and waits for an ordinary slot.
+    pub(super) fn is_promotable(&self, statement: &StatementRecord) -> bool {
+        let usage = self.usage_of(statement);
+        usage.is_some_and(|it| it.promotable.contains(&JobId(statement.job)))
+    }
+
+    fn usage_of(&self, statement: &StatementRecord) -> Option<&PoolUsage> {
+        let server = self.index.servers.get(&statement.server)?;
+        server.pools.get(&statement.pool)
     }
 
     /// The demand of a pool on the server. If the pool is paused, none of its statements can start.
@@ -201,10 +224,12 @@ impl Registry {
         unused_reservation: u32,
     ) -> PoolDemand {
         let eligible = if pool.paused { 0 } else { usage.eligible.len() };
-        let max_running = (pool.max_running != 0).then(|| {
-            let room = self.room_to_assign(server, pool);
-            usage.taken.saturating_add(room)
-        });
+        let room = self.room_to_assign(server, pool);
+        let max_running = (pool.max_running != 0).then(|| usage.taken.saturating_add(room));
+        let (eligible, promotions) = match room {
+            0 => (eligible, usage.promotable.iter().copied().collect()),
+            _ => (eligible + usage.promotable.len(), Vec::new()),
+        };
         PoolDemand {
             name: pool.name.clone(),
             weight: pool.weight,
@@ -214,6 +239,7 @@ impl Registry {
             running: usage.taken,
             unused_reservation,
             eligible: u32::try_from(eligible).unwrap_or(u32::MAX),
+            promotions,
         }
     }
 }

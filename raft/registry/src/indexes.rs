@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use libra_proto::registry::{
-    BatchRecord, OrphanedOperationRecord, RequestRecord, SessionRecord, SessionStateRecord,
+    BatchRecord, ExpressSlot, OrphanedOperationRecord, ProbeVerdict, RequestRecord, SessionRecord, SessionStateRecord,
     StatementRecord, StatementState, TokenRecord,
 };
 use libra_proto::types::{BatchId, JobId};
@@ -55,16 +55,22 @@ pub(super) struct Retained {
 pub(super) struct PoolUsage {
     /// Number of slots in use by running statements and orphaned operations.
     pub(super) taken: u32,
-    /// Running statements that hold a slot.
+    /// Running statements that hold an ordinary slot.
     pub(super) running: BTreeSet<JobId>,
     /// Waiting statements that can start as soon as they get a slot.
     pub(super) eligible: BTreeSet<JobId>,
+    /// `eligible`, by user.
+    pub(super) eligible_by_user: BTreeMap<String, BTreeSet<JobId>>,
+    /// Those of `eligible` that a probe has found small, by user and session.
+    pub(super) small: BTreeMap<(String, String), BTreeSet<JobId>>,
+    /// Running statements that are long on an express slot, or suspended. They wait for an ordinary slot.
+    pub(super) promotable: BTreeSet<JobId>,
 }
 
 /// The statements of one user in one session, for one pool on one server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Share {
-    /// Number of running statements.
+    /// Number of running statements that hold an ordinary slot.
     pub(super) running: u64,
     /// Queued statements, whether or not their session is open.
     pub(super) queued: BTreeSet<JobId>,
@@ -84,7 +90,12 @@ pub(super) struct UserJobs {
 /// The slots in use and the pools of one server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct ServerUsage {
+    /// Number of ordinary slots in use.
     pub(super) taken: u32,
+    /// Number of each user's running statements that hold an ordinary slot.
+    pub(super) running_by_user: BTreeMap<String, u64>,
+    /// Running statements and orphaned operations that hold an express slot, or are suspended.
+    pub(super) express: BTreeSet<JobId>,
     /// Number of running streaming queries. They take no slots.
     pub(super) streaming: u64,
     pub(super) pools: BTreeMap<String, PoolUsage>,
@@ -272,11 +283,11 @@ impl Indexes {
                 }
                 if holds_slot(statement) {
                     self.with_pool(&statement.pool, |pool| count(&mut pool.running, 1, present));
-                    self.mark_slot(&statement.server, &statement.pool, present);
-                    self.with_usage(&statement.server, &statement.pool, |_, usage| {
-                        put(&mut usage.running, job, present);
-                    });
-                    self.with_share(statement, |share| count(&mut share.running, 1, present));
+                    if statement.is_express() {
+                        self.mark_express(statement, present);
+                    } else {
+                        self.mark_ordinary(statement, present);
+                    }
                 }
                 if is_streaming(statement) {
                     edit(&mut self.servers, &statement.server, |server| {
@@ -323,7 +334,39 @@ impl Indexes {
         let job = JobId(statement.job);
         self.with_usage(&statement.server, &statement.pool, |_, usage| {
             put(&mut usage.eligible, job, present);
+            edit(&mut usage.eligible_by_user, &statement.user, |jobs| {
+                put(jobs, job, present);
+            });
+            if statement.probe_verdict() == ProbeVerdict::Small {
+                let lane = (statement.user.clone(), statement.session_id.clone());
+                edit_at(&mut usage.small, lane, |jobs| put(jobs, job, present));
+            }
         });
+    }
+
+    fn mark_ordinary(&mut self, statement: &StatementRecord, present: bool) {
+        self.mark_slot(&statement.server, &statement.pool, present);
+        self.with_usage(&statement.server, &statement.pool, |_, usage| {
+            put(&mut usage.running, JobId(statement.job), present);
+        });
+        self.with_share(statement, |share| count(&mut share.running, 1, present));
+        edit(&mut self.servers, &statement.server, |server| {
+            edit(&mut server.running_by_user, &statement.user, |running| {
+                count(running, 1, present);
+            });
+        });
+    }
+
+    fn mark_express(&mut self, statement: &StatementRecord, present: bool) {
+        let job = JobId(statement.job);
+        edit(&mut self.servers, &statement.server, |server| {
+            put(&mut server.express, job, present);
+        });
+        if statement.express_slot() != ExpressSlot::Small && !has_intent(statement) {
+            self.with_usage(&statement.server, &statement.pool, |_, usage| {
+                put(&mut usage.promotable, job, present);
+            });
+        }
     }
 
     /// If `present` is true, adds an orphaned operation to the indexes, else removes it. The caller must first remove
@@ -333,7 +376,13 @@ impl Indexes {
         self.with_session(&orphan.session_id, |jobs| {
             put(&mut jobs.orphaned_operations, job, present)
         });
-        self.mark_slot(&orphan.server, &orphan.pool, present);
+        if orphan.is_express {
+            edit(&mut self.servers, &orphan.server, |server| {
+                put(&mut server.express, job, present);
+            });
+        } else {
+            self.mark_slot(&orphan.server, &orphan.pool, present);
+        }
     }
 
     /// If `present` is true, adds a session to the indexes, else removes it from them.

@@ -16,6 +16,7 @@ mod coordinator_cache;
 mod default_sessions;
 mod demand;
 mod error;
+mod express;
 mod idempotency;
 mod index_maps;
 mod indexes;

@@ -198,7 +198,8 @@ pub(super) fn abandoned_ms(statement: &StatementRecord) -> Option<u64> {
 }
 
 /// Whether a running statement holds a slot. Streaming queries hold none, nor do statements that wait to run again. An
-/// operation also holds no slot once Spark has finished it, even if its result still waits for the client.
+/// operation also holds no slot once Spark has finished it, even if its result still waits for the client. An express
+/// slot counts, and so does the claim of a suspended statement.
 pub fn holds_slot(statement: &StatementRecord) -> bool {
     let forwarded = statement.forwarded.as_ref();
     let is_done = forwarded.is_some_and(|it| it.is_finished || it.starts_stream);

@@ -319,6 +319,7 @@ fn orphan(
         pool: statement.pool.clone(),
         operation_id: statement.operation_id.clone(),
         incarnation: Some(incarnation),
+        is_express: statement.is_express(),
     }
 }
 

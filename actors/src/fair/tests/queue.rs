@@ -18,6 +18,7 @@ fn entry(job: u64, user: &str, session: &str, state: EntryState) -> QueueEntry {
         session: session.parse().unwrap(),
         state,
         started_at_ms: 0,
+        has_passed_queue: false,
     }
 }
 

@@ -136,9 +136,8 @@ async fn start_round(me: &Me, state: &mut State) {
             round.await_pool(&pool.name);
         }
     }
-    if !round.is_complete() {
-        state.phase = Phase::Asking(round);
-    }
+    state.phase = Phase::Asking(round);
+    decide(me, state);
 }
 
 fn offered(me: &Me, state: &mut State, round: u64, pool: &str, candidates: Vec<Candidate>) {
@@ -161,7 +160,7 @@ fn decide(me: &Me, state: &mut State) {
         }
     };
     let assignments = round.assignments();
-    if assignments.jobs.is_empty() {
+    if assignments.jobs.is_empty() && assignments.express_jobs.is_empty() {
         if state.has_changed {
             let _ = me.cast(Message::Check);
         }
@@ -169,6 +168,7 @@ fn decide(me: &Me, state: &mut State) {
     }
     let batch = StartStatements {
         jobs: assignments.jobs.iter().map(|job| job.0).collect(),
+        express_jobs: assignments.express_jobs.iter().map(|job| job.0).collect(),
     };
     let (me, leader) = (me.clone(), state.leader.clone());
     let task = tokio::spawn(async move {

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use libra_proto::types::{JobId, PoolDemand, PoolShare, ServerDemand, free_for_pool};
 
 use crate::fair::allocate::assignments;
+use crate::fair::express;
 use crate::fair::model::{Candidate, Contender};
 
 /// The state of one scheduling round.
@@ -17,6 +18,7 @@ pub struct Round {
     /// The pools that were asked for candidates and have not answered yet.
     awaited: BTreeSet<String>,
     offers: BTreeMap<String, Vec<Candidate>>,
+    express_jobs: Vec<JobId>,
 }
 
 /// Result of a round: the statements that get a slot.
@@ -24,24 +26,33 @@ pub struct Round {
 pub struct Assignments {
     /// The statements in the order in which they start.
     pub jobs: Vec<JobId>,
-    /// The same statements, by pool.
+    /// The statements that then get an express slot.
+    pub express_jobs: Vec<JobId>,
+    /// The statements of `jobs`, by pool.
     pub by_pool: BTreeMap<String, Vec<JobId>>,
 }
 
 impl Round {
     /// Starts a round with the current `demand` of a server; `None` if no slot can be assigned.
-    pub fn of(demand: ServerDemand) -> Option<Self> {
-        let round = Self {
+    pub fn of(mut demand: ServerDemand) -> Option<Self> {
+        let express_jobs = express::assignments(std::mem::take(&mut demand.express));
+        let mut round = Self {
             demand,
             awaited: BTreeSet::new(),
             offers: BTreeMap::new(),
+            express_jobs,
         };
-        round
-            .demand
-            .pools
-            .iter()
-            .any(|pool| round.wanted(pool) > 0)
-            .then_some(round)
+        for pool in &round.demand.pools {
+            if !pool.promotions.is_empty() && round.free_for(pool) > 0 {
+                let jobs = pool.promotions.iter().copied();
+                let candidates = jobs.map(|job| Candidate { job, oldest: job });
+                round.offers.insert(pool.name.clone(), candidates.collect());
+            }
+        }
+        let has_candidates = !round.offers.is_empty()
+            || !round.express_jobs.is_empty()
+            || round.demand.pools.iter().any(|it| round.wanted(it) > 0);
+        has_candidates.then_some(round)
     }
 
     /// The pools to ask for candidates, each with the maximum number of candidates.
@@ -81,7 +92,7 @@ impl Round {
             .pools
             .iter()
             .map(|pool| Contender {
-                share: PoolShare::from(pool),
+                share: share_of(pool),
                 running: pool.running,
                 unused_reservation: pool.unused_reservation,
                 candidates: self.offers.get(&pool.name).cloned().unwrap_or_default(),
@@ -97,7 +108,11 @@ impl Round {
                 by_pool.insert(pool, own);
             }
         }
-        Assignments { jobs, by_pool }
+        Assignments {
+            jobs,
+            express_jobs: self.express_jobs,
+            by_pool,
+        }
     }
 
     fn free(&self) -> u32 {
@@ -106,6 +121,10 @@ impl Round {
 
     fn wanted(&self, pool: &PoolDemand) -> u32 {
         let room = PoolShare::from(pool).room(pool.running);
+        self.free_for(pool).min(room).min(pool.eligible)
+    }
+
+    fn free_for(&self, pool: &PoolDemand) -> u32 {
         let all_reservations = self
             .demand
             .pools
@@ -113,7 +132,14 @@ impl Round {
             .map(|it| it.unused_reservation)
             .sum();
         free_for_pool(self.free(), pool.unused_reservation, all_reservations)
-            .min(room)
-            .min(pool.eligible)
+    }
+}
+
+/// The pool's limit does not hold back its promotions, because they count as running already.
+fn share_of(pool: &PoolDemand) -> PoolShare {
+    let share = PoolShare::from(pool);
+    PoolShare {
+        max_running: share.max_running.filter(|_| pool.promotions.is_empty()),
+        ..share
     }
 }

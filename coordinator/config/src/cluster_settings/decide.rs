@@ -8,7 +8,7 @@ use libra_proto::registry::{
     ChosenSetting, ChosenSettings, Mode, PutSettings, RaiseFeatureLevel, Settings, command,
 };
 use libra_proto::renamed::use_instead;
-use libra_proto::types::FEATURE_LEVEL;
+use libra_proto::types::{FEATURE_LEVEL, THIRD_LEVEL};
 
 use super::table::{MODE, SETTINGS, Setting, apply_settings, settings_of};
 use crate::relaxed::replacement;
@@ -56,10 +56,13 @@ impl RegistrySettings {
     /// Returns the command that stores `chosen` in the registry, if this changes anything.
     fn put(&self, own: &Config, chosen: ChosenSettings, mode: Mode) -> Option<command::Kind> {
         let version = self.settings.map_or(0, |settings| settings.version);
+        let wanted = settings_of(&with_chosen(own, &chosen));
         let settings = Settings {
             version,
             mode: mode.into(),
-            ..settings_of(&with_chosen(own, &chosen))
+            // The registry drops the value at a lower level. It is stored from `chosen` when the level rises.
+            express_slots: wanted.express_slots.filter(|_| self.level >= THIRD_LEVEL),
+            ..wanted
         };
         let is_new = self.settings != Some(settings) || self.chosen.as_ref() != Some(&chosen);
         let put = PutSettings {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 pub use libra_proto::admin::Setting as SettingView;
 use libra_proto::registry::{Mode, SchedulingMode, Settings};
+use libra_proto::types::DEFAULT_EXPRESS_SLOTS;
 
 use crate::settings::{AUTHORIZATION_MODES, TABLE_WRITERS};
 use crate::{Config, Key, show_bytes};
@@ -28,6 +29,9 @@ pub(super) const SETTINGS: &[Setting] = &[
         minutes(c.session.idle_timeout.unwrap_or_default())
     }),
     setting("scheduler.slots", |c| c.scheduler.slots.to_string()),
+    setting("scheduler.express-slots", |c| {
+        c.scheduler.express_slots.to_string()
+    }),
     setting("scheduler.max-queued", |c| {
         c.scheduler.max_queued.to_string()
     }),
@@ -133,6 +137,8 @@ pub fn settings_of(config: &Config) -> Settings {
         version: 0,
         mode: config.session.mode.into(),
         slots: config.scheduler.slots,
+        express_slots: Some(config.scheduler.express_slots)
+            .filter(|it| *it != DEFAULT_EXPRESS_SLOTS),
         max_queued: config.scheduler.max_queued,
         max_sessions: config.session.max_sessions,
         queued_bytes: config.limits.queued_bytes,
@@ -160,6 +166,9 @@ pub(super) fn apply_settings(config: &mut Config, settings: &Settings) {
     config.results.cache = settings.result_cache;
     config.tables.writers = settings.table_writers();
     config.scheduler.slots = settings.slots;
+    if let Some(express_slots) = settings.express_slots {
+        config.scheduler.express_slots = express_slots;
+    }
     config.scheduler.max_queued = settings.max_queued;
     config.session.max_sessions = settings.max_sessions;
     config.limits.queued_bytes = settings.queued_bytes;

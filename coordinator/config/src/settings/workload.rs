@@ -38,6 +38,9 @@ pub struct Scheduler {
     /// Maximum number of statements that run at once on one Spark server.
     #[key(default = "10", one = |v| whole(v, 1, 100_000))]
     pub slots: u32,
+    /// Additional slots of each Spark server, on which small queries pass the queue; 0 = none.
+    #[key(default = "4", one = |v| whole(v, 0, 100))]
+    pub express_slots: u32,
     /// Maximum number of queued statements in one pool; more are refused with 429.
     #[key(default = "10000", one = |v| whole(v, 1, 10_000_000))]
     pub max_queued: u32,

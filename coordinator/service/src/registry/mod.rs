@@ -96,7 +96,7 @@ impl RaftRegistry {
             Some((JobId(*job), TraceContext::read(parent, Some(state))?))
         };
         let contexts: Vec<_> = self.view(|registry| {
-            let jobs = batch.jobs.iter();
+            let jobs = batch.jobs.iter().chain(&batch.express_jobs);
             jobs.filter_map(|job| context(registry, job)).collect()
         });
         let span = |(job, context): (JobId, TraceContext)| {

@@ -176,6 +176,7 @@ impl Step<'_> {
             pool: statement.pool.clone(),
             operation_id: statement.operation_id.clone(),
             incarnation: Some(incarnation.clone()),
+            is_express: statement.is_express(),
         };
         let id = orphan.session_id.clone();
         self.registry.insert_orphan(orphan);

@@ -10,6 +10,7 @@ mod clients;
 mod closing;
 mod coordinator_cache;
 mod ends;
+mod express;
 mod files;
 mod fixed_servers;
 mod grants;
@@ -215,6 +216,8 @@ impl Step<'_> {
             Kind::MoveSession(command) => self.move_session(command),
             Kind::Submit(command) => self.submit(command),
             Kind::StartStatements(command) => self.start_statements(command),
+            Kind::NoteProbe(command) => self.note_probe(command),
+            Kind::NoteGiveUp(command) => self.note_give_up(command),
             Kind::Cancel(command) => self.cancel(command),
             Kind::CancelStatements(command) => self.cancel_statements(command),
             Kind::TimeOut(command) => self.time_out(command),

@@ -3,7 +3,7 @@
 //! **Invariant:** a statement gets only a whole result with its own query and key (I19 in `ARCHITECTURE.md`). A follower
 //! holds no slot, and follows only a statement that holds one.
 
-use libra_proto::registry::{
+use libra_proto::registry::{ExpressSlot, 
     CacheLookup, CacheReport, ReportCacheLookup, ResultManifest, StatementRecord, StatementState,
     Submit,
 };
@@ -13,6 +13,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::ends::{End, timeout_error};
 use super::{Outcome, Step, done, malformed};
 use crate::budgets::is_exempt_from_budget;
+use crate::express::forget_express_slot;
 use crate::records::{has_intent, holds_slot};
 
 /// If a followed query leaves no result, one of its followers runs for the others. If that one fails too, all run.
@@ -104,7 +105,7 @@ impl Step<'_> {
             return self.end(job, End::failed(timeout_error(statement)));
         }
         let equal = self.registry.running_statements().find(|it| {
-            it.operation_id == report.equal_operation && it.job != job.0 && computes_result(it)
+            it.operation_id == report.equal_operation && it.job != job.0 && computes_result(it) && it.express_slot() != ExpressSlot::Suspended
         });
         let followed_job = equal.map_or(0, |it| it.job);
         let operation_id = statement.operation_id.clone();
@@ -115,6 +116,8 @@ impl Step<'_> {
             .unwrap_or_default();
         self.registry.update_statement(job, |statement| {
             statement.waits_again = true;
+            let keeps_server = statement.left_behind_in.is_none();
+            forget_express_slot(statement, keeps_server);
             statement.replicas.clear();
             statement.server = server;
             if statement.left_behind_in.take().is_some() {

@@ -20,6 +20,7 @@ use super::sessions::replace_spark_session;
 use super::{Outcome, Step, done};
 use crate::error::reject;
 use crate::lost_state;
+use crate::express::forget_express_slot;
 use crate::records::{has_intent, holds_slot, waits_for_slot};
 
 /// Maximum size of the state of all sessions, in bytes. The state is in the memory of each node.
@@ -220,6 +221,7 @@ impl Step<'_> {
             self.registry.update_statement(job, |statement| {
                 statement.has_run_again |= runs && was_sent;
                 statement.waits_again |= runs;
+                forget_express_slot(statement, false);
                 statement.replicas.clear();
                 to.clone_into(&mut statement.server);
                 statement.spark_session_id.clear();
@@ -299,6 +301,7 @@ impl Step<'_> {
         for job in &queries {
             self.registry.update_statement(*job, |it| {
                 (it.has_run_again, it.waits_again, it.left_behind_in) = (true, true, None);
+                forget_express_slot(it, false);
                 it.replicas.clear();
                 it.server.clone_from(&server);
                 it.spark_session_id.clear();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use libra_proto::events::{SettingsChanged, event};
 use libra_proto::registry::{ChosenSettings, Mode, PutSettings, RejectionCode, Settings, applied};
-use libra_proto::types::SECOND_LEVEL;
+use libra_proto::types::{SECOND_LEVEL, THIRD_LEVEL};
 
 use super::{Outcome, Step, malformed};
 use crate::error::over_limit;
@@ -31,8 +31,10 @@ impl Step<'_> {
             ));
         }
         self.check_authorization_mode(wanted.authorization())?;
+        let has_express_slots = self.registry.feature_level() >= THIRD_LEVEL;
         let settings = Settings {
             version: present.saturating_add(1),
+            express_slots: wanted.express_slots.filter(|_| has_express_slots),
             ..wanted
         };
         self.registry.records.settings = Some(settings);

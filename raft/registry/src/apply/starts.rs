@@ -1,7 +1,7 @@
 //! Starts and cancels statements, and ends them when they exceed a limit.
 
 use libra_proto::registry::{
-    Cancel, CancelStatements, JobList, StartStatements, StatementState, TimeOut, applied,
+    Cancel, CancelStatements, ExpressSlot, JobList, StartStatements, StatementState, TimeOut, applied,
 };
 use libra_proto::types::{BatchId, JobId};
 
@@ -14,18 +14,28 @@ impl Step<'_> {
     /// the scheduler may be out of date.
     pub(super) fn start_statements(&mut self, command: &StartStatements) -> Outcome {
         let jobs = command.jobs.iter().copied();
-        let jobs = jobs.filter(|job| self.start(JobId(*job))).collect();
+        let mut jobs: Vec<u64> = jobs.filter(|job| self.assign_slot(JobId(*job))).collect();
+        let express_jobs = command.express_jobs.iter().copied();
+        jobs.extend(express_jobs.filter(|job| self.assign_express_slot(JobId(*job))));
         Ok(applied::Result::Jobs(JobList { jobs }))
     }
 
-    fn start(&mut self, job: JobId) -> bool {
+    fn assign_slot(&mut self, job: JobId) -> bool {
+        let statement = self.statement(job);
+        if statement.is_ok_and(|it| self.registry.may_start(it)) {
+            self.start(job, ExpressSlot::Unspecified)
+        } else {
+            self.promote(job)
+        }
+    }
+
+    /// Starts a waiting statement on a slot that the caller has found free.
+    pub(super) fn start(&mut self, job: JobId, express_slot: ExpressSlot) -> bool {
         let Ok(statement) = self.statement(job) else {
             return false;
         };
         let waits_again = statement.waits_again;
-        if !self.registry.may_start(statement)
-            || !(waits_again || may_become(statement, StatementState::Running))
-        {
+        if !(waits_again || may_become(statement, StatementState::Running)) {
             return false;
         }
         let Ok(session) = self.session(&statement.session_id) else {
@@ -45,6 +55,7 @@ impl Step<'_> {
             statement.attempts = 1 + u32::from(statement.has_run_again);
             statement.state_at_start = Some(fingerprint);
             statement.set_state(StatementState::Running);
+            statement.set_express_slot(express_slot);
             statement.waits_again = false;
             statement.started_at_ms = now;
             statement.spark_session_id = spark_session_id;

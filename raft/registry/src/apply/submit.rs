@@ -353,6 +353,8 @@ impl Step<'_> {
         self.emit_start(job, true);
         if state.has_ended() {
             self.emit_end(0, job);
+        } else if state == StatementState::Queued && self.start_express_at_once(job) {
+            statement = self.statement(job)?.clone();
         }
         Ok(applied::Result::Submitted(Submitted {
             statement: Some(statement),

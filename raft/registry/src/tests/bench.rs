@@ -246,6 +246,7 @@ pub(super) fn settings(mode: Mode, slots: u32) -> Settings {
         uploaded_bytes: 10 << 30,
         result_cache: false,
         table_writers: TableWriters::Any.into(),
+        express_slots: Some(0),
     }
 }
 
@@ -456,6 +457,7 @@ pub(super) fn fails(job: u64, written: Written) -> Kind {
 pub(super) fn start(jobs: &[u64]) -> Kind {
     Kind::StartStatements(StartStatements {
         jobs: jobs.to_vec(),
+        express_jobs: Vec::new(),
     })
 }
 

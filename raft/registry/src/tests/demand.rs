@@ -18,6 +18,7 @@ fn pool(name: &str, running: u32, eligible: u32, max_running: Option<u32>) -> Po
         order: SchedulingMode::Fair,
         running,
         eligible,
+        promotions: Vec::new(),
     }
 }
 
@@ -27,6 +28,7 @@ fn demand(taken: u32, pools: Vec<PoolDemand>) -> ServerDemand {
         taken,
         order: SchedulingMode::Fair,
         pools,
+        express: Default::default(),
     }
 }
 

@@ -27,6 +27,7 @@ pub fn settings(slots: u32, order: SchedulingMode, version: u64) -> Kind {
             user_share: 1_000,
             running_batches: 4,
             uploaded_bytes: 10 << 30,
+            express_slots: Some(0),
             ..Settings::default()
         }),
         expected_version: version,
