@@ -60,6 +60,8 @@ libra:
   scheduler:
     # Maximum number of statements that run at once on one Spark server.
     slots: 10
+    # Additional slots of each Spark server, on which small queries pass the queue; 0 = none.
+    express-slots: 4
     # Maximum number of queued statements in one pool; more are refused with 429.
     max-queued: 10000
     # Default pool of each user, such as {alice: reports}; `libra admin pools set` takes precedence.

@@ -57,7 +57,7 @@ pub use plugin_calls::{
     CatalogObject, CoreWait, Cores, GrantRequest, GuaranteeReport, Operations, OwnedObjects,
     PolicyBinding, PolicyRequest, SparkOperation, StoppedWrite, TableWait, VisibleChanges,
 };
-pub use plugin_protocol::GrantAnswer;
+pub use plugin_protocol::{GrantAnswer, OperationName};
 pub use poison::Poisoned;
 pub use pushed_state::{
     AUTHORIZATION_ON, CatalogIdentity, GrantMessage, OwnershipMessage, PolicyMessage, PoolSettings,

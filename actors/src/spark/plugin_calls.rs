@@ -22,7 +22,7 @@ use tonic::body::Body;
 use super::client::Client;
 use super::error::{SparkError, SparkErrorKind};
 use super::files::{FileExchange, WantedPart};
-use super::plugin_protocol::{Call, GrantAnswer, OperationKey};
+use super::plugin_protocol::{Call, GrantAnswer, OperationKey, OperationName};
 use super::pushed_state::{
     GrantMessage, OwnershipMessage, PolicyMessage, PoolSettings, PushedState, Sender,
 };
@@ -352,6 +352,18 @@ impl Client {
         Ok(self.call_plugin(call, CALL_LIMIT).await?.flatten())
     }
 
+    /// Lets these operations do more than the work of a small query. Returns the operations that still wait for that.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time.
+    pub async fn allow_long_work(
+        &self,
+        allowed: &[OperationName],
+    ) -> Result<Vec<OperationName>, SparkError> {
+        let waiting = self.call_plugin(Call::AllowLongWork(allowed), CALL_LIMIT);
+        Ok(waiting.await?.unwrap_or_default())
+    }
+
     /// The result key of a query that has sent its last response, or why it has none.
     pub(super) async fn cache_report(&self, session: &str, operation: &str) -> CacheReport {
         let call = Call::CacheReport(OperationKey { session, operation });
@@ -664,7 +676,7 @@ mod tests {
     use super::super::conf::DEFAULTS_HEADER;
     use super::super::plugin_protocol::{CALL_HEADER, CALL_KEY, RESULT_KEY, StatementKey};
     use super::super::pushed_state::{CALLER_HEADER, PushedPool, PushedPrivileges, Revision};
-    use super::super::sender::TICKET_HEADER;
+    use super::super::sender::{SMALL_WORK_HEADER, TICKET_HEADER};
     use super::super::session::{
         CANCEL_JOBS_HEADER, NEEDS_STATEMENT_TRAILER, NO_JOBS_HEADER, OPERATION_HEADER, POOL_HEADER,
         STATEMENT_HEADER, USER_HEADER,
@@ -693,11 +705,12 @@ mod tests {
             "keys": [CALL_KEY, RESULT_KEY],
             "headers": [CALL_HEADER, REVISION_HEADER, BEHIND_TRAILER, POOL_HEADER, USER_HEADER, CALLER_HEADER,
                 CANCEL_JOBS_HEADER, DEFAULTS_HEADER, REGISTRY_HEADER, CACHE_HEADER, STATEMENT_HEADER, SETTINGS_HEADER,
-                TICKET_HEADER, OPERATION_HEADER, NO_JOBS_HEADER, NEEDS_STATEMENT_TRAILER],
+                SMALL_WORK_HEADER, TICKET_HEADER, OPERATION_HEADER, NO_JOBS_HEADER, NEEDS_STATEMENT_TRAILER],
         });
         assert_eq!(names, example("names"));
         check::<OwnedObjects>("owned");
         check::<Cores>("cores");
+        check::<OperationName>("operation-key");
         check::<FileExchange>("file-exchange");
         check::<WantedPart>("wanted-part");
         check::<PoolSettings>("pool-settings");
@@ -759,6 +772,7 @@ mod tests {
             Call::StatementLog(statement),
             Call::StoppedWrite(key),
             Call::CacheReport(key),
+            Call::AllowLongWork(&[]),
             Call::NextGrantRequest,
             Call::AnswerGrant { id, answer },
             Call::CatalogObject(grant),

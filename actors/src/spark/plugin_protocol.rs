@@ -58,6 +58,7 @@ pub(super) enum Call<'a> {
     StatementLog(StatementKey<'a>),
     StoppedWrite(OperationKey<'a>),
     CacheReport(OperationKey<'a>),
+    AllowLongWork(&'a [OperationName]),
     NextGrantRequest,
     AnswerGrant {
         id: &'a str,
@@ -81,6 +82,7 @@ impl Call<'_> {
     fn feature(&self) -> Option<PluginFeature> {
         match self {
             Self::ErrorCauses(_) => Some(PluginFeature::CauseMessages),
+            Self::AllowLongWork(_) => Some(PluginFeature::ExpressSlots),
             Self::BindPolicy(_) => Some(PluginFeature::ApplySetup),
             Self::StatementLog(_) => Some(PluginFeature::StatementLog),
             Self::PushSettings(_) => Some(PluginFeature::PoolSettings),
@@ -98,6 +100,13 @@ impl Call<'_> {
 pub(super) struct OperationKey<'a> {
     pub(super) session: &'a str,
     pub(super) operation: &'a str,
+}
+
+/// Like `OperationKey`, but it owns the ids.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OperationName {
+    pub session: String,
+    pub operation: String,
 }
 
 /// Names a statement. Clients of Spark Connect choose their ids, so an id alone could be that of another user.

@@ -15,6 +15,8 @@ use super::session::USER_HEADER;
 
 /// The request header with the ticket that the plug-in trades for its user's tokens.
 pub(super) const TICKET_HEADER: &str = "libra-ticket";
+/// The request header of a statement that must wait for [`Client::allow_long_work`] before it does more than a small query.
+pub(super) const SMALL_WORK_HEADER: &str = "libra-small-work-only";
 
 impl Client {
     /// A client whose calls to the plug-in reach catalogs with `identity: user` as this user, for a few minutes. The server
@@ -48,6 +50,9 @@ impl Client {
             headers.insert(USER_HEADER, user);
         }
         headers.extend(self.state().map(|it| it.caller_header(sender.access)));
+        if sender.access.is_limited_to_small_work {
+            headers.insert(SMALL_WORK_HEADER, HeaderValue::from_static("1"));
+        }
         if let Some(Ok(mut ticket)) = self.address().ticket(sender).map(HeaderValue::try_from) {
             ticket.set_sensitive(true);
             headers.insert(TICKET_HEADER, ticket);

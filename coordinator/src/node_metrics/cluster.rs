@@ -28,6 +28,14 @@ pub(super) fn collect(scrape: &mut Scrape, service: &BackgroundService) {
             )
             .label("server", &server)
             .set(service.view(|registry| registry.slots_taken(&server)));
+        let express = service.view(|registry| registry.express_usage(&server));
+        scrape
+            .gauge(
+                "libra_scheduler_express_slots_taken",
+                "Express slots in use by running statements and orphaned operations",
+            )
+            .label("server", &server)
+            .set(express.holders().count() as u64);
     }
     for (name, health) in service.cluster.health().components {
         scrape

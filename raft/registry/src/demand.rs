@@ -20,8 +20,8 @@ impl Registry {
     /// The names of the servers on which statements run, or are still being stopped.
     pub fn busy_servers(&self) -> impl Iterator<Item = &str> {
         let servers = self.index.servers.iter();
-        let busy = servers
-            .filter(|(_, it)| it.taken > 0 || it.streaming > 0 || !it.express.is_empty());
+        let busy =
+            servers.filter(|(_, it)| it.taken > 0 || it.streaming > 0 || !it.express.is_empty());
         busy.map(|(name, _)| name.as_str())
     }
 

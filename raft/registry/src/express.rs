@@ -40,7 +40,8 @@ impl Registry {
         let Some(found) = found.filter(|_| demand.has_free_slot()) else {
             return demand;
         };
-        let serves_first_statements = demand.has_room_for_long() && self.is_dominated(server, found);
+        let serves_first_statements =
+            demand.has_room_for_long() && self.is_dominated(server, found);
         let mut wanted = BTreeMap::new();
         for (pool, usage) in &found.pools {
             if self.free_slots(server, pool) > 0 {
@@ -122,7 +123,10 @@ impl Registry {
 
     /// Records in the candidates when their users and sessions last got an express slot, if several of them compete.
     fn record_last_turns(&self, demand: &mut ExpressDemand) {
-        let mut pairs = demand.candidates.iter().zip(demand.candidates.iter().skip(1));
+        let mut pairs = demand
+            .candidates
+            .iter()
+            .zip(demand.candidates.iter().skip(1));
         if pairs.all(|(a, b)| (&a.user, &a.session) == (&b.user, &b.session)) {
             return;
         }
@@ -162,7 +166,7 @@ impl Registry {
         });
         queues
             .flat_map(|(_, usage)| &usage.eligible)
-            .filter_map(|job| self.statement(*job))
+            .filter_map(|job| Some(self.statement(*job)?.as_ref()))
             .filter(|it| lacks_verdict(it))
     }
 

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use libra_proto::registry::{
-    BatchRecord, ExpressSlot, OrphanedOperationRecord, ProbeVerdict, RequestRecord, SessionRecord, SessionStateRecord,
-    StatementRecord, StatementState, TokenRecord,
+    BatchRecord, ExpressSlot, OrphanedOperationRecord, ProbeVerdict, RequestRecord, SessionRecord,
+    SessionStateRecord, StatementRecord, StatementState, TokenRecord,
 };
 use libra_proto::types::{BatchId, JobId};
 use prost::Message;

@@ -1,4 +1,5 @@
 //! The rules of fairness, by example and by property.
 
 mod allocate;
+mod express;
 mod queue;

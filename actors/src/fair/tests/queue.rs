@@ -36,6 +36,24 @@ fn head(queue: &mut Queue, order: SchedulingOrder, max: u32) -> Vec<u64> {
 }
 
 #[test]
+fn statements_that_have_passed_the_queue_go_first_but_take_only_their_own_users_turns() {
+    let mut queue = queue(&[
+        (1, "ann", "s", EntryState::Holding),
+        (2, "ann", "s", WAITING),
+        (3, "bob", "s", WAITING),
+    ]);
+    for job in 4..=6 {
+        queue.put(&entry(job, "ann", "s", WAITING));
+        queue.put(&QueueEntry {
+            has_passed_queue: true,
+            ..entry(job, "ann", "s", WAITING)
+        });
+    }
+    assert_eq!(head(&mut queue, SchedulingOrder::Fair, 9), [3, 4, 2, 5, 6]);
+    assert_eq!(head(&mut queue, SchedulingOrder::Fifo, 9), [2, 3, 4, 5, 6]);
+}
+
+#[test]
 fn fifo_orders_statements_by_submission() {
     let mut queue = queue(&[
         (3, "ann", "s", WAITING),

@@ -384,7 +384,10 @@ impl Connect {
         };
         call.privileges.runs_again =
             record.has_run_again && (record.write.is_some() || !call.is_unsent);
+        call.privileges.is_limited_to_small_work = record.is_limited_to_small_work();
         let response = call.send(plan, Some(&record.pool)).await?;
+        // The call may send the query again, to another server and on another slot.
+        call.privileges.is_limited_to_small_work = false;
         Ok(self.watch(&call, response, stream, reattachable))
     }
 

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use libra_proto::admin::{WaitReason, WaitingFor};
 use libra_proto::registry::{
-    OrphanedOperationRecord, SessionRecord, StatementRecord, StatementState,
+    AuthorizationMode, ExpressSlot, OrphanedOperationRecord, SessionRecord, StatementRecord,
+    StatementState,
 };
 use libra_proto::types::{JobId, NodeId, SessionId};
 use libra_raft::registry::{self, Registry, holds_slot};
@@ -18,6 +19,7 @@ use crate::{BackgroundService, StatementService};
 
 const OTHER_RETRY: &str = "its Spark server was lost, and another statement runs again first. \
     They run one at a time, because one of them may have ended that server";
+const GAVE_UP: &str = "it passed the queue as a small query, but needs more work than one";
 
 impl StatementService {
     /// Finds out what the statements in `records` wait for. Those that wait for nothing are left out. Reads each queue
@@ -86,6 +88,7 @@ impl StatementService {
         let running = running.filter_map(|record| {
             let waiting_for = waiting_after_skip(record)
                 .or_else(|| waiting_for_recovery(registry, record))
+                .or_else(|| self.waiting_after_give_up(registry, record))
                 .or_else(|| self.waiting_for_table(registry, record))
                 .or_else(|| self.waiting_for_shared_work(registry, record))
                 .or_else(|| self.waiting_for_ended(registry, record))
@@ -133,6 +136,30 @@ impl StatementService {
             )),
             _ => (ready == 0).then(|| (WaitReason::ServerStarting, String::new())),
         }
+    }
+
+    /// A suspended statement waits for a slot. That tells that it looked small, which a user under a policy must not
+    /// learn (invariant I23 in `ARCHITECTURE.md`).
+    fn waiting_after_give_up(
+        &self,
+        registry: &Registry,
+        statement: &StatementRecord,
+    ) -> Option<WaitingFor> {
+        if statement.express_slot() != ExpressSlot::Suspended || !holds_slot(statement) {
+            return None;
+        }
+        let operation = self
+            .servers
+            .spark_operation(&statement.server, &statement.operation_id);
+        let has_no_policy = operation.map_or_else(
+            || registry.authorization_mode() == AuthorizationMode::Off,
+            |it| it.policies.is_empty(),
+        );
+        has_no_policy.then(|| WaitingFor {
+            reason: WaitReason::Slot.into(),
+            message: GAVE_UP.to_owned(),
+            ..WaitingFor::default()
+        })
     }
 
     /// The table that a running statement waits for, with the statements that use the table. `None` if it waits for no
@@ -280,7 +307,7 @@ fn with_kept_slots(registry: &Registry, job: JobId, waiting_for: WaitingFor) -> 
     };
     let kept = registry.kept_slots(&statement.server);
     let job_ids = match waiting_for.reason() {
-        WaitReason::Slot => job_ids(kept),
+        WaitReason::Slot => job_ids(kept.filter(|it| !it.is_express)),
         WaitReason::PoolLimit => {
             job_ids(registry.kept_slots_of_pool(&statement.server, &statement.pool))
         }

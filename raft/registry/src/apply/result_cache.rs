@@ -3,9 +3,9 @@
 //! **Invariant:** a statement gets only a whole result with its own query and key (I19 in `ARCHITECTURE.md`). A follower
 //! holds no slot, and follows only a statement that holds one.
 
-use libra_proto::registry::{ExpressSlot, 
-    CacheLookup, CacheReport, ReportCacheLookup, ResultManifest, StatementRecord, StatementState,
-    Submit,
+use libra_proto::registry::{
+    CacheLookup, CacheReport, ExpressSlot, ReportCacheLookup, ResultManifest, StatementRecord,
+    StatementState, Submit,
 };
 use libra_proto::types::JobId;
 use xxhash_rust::xxh3::xxh3_128;
@@ -105,7 +105,10 @@ impl Step<'_> {
             return self.end(job, End::failed(timeout_error(statement)));
         }
         let equal = self.registry.running_statements().find(|it| {
-            it.operation_id == report.equal_operation && it.job != job.0 && computes_result(it) && it.express_slot() != ExpressSlot::Suspended
+            it.operation_id == report.equal_operation
+                && it.job != job.0
+                && computes_result(it)
+                && it.express_slot() != ExpressSlot::Suspended
         });
         let followed_job = equal.map_or(0, |it| it.job);
         let operation_id = statement.operation_id.clone();

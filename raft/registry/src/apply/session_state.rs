@@ -19,8 +19,8 @@ use super::limits::Need;
 use super::sessions::replace_spark_session;
 use super::{Outcome, Step, done};
 use crate::error::reject;
-use crate::lost_state;
 use crate::express::forget_express_slot;
+use crate::lost_state;
 use crate::records::{has_intent, holds_slot, waits_for_slot};
 
 /// Maximum size of the state of all sessions, in bytes. The state is in the memory of each node.

@@ -1,7 +1,8 @@
 //! Starts and cancels statements, and ends them when they exceed a limit.
 
 use libra_proto::registry::{
-    Cancel, CancelStatements, ExpressSlot, JobList, StartStatements, StatementState, TimeOut, applied,
+    Cancel, CancelStatements, ExpressSlot, JobList, StartStatements, StatementState, TimeOut,
+    applied,
 };
 use libra_proto::types::{BatchId, JobId};
 

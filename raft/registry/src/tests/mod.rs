@@ -11,6 +11,7 @@ mod default_sessions;
 mod demand;
 mod events;
 mod exclusive_servers;
+mod express;
 mod fixed_servers;
 mod grants;
 mod handoff;

@@ -16,6 +16,7 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.JobGate;
+import org.libra.spark.common.operations.LongWorkPermit;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operation.Key;
 import org.libra.spark.common.operations.Operations;
@@ -100,6 +101,9 @@ final class OperationCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
         return true;
       }
       operation = opened;
+      if (headers.containsKey(Protocol.SMALL_WORK_HEADER)) {
+        LongWorkPermit.require(opened);
+      }
     }
     if (!isNamed || isAnalysis || forbidsJobs) {
       unnamed = Operations.open(Key.unnamed(UUID.randomUUID().toString()), sender, () -> isOpen);

@@ -55,6 +55,9 @@ public final class Protocol {
   /** The gRPC header with the id of a statement, such as {@code job-17}, for Spark's log. */
   public static final Metadata.Key<String> STATEMENT_HEADER = textKey("libra-statement");
 
+  /** The gRPC header of a statement that has passed the queue as a small one. */
+  public static final Metadata.Key<String> SMALL_WORK_HEADER = textKey("libra-small-work-only");
+
   /** The gRPC header with the operation id of an AnalyzePlan request that is a statement. */
   public static final Metadata.Key<String> OPERATION_HEADER = textKey("libra-operation");
 

@@ -134,6 +134,7 @@ class ProtocolTest {
             Protocol.CACHE_HEADER.name(),
             Protocol.STATEMENT_HEADER.name(),
             Protocol.POOL_SETTINGS_HEADER.name(),
+            Protocol.SMALL_WORK_HEADER.name(),
             Protocol.TICKET_HEADER.name(),
             Protocol.OPERATION_HEADER.name(),
             Protocol.NO_JOBS_HEADER.name(),

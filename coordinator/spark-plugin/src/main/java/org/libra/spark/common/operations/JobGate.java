@@ -17,7 +17,7 @@ import org.libra.spark.common.Errors;
 
 /**
  * Refuses the jobs of a request that is no statement (I33). The coordinator then sends the request
- * again, as a statement.
+ * again, as a statement. Also holds back the jobs of a statement without a {@link LongWorkPermit}.
  *
  * <p>Each job enters Spark's scheduler as an event in one queue. This class stands before that
  * queue, so a refused job has no stage and no task, and no listener hears of it. Spark's own list
@@ -116,11 +116,30 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
   public void post(DAGSchedulerEvent event) {
     boolean isRefused =
         (event instanceof JobSubmitted job
-                && failIfBanned(job.jobId(), job.properties(), job.listener()))
+                && !admits(job.jobId(), job.properties(), job.listener()))
             || (event instanceof MapStageSubmitted shuffle
-                && failIfBanned(shuffle.jobId(), shuffle.properties(), shuffle.listener()));
+                && !admits(shuffle.jobId(), shuffle.properties(), shuffle.listener()));
     if (!isRefused) {
       queue.post(event);
+    }
+  }
+
+  /** Fails a job that may not start. A job that is not small first waits for its permit. */
+  private static boolean admits(int jobId, Properties job, JobListener listener) {
+    if (failIfBanned(jobId, job, listener)) {
+      return false;
+    }
+    if (job == null || job.getProperty(DriverContext.SMALL_JOB_PROPERTY) != null) {
+      return true;
+    }
+    try {
+      Operation statement = Operations.find(Operation.Key.ofJob(job));
+      LongWorkPermit.awaitAtMost(statement, LongWorkPermit.MAX_WAIT_OF_JOBS);
+      return true;
+    } catch (InterruptedException cancelled) {
+      Thread.currentThread().interrupt();
+      listener.jobFailed(cancelled);
+      return false;
     }
   }
 

@@ -1,6 +1,7 @@
 package org.libra.spark.protocol.calls;
 
 import com.fasterxml.jackson.databind.JsonNode;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.Callable;
@@ -11,6 +12,7 @@ import org.libra.spark.authorization.owners.CatalogLookupResult;
 import org.libra.spark.authorization.owners.OwnedObjects;
 import org.libra.spark.authorization.policies.rules.PolicyChecks;
 import org.libra.spark.cache.results.ResultCache;
+import org.libra.spark.common.operations.LongWorkPermit;
 import org.libra.spark.common.operations.Operations;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.protocol.CallRequest;
@@ -72,6 +74,7 @@ public final class CoordinatorCalls {
               "cache-report",
               OperationKey.class,
               key -> ResultCache.reportFor(key.session(), key.operation())),
+          call("allow-long-work", OperationKey[].class, CoordinatorCalls::allowLongWork),
           call("next-grant-request", () -> GrantRequest.pollNext().orElse(null)),
           call("answer-grant", GrantMessages.Answer.class, CoordinatorCalls::answerGrant),
           call("catalog-object", GrantMessages.Grant.class, CatalogLookupResult::lookUpObjectOf),
@@ -117,6 +120,16 @@ public final class CoordinatorCalls {
 
   private static ProcessReport exchangeLocks(RegistryResponse answer) throws InterruptedException {
     return LockRegistries.OF_PROCESS.withId(answer.registryId()).awaitNextReport(answer);
+  }
+
+  /** Returns the operations that still wait. */
+  private static List<OperationKey> allowLongWork(OperationKey[] allowed) {
+    for (OperationKey key : allowed) {
+      LongWorkPermit.grant(Operations.find(key.session(), key.operation()));
+    }
+    return LongWorkPermit.waitingOperations().stream()
+        .map(operation -> new OperationKey(operation.key().session(), operation.key().id()))
+        .toList();
   }
 
   private static Void answerGrant(GrantMessages.Answer answer) {
