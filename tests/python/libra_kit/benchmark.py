@@ -29,8 +29,8 @@ def ask(request, **fields):
     return SimpleNamespace(**answer)
 
 
-def figure(name, value, unit="", at_most=None):
-    ask("figure", name=name, value=value, unit=unit, at_most=at_most)
+def figure(name, value, unit="", at_most=None, at_least=None):
+    ask("figure", name=name, value=value, unit=unit, at_most=at_most, at_least=at_least)
 
 
 def is_selected(case):

@@ -65,6 +65,7 @@ enum Request {
         value: f64,
         unit: String,
         at_most: Option<f64>,
+        at_least: Option<f64>,
     },
 }
 
@@ -165,9 +166,10 @@ impl Run {
                 value,
                 unit,
                 at_most,
+                at_least,
             } => {
-                match at_most {
-                    Some(limit) => self.report.judge(name, value, &unit, Goal::AtMost(limit)),
+                match at_most.map(Goal::AtMost).or(at_least.map(Goal::AtLeast)) {
+                    Some(goal) => self.report.judge(name, value, &unit, goal),
                     None => self.report.figure(name, value, &unit),
                 }
                 writeln!(io::stderr(), "{}", self.report.last_figure())?;

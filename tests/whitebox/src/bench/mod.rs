@@ -10,6 +10,7 @@ pub mod cluster;
 mod dashboard;
 pub mod failover;
 pub mod insights;
+pub mod mixed;
 pub mod policies;
 pub mod python;
 pub mod report;

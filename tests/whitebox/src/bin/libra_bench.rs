@@ -11,7 +11,7 @@ use clap::{Parser, Subcommand};
 use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
 use libra_whitebox::bench::{
-    apply, catalog_identity, cluster, failover, insights, policies, python, reservations,
+    apply, catalog_identity, cluster, failover, insights, mixed, policies, python, reservations,
     result_cache, scale, small_queries, start, thrift, warehouse,
 };
 use tokio::runtime::Runtime;
@@ -30,6 +30,8 @@ enum Benchmark {
     Failover(failover::Options),
     /// Short queries while long tasks hold all cores, with and without reservations.
     Reservations(reservations::Options),
+    /// Dashboards, pipelines and an analyst who name no pool, beside Spark's Thrift Server; small queries beside long ones.
+    Mixed(mixed::Options),
     /// Short queries while 50 agents loop through MCP.
     Agents(reservations::Options),
     /// A dashboard with and without the coordinator cache, and on Spark's Thrift Server.
@@ -87,6 +89,7 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
         Benchmark::CatalogIdentity(options) => return catalog_identity::run(options),
         Benchmark::Insights(options) => insights::run(options).boxed_local(),
         Benchmark::Agents(options) => reservations::run_beside_agents(options).boxed_local(),
+        Benchmark::Mixed(options) => mixed::run(options).boxed_local(),
         Benchmark::Reservations(options) => reservations::run(options).boxed_local(),
         Benchmark::Scale(options) => scale::run(options).boxed_local(),
         Benchmark::Warehouse(options) => warehouse::run(options).boxed_local(),
