@@ -78,6 +78,7 @@ import org.libra.spark.session.ListOwnUploads;
 import org.libra.spark.session.NoteCachedPlans;
 import org.libra.spark.session.settings.HideCatalogSettings;
 import org.libra.spark.session.settings.KeepLockedSettings;
+import org.libra.spark.smallqueries.SmallQueries;
 import org.libra.spark.write.files.IgnoreCommitProtocolSetting;
 import org.libra.spark.write.formats.IcebergCommits;
 import org.libra.spark.write.load.UploadedFiles;
@@ -101,7 +102,9 @@ final class HookOrder {
   private HookOrder() {}
 
   static List<Hook> ofServer() {
-    List<Hook> hooks = new ArrayList<>(forUsers());
+    List<Hook> hooks = new ArrayList<>();
+    hooks.add(planner("SmallQueries", new SmallQueries()::strategy));
+    hooks.addAll(forUsers());
     if (SparkVersion.runtimeVersion().startsWith("4.1.")) {
       hooks.add(afterOptimization("TimeTravel", PrivilegeCheck::checkTimeTravelSubquery));
       hooks.add(afterOptimization("ReloadKeptTables", ReloadKeptTables::checkTimeTravelSubquery));
@@ -179,6 +182,7 @@ final class HookOrder {
                 PrivilegeCheck::checkOfStream,
                 OperationTracker::recordStream)),
         beforeExecution("RequireLiveCaller", RequireLiveCaller::new),
+        beforeExecution("SmallQueries", session -> observer(SmallQueries::beforeExecution)),
         beforeExecution(
             "BeforeChecks", session -> observer(plan -> StatementLookups.beforeChecks())),
         beforeExecution("CatalogGate", CatalogGate::new),

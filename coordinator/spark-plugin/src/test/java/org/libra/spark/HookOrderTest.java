@@ -109,6 +109,10 @@ class HookOrderTest {
           BEFORE_EXECUTION | PrivilegeCheck RecordVisibleChanges ResultCache | HideCatalogSettings KeepLockedSettings ClearOwnCache ListOwnUploads
           # It records the key of Spark's cache.
           BEFORE_EXECUTION | * | NoteCachedPlans
+          # These rules can plan other queries, which must not pass for the statement's own.
+          BEFORE_EXECUTION | SmallQueries | ApplyPolicies RefreshFileLists RefreshStaleCacheEntries
+          # It calls the planner itself, so an earlier strategy would see the plan twice.
+          PLANNER | SmallQueries | *
           # The rules of other extensions are checked before a barrier changes.
           OPTIMIZER | WatchOptimizer | OptimizeBarriers
           """)

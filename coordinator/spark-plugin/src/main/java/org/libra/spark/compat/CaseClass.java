@@ -4,6 +4,7 @@ import java.lang.reflect.Constructor;
 import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
 import java.util.Arrays;
+import java.util.Collections;
 import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
@@ -18,13 +19,18 @@ public final class CaseClass {
   private CaseClass() {}
 
   /** Returns a copy of an instance, with one field set to a new value. */
-  @SuppressWarnings("unchecked")
   public static <T extends Product> T copy(T original, String field, Object value) {
+    return copy(original, Collections.singletonMap(field, value));
+  }
+
+  /** Returns a copy of an instance, with these fields set to new values. */
+  @SuppressWarnings("unchecked")
+  public static <T extends Product> T copy(T original, Map<String, Object> changes) {
     Map<String, Object> fields = new HashMap<>();
     for (int i = 0; i < original.productArity(); i++) {
       fields.put(original.productElementName(i), original.productElement(i));
     }
-    fields.put(field, value);
+    fields.putAll(changes);
     return create((Class<T>) original.getClass(), fields);
   }
 

@@ -24,6 +24,7 @@ public record OperationsReport(
    * @param tablesRead the names of the tables and views that the operation has read
    * @param tablesWritten the names of the tables and views that the operation has changed
    * @param policies the policies that have applied. Libra then shows no bytes and no tasks
+   * @param isSmallQuery whether its query has taken the small path. False under a policy
    */
   public record Operation(
       int runningTasks,
@@ -43,6 +44,7 @@ public record OperationsReport(
       @JsonProperty("writes") List<String> tablesWritten,
       List<LifecycleChange> lifecycleChanges,
       List<String> policies,
+      @JsonProperty("smallQuery") boolean isSmallQuery,
       List<StreamProgress> streams,
       List<GrantMessages.Grant> missingPrivileges) {}
 

@@ -11,6 +11,7 @@ import java.util.List;
  * @param lockWaitMs how long the operation has waited for table locks
  * @param planningMs the time before the first stage of a plan, without the waits for locks; null if
  *     there is no such stage
+ * @param path null if no query was planned, and under a policy
  * @param hasPolicies whether a policy applies. Then there are only waits and names of operators
  * @param user who has run the plans; null if that is not known
  */
@@ -20,8 +21,12 @@ public record ProfileReport(
     long coreWaitMs,
     long lockWaitMs,
     @MayBeAbsent Long planningMs,
+    @MayBeAbsent Path path,
     boolean hasPolicies,
     @MayBeAbsent String user) {
+  /** Whether the query has taken the small path, and a sentence that says why. */
+  public record Path(boolean isSmall, String reason) {}
+
   /**
    * A node of a physical plan.
    *

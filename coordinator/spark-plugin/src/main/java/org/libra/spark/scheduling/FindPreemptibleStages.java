@@ -28,6 +28,7 @@ import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.TableFormats;
+import org.libra.spark.smallqueries.plan.OwnOperator;
 
 /**
  * Finds the stages whose tasks may be preempted. Such tasks are safe to rerun, and stop promptly
@@ -106,7 +107,8 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
 
   @Override
   public SparkPlan apply(SparkPlan plan) {
-    if (!DriverContext.clientOperationId().isEmpty()) {
+    // A small task ends by itself. Its operators must not exempt the normal run after a give-up.
+    if (!DriverContext.clientOperationId().isEmpty() && !OwnOperator.isInSmallPlan(plan)) {
       String why =
           plan.find(it -> whyUnsafe(it) != null).map(this::whyUnsafe).getOrElse(() -> null);
       add(Operations.ofThread(), new Verdict(plan.exists(it -> isCommand(it)), why));

@@ -114,6 +114,9 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
 
   @Override
   public void post(DAGSchedulerEvent event) {
+    if (event instanceof JobSubmitted encoding && RowsOnDriver.computeIfEncoding(encoding)) {
+      return;
+    }
     boolean isRefused =
         (event instanceof JobSubmitted job
                 && !admits(job.jobId(), job.properties(), job.listener()))

@@ -31,6 +31,7 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
+import org.libra.spark.common.operations.StatementPath;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.OperationsReport;
 import org.libra.spark.protocol.OperationsReport.StreamProgress;
@@ -213,6 +214,11 @@ public final class OperationTracker extends SparkListener {
     change(DriverContext.operationId(), it -> it.readsViewOfOthers = true);
   }
 
+  /** Makes the next report include this thread's operation, whose path has changed. */
+  public static void recordChangeOfPath() {
+    change(DriverContext.operationId(), it -> {});
+  }
+
   /** Records that policies apply to the current thread's operation. Call this before its jobs. */
   public static void recordPolicies(List<String> policies) {
     change(DriverContext.operationId(), it -> it.policies.addAll(policies));
@@ -391,6 +397,7 @@ public final class OperationTracker extends SparkListener {
         usage.add(task.usage());
         usage.coreMs += TimeUnit.NANOSECONDS.toMillis(now - task.startedAt());
       }
+      StatementPath.Outcome path = StatementPath.of(id);
       return new OperationsReport.Operation(
           runningTasks,
           usage.coreMs,
@@ -409,6 +416,7 @@ public final class OperationTracker extends SparkListener {
           tables.writes(),
           tables.lifecycleChanges(),
           List.copyOf(policies),
+          policies.isEmpty() && path != null && path.isSmall(),
           streams.toList(),
           missing.stream().map(RequiredPrivilege::toMessage).toList());
     }

@@ -12,6 +12,7 @@ import java.util.Properties;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.function.Supplier;
+import java.util.stream.Stream;
 import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.SparkListener;
 import org.apache.spark.scheduler.SparkListenerEvent;
@@ -21,6 +22,7 @@ import org.apache.spark.scheduler.StageInfo;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.QueryExecution;
 import org.apache.spark.sql.execution.SQLExecution;
+import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.ui.SQLAppStatusStore;
 import org.apache.spark.sql.execution.ui.SQLExecutionUIData;
 import org.apache.spark.sql.execution.ui.SQLPlanMetric;
@@ -40,6 +42,7 @@ import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.Operations;
+import org.libra.spark.common.operations.StatementPath;
 import org.libra.spark.protocol.ProfileReport;
 import org.libra.spark.protocol.ProfileReport.Operator;
 import org.libra.spark.protocol.ProfileReport.Scan;
@@ -114,7 +117,42 @@ public final class ProfileCollector extends SparkListener {
   /** The {@link FileScans} of each SQL execution that has a physical plan. */
   private static final Map<Long, Map<Long, Scan>> SCANS = BoundedMaps.withMaxSize(MAX_KEPT);
 
+  /** What the profile shows under a policy, in place of the plans that have run. */
+  private static final Attachment<List<List<Operator>>> PLANNED = Attachment.keptFor(MAX_KEPT);
+
+  /** How many such plans one operation keeps. A script can run any number of queries. */
+  private static final int MAX_PLANNED = 20;
+
   private ProfileCollector() {}
+
+  /**
+   * Records the plan of a query before the choice of its path, if a policy binds this thread's
+   * operation. The operators that run would tell the path, and so a hidden size (rule 67).
+   */
+  public static void recordPlanUnderPolicies(SparkPlan planned) {
+    String id = DriverContext.operationId();
+    if (!OperationTracker.hasPolicies(id)) {
+      return;
+    }
+    List<Operator> operators = new ArrayList<>();
+    addNames(planned, operators);
+    Operations.sharing(id, PLANNED)
+        .update(
+            PLANNED,
+            known ->
+                Stream.concat(Stream.ofNullable(known).flatMap(List::stream), Stream.of(operators))
+                    .limit(MAX_PLANNED)
+                    .toList());
+  }
+
+  /** Adds an operator after its inputs, and returns its id. */
+  private static long addNames(SparkPlan node, List<Operator> operators) {
+    List<Long> inputs = new ArrayList<>();
+    CollectionConverters.asJava(node.children()).forEach(it -> inputs.add(addNames(it, operators)));
+    long id = operators.size();
+    operators.add(new Operator(id, node.nodeName(), "", null, List.of(), inputs, null));
+    return id;
+  }
 
   /** Adds to the total time that a stage has waited for a core. */
   public static void recordCoreWait(int stageId, Duration time) {
@@ -229,8 +267,11 @@ public final class ProfileCollector extends SparkListener {
         plans.add(operators(store.planGraph(id), values(store, id), stagesOfMetrics, scans));
       }
     }
+    // A query that needs no task has no execution that could tell about its policies.
+    boolean hidesPath = executions.hasPolicies() || OperationTracker.hasPolicies(operation);
+    StatementPath.Outcome path = hidesPath ? null : StatementPath.of(operation);
     return new ProfileReport(
-        plans,
+        Objects.requireNonNullElse(Operations.shared(operation, PLANNED), plans),
         stages.stream()
             .map(id -> stage(id, context.statusStore()))
             .filter(Objects::nonNull)
@@ -238,6 +279,7 @@ public final class ProfileCollector extends SparkListener {
         OperationTracker.coreWaitMs(operation),
         OperationTracker.lockWaitMs(operation),
         executions.hasPolicies() ? null : Operations.shared(operation, PLANNING),
+        path == null ? null : new ProfileReport.Path(path.isSmall(), path.reason()),
         executions.hasPolicies(),
         executions.user());
   }

@@ -17,14 +17,16 @@ import org.apache.spark.serializer.SerializationStream;
 import org.apache.spark.serializer.SerializerInstance;
 import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.compat.python.WorkerInternals;
+import org.libra.spark.smallqueries.task.BudgetedRdd;
 import scala.Tuple2;
 import scala.jdk.javaapi.CollectionConverters;
 import scala.reflect.ClassTag;
 
 /**
  * Adds an {@link ExecutorSetup} and the plug-in's jar to each stage that contains a Python
- * function. If a catalog has the user's identity, each stage gets a {@link CatalogSetup}. So
- * executors need no installation. Only the scheduler's thread calls this.
+ * function. If a catalog has the user's identity, each stage gets a {@link CatalogSetup}. The stage
+ * of a small query gets the jar too. So executors need no installation. Only the scheduler's thread
+ * calls this.
  */
 final class StageSerializer extends SerializerInstance {
   private final SerializerInstance plain;
@@ -54,6 +56,9 @@ final class StageSerializer extends SerializerInstance {
     }
     if (!(value instanceof Tuple2<?, ?> stage)) {
       return plain.serialize(value, type);
+    }
+    if (stage._1() instanceof BudgetedRdd) {
+      addJarToJobsOf(stage._1());
     }
     Serializable code = stage;
     if (!UserCatalogs.names().isEmpty()) {

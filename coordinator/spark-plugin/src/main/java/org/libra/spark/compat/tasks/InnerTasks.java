@@ -1,0 +1,33 @@
+package org.libra.spark.compat.tasks;
+
+import java.util.List;
+import org.apache.spark.TaskContext;
+import org.apache.spark.TaskContext$;
+import org.apache.spark.TaskContextImpl;
+import org.apache.spark.memory.TaskMemoryManager;
+import org.libra.spark.compat.Reflection;
+
+/** Creates task contexts. Their constructor differs between Spark versions. */
+public final class InnerTasks {
+  private static final List<String> SHARED_FIELDS =
+      List.of(
+          "stageId",
+          "stageAttemptNumber",
+          "taskAttemptId",
+          "attemptNumber",
+          "localProperties",
+          "taskMetrics");
+
+  private InnerTasks() {}
+
+  /**
+   * Returns a context for a part of a task. It has the task's ids, properties and metrics, but it
+   * can be killed and completed on its own.
+   */
+  public static TaskContextImpl within(TaskContext task, TaskMemoryManager memory) {
+    TaskContextImpl inner = TaskContext$.MODULE$.empty();
+    SHARED_FIELDS.forEach(field -> Reflection.write(inner, field, Reflection.read(task, field)));
+    Reflection.write(inner, "taskMemoryManager", memory);
+    return inner;
+  }
+}

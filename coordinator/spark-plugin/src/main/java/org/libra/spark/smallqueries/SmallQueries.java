@@ -1,0 +1,258 @@
+package org.libra.spark.smallqueries;
+
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Supplier;
+import org.apache.spark.sql.catalyst.InternalRow;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.ReturnAnswer;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.CommandResultExec;
+import org.apache.spark.sql.execution.LimitExec;
+import org.apache.spark.sql.execution.LocalTableScanExec;
+import org.apache.spark.sql.execution.QueryExecution;
+import org.apache.spark.sql.execution.QueryExecution$;
+import org.apache.spark.sql.execution.SQLExecution;
+import org.apache.spark.sql.execution.SparkPlan;
+import org.apache.spark.sql.execution.SparkStrategy;
+import org.libra.spark.authorization.Caller;
+import org.libra.spark.common.Plans;
+import org.libra.spark.common.operations.Operation;
+import org.libra.spark.common.operations.Operations;
+import org.libra.spark.common.operations.StatementPath;
+import org.libra.spark.common.operations.StatementPath.Outcome;
+import org.libra.spark.protocol.Protocol;
+import org.libra.spark.scheduling.usage.OperationTracker;
+import org.libra.spark.scheduling.usage.ProfileCollector;
+import org.libra.spark.smallqueries.CollectedQueries.Receiver;
+import org.libra.spark.smallqueries.LargeShapes.Shape;
+import org.libra.spark.smallqueries.expressions.NotSmall;
+import org.libra.spark.smallqueries.plan.SharedReaders;
+import org.libra.spark.smallqueries.plan.SmallPlanner;
+import org.libra.spark.smallqueries.plan.SmallQueryExec;
+import org.libra.spark.smallqueries.task.GiveUp;
+import org.libra.spark.smallqueries.task.SmallJob;
+import scala.collection.immutable.Seq;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * The small path of one server: a query with little input runs as one task, under a budget.
+ *
+ * <p>The path begins in Spark's planner, after privileges, policies, fresh listings and the result
+ * cache. It plans the query normally, checks that plan, and puts a {@link SmallQueryExec} in its
+ * place. Spark then prepares and runs that operator like any other plan.
+ */
+public final class SmallQueries {
+  private static final String HAS_RUN = "The input is small, so the query has run as one task.";
+  private static final String NEEDS_NO_TASK = "The query needs no task.";
+
+  private final LargeShapes largeShapes = new LargeShapes(System::nanoTime);
+  private final SharedReaders readers = new SharedReaders();
+
+  /** Returns the strategy of a session. It must precede the strategies that observe whole plans. */
+  public SparkStrategy strategy(SparkSession session) {
+    return new Strategy(session);
+  }
+
+  /** Call this for each plan that Spark normalizes, before any rule plans another query. */
+  public static void beforeExecution(LogicalPlan plan) {
+    Settings.checkIfSet(plan);
+    CollectedQueries queries = CollectedQueries.ofThread();
+    if (queries != null) {
+      queries.announce(plan);
+      if (queries.hasCommand()) {
+        StatementPath.record(Operations.findOfThread(), null);
+      }
+    }
+  }
+
+  /**
+   * Returns why an analyzed query is not small, as far as that shows before its optimization.
+   * Without an objection, the optimizer evaluates only bounded expressions, and no user code.
+   */
+  public static Optional<String> objectionBeforeOptimizer(LogicalPlan analyzed) {
+    return NotSmall.reasonOf(() -> new AnalyzedPlanCheck().check(analyzed));
+  }
+
+  /**
+   * Returns whether a query would take the small path for this thread's user. It optimizes and
+   * plans the query, and lists its files, but does not run it. Errors of these steps pass.
+   */
+  public static Decision decide(QueryExecution query) {
+    SparkSession session = query.sparkSession();
+    Optional<String> objection =
+        NotSmall.reasonOf(
+            () -> {
+              Settings.requireEnabled(session);
+              new AnalyzedPlanCheck().check(query.analyzed());
+              SparkPlan normal = query.sparkPlan();
+              if (!needsNoTask(normal)) {
+                session.withActive(() -> of(session).check(normal, session));
+              }
+            });
+    return new Decision(objection.isEmpty(), objection.orElse("The input of the query is small."));
+  }
+
+  /**
+   * Runs an inner query of this thread's statement on the small path, without a SQL execution of
+   * its own. Returns empty if the query is not small, gives up or fails.
+   */
+  public static Optional<List<InternalRow>> tryCollect(
+      LogicalPlan optimized, SparkSession session) {
+    Supplier<List<InternalRow>> run =
+        () -> {
+          SparkPlan normal = planNormally(optimized.clone(), session);
+          SmallQueries server = of(session);
+          PlanCheck check = server.check(normal, session);
+          return SmallQueryExec.collect(server.plannerFor(check, session).prepare(normal));
+        };
+    try {
+      Settings.requireEnabled(session);
+      return Optional.of(
+          session.withActive(() -> SQLExecution.withSQLConfPropagated(session, run::get)));
+    } catch (Exception error) {
+      SmallJob.throwIfCancellation(error);
+      return Optional.empty();
+    }
+  }
+
+  /** Returns the small path of a session's server. Throws {@link NotSmall} in a batch. */
+  static SmallQueries of(SparkSession session) {
+    return CollectionConverters.asJava(session.sessionState().planner().extraPlanningStrategies())
+        .stream()
+        .filter(Strategy.class::isInstance)
+        .map(it -> ((Strategy) it).server())
+        .findFirst()
+        .orElseThrow(() -> new NotSmall("Only Spark Connect servers have the small path."));
+  }
+
+  private static SparkPlan planNormally(LogicalPlan optimized, SparkSession session) {
+    return QueryExecution$.MODULE$.createSparkPlan(session.sessionState().planner(), optimized);
+  }
+
+  private static boolean needsNoTask(SparkPlan plan) {
+    return plan instanceof LocalTableScanExec
+        || (plan instanceof LimitExec && plan.children().head() instanceof LocalTableScanExec);
+  }
+
+  private PlanCheck check(SparkPlan normal, SparkSession session) {
+    PlanCheck check = new PlanCheck(normal, session);
+    if (largeShapes.contains(shapeOf(check))) {
+      throw new NotSmall("A query of the same shape has recently given up the small path.");
+    }
+    return check;
+  }
+
+  private static Shape shapeOf(PlanCheck check) {
+    return new Shape(Caller.current().name(), check.shape());
+  }
+
+  private SmallPlanner plannerFor(PlanCheck check, SparkSession session) {
+    return new SmallPlanner(session, readers, check.subqueries());
+  }
+
+  private final class Strategy extends SparkStrategy {
+    private final SparkSession session;
+
+    Strategy(SparkSession session) {
+      this.session = session;
+    }
+
+    SmallQueries server() {
+      return SmallQueries.this;
+    }
+
+    @Override
+    public Seq<SparkPlan> apply(LogicalPlan plan) {
+      CollectedQueries queries = plan instanceof ReturnAnswer ? CollectedQueries.ofThread() : null;
+      Receiver receiver = queries == null ? null : queries.take(plan);
+      if (receiver == null) {
+        return Plans.seq(List.of());
+      }
+      SparkPlan normal = planNormally(plan.children().head(), session);
+      return Plans.seq(List.of(new Query(normal, receiver, queries, session).choosePlan()));
+    }
+  }
+
+  /** Chooses the path of one query, and records what becomes of the query. */
+  private final class Query {
+    private final Operation statement = Operations.findOfThread();
+    private final SparkPlan normal;
+    private final Receiver receiver;
+    private final CollectedQueries queries;
+    private final SparkSession session;
+
+    Query(SparkPlan normal, Receiver receiver, CollectedQueries queries, SparkSession session) {
+      this.normal = normal;
+      this.receiver = receiver;
+      this.queries = queries;
+      this.session = session;
+    }
+
+    SparkPlan choosePlan() {
+      if (normal instanceof CommandResultExec) {
+        return normal;
+      } else if (needsNoTask(normal)) {
+        // The result of show() is local data too, and so is that of a query that a cache answers.
+        boolean isSkipped =
+            normal.output().exists(it -> it.name().startsWith(Protocol.SKIPPED_COLUMN_PREFIX));
+        if (StatementPath.of(statement) == null && !isSkipped && isEnabled()) {
+          record(new Outcome(true, false, NEEDS_NO_TASK));
+        }
+        return normal;
+      }
+      ProfileCollector.recordPlanUnderPolicies(normal);
+      String reason;
+      try {
+        return smallPlan();
+      } catch (NotSmall objection) {
+        reason = objection.getMessage();
+      } catch (Exception | StackOverflowError | AssertionError error) {
+        // The normal run reports an error of the listing, if it has the same one.
+        SmallJob.throwIfCancellation(error);
+        reason = "The query could not be planned as one task.";
+      }
+      leave(false, reason);
+      return normal;
+    }
+
+    private boolean isEnabled() {
+      return NotSmall.reasonOf(() -> Settings.requireEnabled(session)).isEmpty();
+    }
+
+    private SparkPlan smallPlan() {
+      Settings.requireEnabled(session);
+      PlanCheck check = check(normal, session);
+      Shape shape = shapeOf(check);
+      return new SmallQueryExec(
+          plannerFor(check, session).rewrite(normal),
+          new SmallQueryExec.Attempt(
+              normal, receiver == Receiver.CLIENT, failure -> onEnd(shape, failure)));
+    }
+
+    private void onEnd(Shape shape, Optional<GiveUp.Reason> failure) {
+      if (failure.isEmpty()) {
+        largeShapes.recordSuccess(shape);
+        record(new Outcome(true, false, HAS_RUN));
+      } else {
+        largeShapes.recordFailure(shape, failure.get());
+        leave(true, failure.get().sentence());
+      }
+    }
+
+    private void leave(boolean hasGivenUp, String reason) {
+      if (receiver == Receiver.CLIENT) {
+        StatementPath.leave(statement, hasGivenUp, reason);
+      } else {
+        record(new Outcome(false, hasGivenUp, reason));
+      }
+    }
+
+    private void record(Outcome outcome) {
+      if (!queries.hasCommand()) {
+        StatementPath.record(statement, outcome);
+        OperationTracker.recordChangeOfPath();
+      }
+    }
+  }
+}

@@ -1,0 +1,438 @@
+package org.libra.spark;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.libra.spark.SmallQueryServer.SWITCH_KEY;
+
+import java.io.IOException;
+import java.net.URI;
+import java.nio.file.Path;
+import java.security.PrivilegedAction;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
+import org.apache.hadoop.fs.FSDataInputStream;
+import org.apache.hadoop.fs.RawLocalFileSystem;
+import org.apache.hadoop.security.AccessControlException;
+import org.apache.hadoop.security.UserGroupInformation;
+import org.apache.spark.TaskContext;
+import org.apache.spark.metrics.source.CodegenMetrics;
+import org.apache.spark.sql.execution.QueryExecution;
+import org.apache.spark.sql.execution.SQLExecution;
+import org.apache.spark.sql.util.QueryExecutionListener;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.libra.spark.ServerWithAuthorization.Session;
+import org.libra.spark.SmallQueryServer.Run;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.protocol.OperationsReport;
+import org.libra.spark.protocol.ProfileReport;
+import org.libra.spark.scheduling.usage.OperationTracker;
+import org.libra.spark.scheduling.usage.ProfileCollector;
+import org.libra.spark.smallqueries.Decision;
+import org.libra.spark.smallqueries.SmallQueries;
+import scala.Option;
+import scala.reflect.ClassTag;
+
+class SmallQueriesTest {
+  private static final String BUDGET_KEY = "spark.libra.smallQueries.budget";
+  private static final String EXPLODING_JOIN =
+      "SELECT count(*) FROM range(%d) a JOIN range(%<d) b ON (a.id + b.id) %% 7 = %d";
+
+  @TempDir private static Path warehouse;
+  private static SmallQueryServer server;
+  private static Session admin;
+  private static Session plain;
+
+  /** Opens a file only with the right key in its configuration, and can get stuck. */
+  public static final class GuardedFiles extends RawLocalFileSystem {
+    static volatile String validKey = "first";
+    static volatile Semaphore gate;
+    static final Semaphore ARRIVALS = new Semaphore(0);
+
+    @Override
+    public URI getUri() {
+      return URI.create("guarded:///");
+    }
+
+    @Override
+    public FSDataInputStream open(org.apache.hadoop.fs.Path path, int buffer) throws IOException {
+      Semaphore closed = gate;
+      if (closed != null
+          && TaskContext.get().getLocalProperty(DriverContext.SMALL_JOB_PROPERTY) != null) {
+        ARRIVALS.release();
+        closed.acquireUninterruptibly();
+      }
+      if (!validKey.equals(getConf().get("fs.s3a.secret.key"))) {
+        throw new AccessControlException("wrong key");
+      }
+      return super.open(path, buffer);
+    }
+  }
+
+  @BeforeAll
+  static void start() {
+    server =
+        new SmallQueryServer(
+            warehouse,
+            Map.of(
+                "spark.hadoop.fs.guarded.impl",
+                GuardedFiles.class.getName(),
+                "spark.hadoop.fs.guarded.impl.disable.cache",
+                "true"));
+    admin = server.connect.spark.session("admin");
+    plain = server.connect.spark.session("admin");
+    plain.run("SET " + SWITCH_KEY + " = false");
+    admin.run(
+        "CREATE TABLE sales USING parquet PARTITIONED BY (day) AS SELECT id, int(id % 7) shop,"
+            + " if(id % 11 = 0, NULL, int(id % 13)) item, cast(id / 4 AS DECIMAL(9, 2)) price,"
+            + " concat('n', id % 17) name, int(id % 3) day FROM range(0, 300, 1, 1)",
+        "CREATE TABLE shops USING parquet AS"
+            + " SELECT int(id) shop, concat('c', id % 2) city FROM range(0, 9, 1, 2)",
+        "CREATE TABLE notes USING csv AS SELECT int(id) shop, 'a,b' text FROM range(0, 3, 1, 1)",
+        "CREATE VIEW cheap AS SELECT * FROM sales WHERE price < 20");
+  }
+
+  @AfterEach
+  void restoreBudget() {
+    server.context.conf().remove(BUDGET_KEY);
+  }
+
+  @AfterAll
+  static void stop() {
+    server.close();
+  }
+
+  private static Decision decide(Session session, String sql) {
+    return session.as(() -> SmallQueries.decide(session.spark().sql(sql).queryExecution()));
+  }
+
+  private static OperationsReport.Operation usageOf(Run run) {
+    return OperationTracker.reportChangesSince(0, server.context).operations().get(run.id());
+  }
+
+  private static List<String> operatorsOf(Run run) {
+    return ProfileCollector.reportFor(run.id(), server.context).plans().stream()
+        .flatMap(List::stream)
+        .map(ProfileReport.Operator::name)
+        .toList();
+  }
+
+  /** Each row has the number of jobs, and a query whose order of rows Spark's plan fixes. */
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      quoteCharacter = '"',
+      textBlock =
+          """
+          1 | SELECT 1
+          1 | SELECT shop, sum(price), count(DISTINCT item), sort_array(collect_set(day)) FROM cheap GROUP BY ROLLUP (shop) ORDER BY 1
+          1 | SELECT city, count(*), max(name), avg(item) FILTER (WHERE id > 9) FROM sales JOIN shops USING (shop) WHERE day = 1 GROUP BY 1 ORDER BY 1
+          1 | SELECT count(*) FROM sales s JOIN shops ON s.day = shops.shop WHERE city = 'c1'
+          1 | SELECT a.shop, b.shop FROM shops a FULL JOIN (SELECT shop + 5 shop FROM notes) b ON a.shop > b.shop + 1 ORDER BY 1, 2
+          1 | SELECT a.shop, text FROM shops a FULL JOIN notes b USING (shop) ORDER BY 1
+          1 | SELECT a.id, b.id FROM range(3) a CROSS JOIN range(2) b
+          1 | SELECT count(*) FROM shops, notes
+          1 | SELECT shop, shop NOT IN (SELECT shop FROM notes) FROM shops a WHERE EXISTS (SELECT * FROM notes b WHERE b.shop < a.shop) ORDER BY 1
+          1 | SELECT count(*), count(item) FROM sales WHERE item NOT IN (SELECT shop FROM shops)
+          1 | SELECT count(*) FROM sales WHERE item + 20 NOT IN (SELECT item FROM sales)
+          1 | SELECT count(*) FROM sales WHERE item NOT IN (SELECT shop FROM shops WHERE shop > 99)
+          1 | SELECT shop, (SELECT text FROM notes b WHERE b.shop = a.shop) FROM shops a ORDER BY 1
+          3 | SELECT count(*) FROM sales WHERE day = (SELECT max(shop) FROM notes) AND price > (SELECT avg(price) FROM sales)
+          1 | WITH t AS (SELECT shop, count(*) n FROM sales GROUP BY 1) SELECT * FROM t UNION ALL SELECT shop, -n FROM t EXCEPT ALL SELECT 0, 43 ORDER BY 1, 2
+          1 | SELECT * FROM (SELECT id, rank() OVER w r, lag(name) OVER w, sum(price) OVER w FROM sales WINDOW w AS (PARTITION BY shop ORDER BY id)) WHERE r < 3 ORDER BY id LIMIT 5 OFFSET 2
+          1 | SELECT sum(id) FROM (SELECT id FROM (SELECT id FROM sales ORDER BY id OFFSET 7) LIMIT 3)
+          1 | SELECT * FROM sales LIMIT 4
+          1 | SELECT * FROM sales WHERE day = 9
+          1 | SELECT x, lpad(shop, 3, '0'), date_add(DATE'2024-01-31', shop), replace(text, ',', ';') FROM notes LATERAL VIEW explode(split(text, ',')) AS x WHERE text LIKE '%a%b%' ORDER BY 1, 2
+          """)
+  void aSmallQueryHasTheRowsOfTheNormalPathAndNoOtherJob(int jobs, String sql) {
+    Run small = server.collect(admin, sql);
+    assertTrue(small.isSmall(), small.toString());
+    assertEquals(jobs, small.smallJobs());
+    Run normal = server.collect(plain, sql);
+    assertEquals(0, normal.smallJobs());
+    assertEquals(normal.rows(), small.rows());
+    assertTrue(decide(admin, sql).isSmall(), decide(admin, sql).reason());
+  }
+
+  @ParameterizedTest
+  @ValueSource(
+      strings = {
+        "SELECT spark_partition_id() FROM shops",
+        "SELECT input_file_name() FROM shops",
+        "SELECT _metadata.file_block_start FROM shops",
+        "SELECT rand() FROM shops",
+        "SELECT * FROM shops SORT BY shop",
+        "SELECT /*+ REPARTITION(2) */ * FROM shops",
+        "SELECT * FROM shops TABLESAMPLE (50 PERCENT)",
+        "SELECT repeat(city, shop) FROM shops",
+        "SELECT city RLIKE '(c+)+x' FROM shops",
+        "SELECT (SELECT max(id) FROM range(1, 9000000) WHERE id < 0)",
+        "SELECT * FROM range(100000000) LIMIT 1"
+      })
+  void theseQueriesTakeTheNormalPath(String sql) {
+    assertFalse(decide(admin, sql).isSmall());
+    // Only the plan is of interest, so no row is computed.
+    Run run =
+        server.run(
+            admin,
+            () -> {
+              QueryExecution query = admin.spark().sql(sql).queryExecution();
+              return SQLExecution.withNewExecutionId(
+                  query, Option.empty(), () -> query.executedPlan().nodeName());
+            });
+    assertFalse(run.path().isSmall() || run.rows().equals("SmallQuery"), run.toString());
+  }
+
+  @Test
+  void connectGetsRowsAfterOneJobAndOtherRequestsRunNothingNew() {
+    ConnectServer.Client client = server.connect.client("admin");
+    String sql = "SELECT city, count(*) FROM sales JOIN shops USING (shop) GROUP BY 1 ORDER BY 1";
+    Run small = server.sendSql(client, sql);
+    assertTrue(small.isSmall() && small.smallJobs() == 1, small.toString());
+    assertTrue(usageOf(small).isSmallQuery() && usageOf(small).readBytes() > 0);
+    ProfileReport profile = ProfileCollector.reportFor(small.id(), server.context);
+    assertTrue(profile.path().isSmall());
+    assertTrue(
+        profile.plans().get(0).stream()
+            .anyMatch(it -> it.scan() != null && it.scan().files() == 3 && it.rows() == 300),
+        profile.toString());
+
+    String table = "input { read { named_table { unparsed_identifier: 'shops' } } }";
+    for (String action :
+        List.of(
+            "show_string { %s num_rows: 3 }",
+            "html_string { %s num_rows: 3 }", "tail { %s limit: 2 }")) {
+      Run run = server.send(client, "root { " + action.formatted(table) + " }");
+      assertTrue(
+          run.isSmall() && run.smallJobs() == 1 && run.rows().contains("c0"), run.toString());
+    }
+    assertEquals(0, server.sendSql(client, "VALUES (1), (2)").smallJobs());
+    for (String command :
+        List.of(
+            "EXPLAIN " + sql,
+            "CREATE TABLE copy USING parquet AS SELECT * FROM shops WHERE shop < (SELECT count(*)"
+                + " FROM notes)",
+            "CACHE TABLE copy")) {
+      Run run = server.sendSql(client, command);
+      assertEquals(0, run.smallJobs(), command);
+      assertNull(run.path(), command);
+      assertFalse(run.rows().contains("ERROR") || run.rows().contains("SmallQuery"), run.rows());
+    }
+    assertFalse(server.sendSql(client, "SELECT * FROM copy").path().isSmall());
+    assertTrue(server.sendSql(client, "EXECUTE IMMEDIATE 'SELECT max(shop) FROM shops'").isSmall());
+
+    client.sql("SET " + SWITCH_KEY + " = false");
+    Run normal = server.sendSql(client, sql);
+    assertEquals(normal.rows(), small.rows());
+    assertFalse(usageOf(normal).isSmallQuery());
+    assertTrue(client.sql("SET " + SWITCH_KEY + " = maybe").contains("allowed: true or false"));
+  }
+
+  @Test
+  void aNewLiteralCompilesNothingAndStillSkipsRowGroups() {
+    admin.run(
+        "CREATE TABLE sorted USING parquet OPTIONS ('parquet.block.size' 1024)"
+            + " AS SELECT id FROM range(0, 2000, 1, 1)");
+    String sql =
+        "SELECT sum(if(id IN (%d, 1), id * %<d, 0)) FROM (SELECT * FROM sorted WHERE id = %<d LIMIT"
+            + " %<d)";
+    assertEquals("[25]", server.collect(admin, sql.formatted(5)).rows());
+    long compiled = CodegenMetrics.METRIC_COMPILATION_TIME().getCount();
+    Run run = server.collect(admin, sql.formatted(1000));
+    assertEquals("[1000000]", run.rows());
+    assertEquals(compiled, CodegenMetrics.METRIC_COMPILATION_TIME().getCount());
+    long rowsRead =
+        ProfileCollector.reportFor(run.id(), server.context).stages().get(0).longestTask().rows();
+    assertTrue(run.isSmall() && rowsRead < 500, "rows read: " + rowsRead);
+  }
+
+  @Test
+  void aQueryThatGivesUpRunsNormallyAndOnlyItsUserDoesNotTryItsShapeAgain() {
+    ConnectServer.Client client = server.connect.client("admin");
+    // A JVM that still loads classes gets a second attempt.
+    server.sendSql(client, EXPLODING_JOIN.formatted(10, 1));
+    server.context.conf().set(BUDGET_KEY, "30ms");
+    Run first = server.sendSql(client, EXPLODING_JOIN.formatted(7000, 1));
+    assertTrue(first.path().hasGivenUp() && first.smallJobs() == 1, first.toString());
+    assertEquals(0, usageOf(first).failedTasks());
+    assertTrue(operatorsOf(first).contains("AdaptiveSparkPlan"), operatorsOf(first).toString());
+    if (first.path().reason().contains("too long")) {
+      server.sendSql(client, EXPLODING_JOIN.formatted(7000, 1));
+    }
+    Run second = server.sendSql(client, EXPLODING_JOIN.formatted(7000, 2));
+    assertEquals(0, second.smallJobs());
+    assertEquals(second.rows(), first.rows(), "both have 7,000,000 rows");
+    Session other = server.connect.spark.session("bob");
+    assertTrue(decide(other, EXPLODING_JOIN.formatted(7000, 2)).isSmall());
+  }
+
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      quoteCharacter = '"',
+      textBlock =
+          """
+          values is too large | SELECT length(replace(big, big, name)) FROM (SELECT repeat(repeat(name, 1000), 10) big, name FROM sales WHERE id = 1)
+          result is too large | SELECT repeat(string(id), 1000) FROM range(3000)
+          met an error        | SELECT 1 / (shop - 3) FROM shops
+          met an error        | SELECT (SELECT shop FROM shops)
+          """)
+  void theNormalRunGivesTheRowsOrTheError(String reason, String sql) {
+    Run run = server.collect(admin, sql);
+    assertTrue(
+        run.path().hasGivenUp() && run.path().reason().contains(reason), run.path().reason());
+    assertTrue(run.otherJobs() > 0);
+    assertTrue(server.collect(plain, sql).rows().equals(run.rows()));
+  }
+
+  @Test
+  void aListenerHearsOnceOfAQueryThatGivesUp() {
+    Session session = server.connect.spark.session("admin");
+    List<String> calls = new CopyOnWriteArrayList<>();
+    session
+        .spark()
+        .listenerManager()
+        .register(
+            new QueryExecutionListener() {
+              @Override
+              public void onSuccess(String action, QueryExecution query, long nanos) {
+                calls.add(query.executedPlan().nodeName());
+              }
+
+              @Override
+              public void onFailure(String action, QueryExecution query, Exception error) {
+                calls.add("failure");
+              }
+            });
+    server.collect(session, "SELECT 1");
+    server.collect(session, "SELECT 1 / id FROM range(1)");
+    assertEquals(List.of("SmallQuery", "failure"), calls);
+  }
+
+  private static Session readerWithKey(String key) {
+    Session session = server.connect.spark.session("admin");
+    session.run(
+        "SET fs.s3a.secret.key = " + key,
+        "CREATE TEMP VIEW guarded (shop INT) USING parquet OPTIONS (path 'guarded://%s/shops')"
+            .formatted(warehouse));
+    return session;
+  }
+
+  @Test
+  void aReaderIsSharedOnlyWithEqualCredentialsAndARevocationCounts() {
+    String sql = "SELECT max(shop) FROM guarded";
+    assertTrue(server.collect(readerWithKey("first"), sql).isSmall());
+    Session sameKey = readerWithKey("first");
+    assertEquals(1, broadcastsOf(() -> server.collect(sameKey, sql)), "only that of the task");
+    var otherLogin = UserGroupInformation.createRemoteUser("other");
+    PrivilegedAction<Run> read = () -> server.collect(sameKey, sql);
+    assertEquals(2, broadcastsOf(() -> otherLogin.doAs(read)));
+    assertTrue(server.collect(readerWithKey("stolen"), sql).rows().startsWith("ERROR"));
+    GuardedFiles.validKey = "second";
+    try {
+      assertTrue(server.collect(sameKey, sql).rows().startsWith("ERROR"));
+    } finally {
+      GuardedFiles.validKey = "first";
+    }
+  }
+
+  private static long broadcastsOf(Runnable action) {
+    var type = ClassTag.<String>apply(String.class);
+    long before = server.context.broadcast("", type).id();
+    action.run();
+    return server.context.broadcast("", type).id() - before - 1;
+  }
+
+  @Test
+  void aTaskThatIsStuckEndsAndACancelledQueryStartsNoNormalRun() throws Exception {
+    Session session = readerWithKey("first");
+    String sql = "SELECT min(shop) FROM guarded";
+    assertTrue(server.collect(session, sql).isSmall());
+    Semaphore gate = new Semaphore(0);
+    GuardedFiles.gate = gate;
+    try {
+      String id = UUID.randomUUID().toString();
+      CompletableFuture<Run> cancelled =
+          CompletableFuture.supplyAsync(
+              () ->
+                  server.run(
+                      session, id, () -> session.spark().sql(sql).collectAsList().toString()));
+      assertTrue(GuardedFiles.ARRIVALS.tryAcquire(60, TimeUnit.SECONDS));
+      server.context.cancelJobGroup(id);
+      assertTrue(cancelled.get().rows().contains("SPARK_JOB_CANCELLED"), cancelled.get().rows());
+      assertEquals(0, cancelled.get().otherJobs());
+
+      server.context.conf().set(BUDGET_KEY, "50ms");
+      Run stuck = server.collect(session, sql);
+      assertEquals("[0]", stuck.rows());
+      assertTrue(stuck.path().reason().contains("too long"), stuck.toString());
+      assertEquals(0, usageOf(stuck).runningTasks());
+      assertTrue(decide(session, sql).isSmall(), "one slow run does not make a shape large");
+    } finally {
+      GuardedFiles.gate = null;
+      gate.release(2);
+    }
+  }
+
+  @Test
+  void aUserUnderAPolicyTakesThePathAndIsNotTold() {
+    server.connect.spark.grant("SELECT", "default.shops", "bob");
+    server.connect.spark.addPolicy("default.shops", "", "shop < 2");
+    try {
+      Session bob = server.connect.spark.session("bob");
+      String sql = "SELECT city, count(*) FROM shops GROUP BY 1 ORDER BY 1";
+      Run small = server.collect(bob, sql);
+      assertTrue(small.isSmall(), small.toString());
+      assertEquals("[c0,1][c1,1]", small.rows());
+      assertFalse(usageOf(small).isSmallQuery());
+      assertNull(ProfileCollector.reportFor(small.id(), server.context).path());
+      bob.run("SET " + SWITCH_KEY + " = false");
+      assertEquals(operatorsOf(server.collect(bob, sql)), operatorsOf(small));
+      assertTrue(bob.attempt("SET spark.libra.smallQueries.maxBytes = 1g").contains("DENIED"));
+    } finally {
+      server.connect.spark.removePolicies();
+    }
+  }
+
+  @Test
+  void theInputCountsAfterPartitionPruning() {
+    Session session = server.connect.spark.session("admin");
+    session.run("SET spark.libra.smallQueries.maxBytes = 100k");
+    assertTrue(decide(session, "SELECT * FROM sales WHERE day = 1").isSmall());
+    assertTrue(decide(session, "SELECT * FROM sales").reason().contains("maxBytes"));
+  }
+
+  @Test
+  void theOptimizerGetsNoQueryThatGrowsAConstant() {
+    String doubled = "SELECT 'ab' s";
+    String copied = "WITH t0 AS (SELECT 1 x)";
+    for (int i = 1; i <= 30; i++) {
+      doubled = "SELECT concat(s, s) s FROM (" + doubled + ")";
+      copied += i > 12 ? "" : ", t%d AS (FROM t%d UNION ALL FROM t%<d)".formatted(i, i - 1);
+    }
+    for (String sql :
+        List.of(doubled, copied + " FROM t12", "SELECT space(2000)", "SELECT sequence(1, 9)")) {
+      var analyzed = admin.as(() -> admin.spark().sql(sql).queryExecution().analyzed());
+      assertTrue(SmallQueries.objectionBeforeOptimizer(analyzed).isPresent(), sql);
+    }
+    String dashboard =
+        "SELECT nvl(name, 'x'), round(price, 1), date_format(current_date() - 7, 'yyyy'),"
+            + " to_date('2024-01-01'), now() - INTERVAL 1 DAY, extract(YEAR FROM now()), left(name,"
+            + " 1) FROM sales WHERE name ILIKE '%' || 'n' || '%' AND id BETWEEN 1 AND 5";
+    assertTrue(decide(admin, dashboard).isSmall(), decide(admin, dashboard).reason());
+  }
+}
