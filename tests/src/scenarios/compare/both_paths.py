@@ -50,7 +50,8 @@ class Answer:
 
     @property
     def is_small(self):
-        return self.path.get("isSmall", False)
+        """Whether the small path has computed the rows. A query without any task is small too, but proves nothing."""
+        return self.path.get("isSmall", False) and "needs no task" not in self.path["reason"]
 
     @property
     def kind(self):
@@ -124,7 +125,7 @@ class Session:
             self.findings.count("compared")
             self.findings.count("took the small path", on.is_small)
             if not on.is_small:
-                self.findings.count(f"took the normal path: {re.sub(r'[0-9][0-9.,]*', 'N', on.path.get('reason', 'no query was planned'))}")
+                self.findings.count(f"did not take it: {re.sub(r'[0-9][0-9.,]*', 'N', on.path.get('reason', 'no query was planned'))}")
             if off.kind != on.kind:
                 self.differ(sql, f"{on.kind} in place of {off.kind}", off.error or off.rows, on.error or on.rows)
             elif off.error:

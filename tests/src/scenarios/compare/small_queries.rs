@@ -7,7 +7,7 @@ use clap::ValueEnum;
 use serde_json::json;
 
 use super::{Edit, build_with_edits, describe_node, describe_store, run_script};
-use crate::harness::{ADMIN_TOKEN, Catalog, Libra};
+use crate::harness::{ADMIN_TOKEN, Catalog, Libra, ProcessOptions};
 use crate::report::Report;
 use crate::scenarios::{Options, Scenario};
 
@@ -18,7 +18,11 @@ const SCRIPT: &str = concat!(
 /// Queries of Spark's SQL tests in a full run. The other parts grow and shrink with `--count`.
 const SQL_TESTS: usize = 2_000;
 /// The small path loses the last row of each result that has several.
-const FAULT: Edit = ["smallqueries/SmallJob.java", "TODO", "TODO"];
+const FAULT: Edit = [
+    "smallqueries/task/SmallJob.java",
+    "return result.rows(columns);",
+    "var rows = result.rows(columns); return rows.size() > 1 ? rows.subList(0, rows.size() - 1) : rows;",
+];
 
 /// Queries give the same results with the small path on and off: TPC-DS, 2,000 queries of Spark's SQL tests (short: 60),
 /// random queries, and PySpark's tests.
@@ -72,7 +76,12 @@ impl Scenario for SmallQueries {
             spark = spark.with_plugin_jar(&jar);
         }
         let spark = spark.start().await?;
-        let node = Libra::on(&spark.address()).with_logins().start().await?;
+        let quiet = ProcessOptions {
+            quiet: true,
+            ..ProcessOptions::default()
+        };
+        let node = Libra::on(&spark.address()).process_options(quiet);
+        let node = node.with_logins().start().await?;
         let setup = json!({
             "store": describe_store(&catalog),
             "tableWriters": "any",
@@ -115,7 +124,7 @@ impl SmallQueries {
         let compared = format!("{name}: compared");
         let least = match self.matching {
             Some(_) => 1,
-            None if part == Part::Tpcds => count.min(part.size()),
+            None if matches!(part, Part::Tpcds | Part::Pyspark) => count.min(part.size()),
             None => count,
         };
         report.require(&compared, least);

@@ -19,7 +19,7 @@ from sites import dashboard_files
 
 RUNS = 3
 CPU, WITH_JIT, TIME = "processor time", "processor time with the JIT", "elapsed time"
-# The processor time that the plug-in gives a small query.
+# The default of `spark.libra.smallQueries.budget`.
 BUDGET_MS = 1000
 
 
@@ -184,7 +184,7 @@ def gives_up(site):
         api = sessions["path on"]
         equal(api.rows_of(on), api.rows_of(off), sql)
         path = api.path_of(on)
-        assert not path.get("isSmall") and "budget" in path.get("reason", ""), f"the query has not given up: {path}"
+        assert "has given up" in path.get("reason", ""), f"the query has not given up: {path}"
     for quantity in (CPU, TIME):
         runs.ratio(quantity, 1, side="path on", peer="path off", allowance_ms=2 * BUDGET_MS)
 
