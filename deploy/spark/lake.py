@@ -48,7 +48,7 @@ SETTINGS = {
         "spark.sql.extensions": "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions",
         # Without a `type` it uses Spark's metastore.
         "spark.sql.catalog.spark_catalog": "org.apache.iceberg.spark.SparkSessionCatalog",
-        # With the default of 4, one of six INSERTs at the same time can fail.
+        # The plug-in's lock keeps statements from competing for a commit. Streams and other programs still need retries.
         "spark.sql.catalog.spark_catalog.table-default.commit.retry.num-retries": "20",
         "spark.sql.sources.default": "iceberg",
     },

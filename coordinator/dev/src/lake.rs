@@ -60,14 +60,12 @@ pub(crate) fn prepare(
         return Ok(pyspark);
     }
     let mut defaults = match options.table_format {
-        // The default is for a cluster: 50 tasks for each look at a table's log.
-        Some(TableFormat::Delta) => "spark.databricks.delta.snapshotPartitions 1\n",
         // This metastore has no tables for locks. Without locks, it refuses a commit if the table has changed. Older
         // metastores do not, so this would be unsafe for that of a user.
         Some(TableFormat::Iceberg) if has_own_metastore => {
             "spark.hadoop.iceberg.engine.hive.lock-enabled false\n"
         }
-        Some(TableFormat::Iceberg) | None => "",
+        Some(TableFormat::Delta | TableFormat::Iceberg) | None => "",
     }
     .to_owned();
     if let Some(warehouse) = &options.warehouse {

@@ -181,10 +181,6 @@ pub(crate) fn add_configuration(command: &mut Command, options: &Options) {
     if options.elastic {
         command.args(ELASTIC_GROUP.map(|it| format!("--default=spark.server-groups.default.{it}")));
     }
-    if options.spark_remote.is_none() {
-        // Spark 4.3 then runs a query of one small file without a shuffle.
-        command.arg("--default=spark.config.spark.sql.optimizer.singleTaskExecution.enabled=true");
-    }
     command.args(catalog::defaults(options));
     if let Some(file) = &options.config {
         command.arg("--config").arg(file);

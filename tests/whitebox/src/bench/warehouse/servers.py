@@ -30,8 +30,6 @@ FORMAT_SETTINGS = {
     "spark.sql.catalog.ice": "org.apache.iceberg.spark.SparkCatalog",
     "spark.sql.catalog.ice.type": "hadoop",
     "spark.sql.catalog.ice.warehouse": data.url(data.ROOT),
-    # The default of 50 tasks for each read of the log would hide Libra's cost.
-    "spark.databricks.delta.snapshotPartitions": "2",
 }
 
 

@@ -78,6 +78,8 @@ import org.libra.spark.session.ListOwnUploads;
 import org.libra.spark.session.NoteCachedPlans;
 import org.libra.spark.session.settings.HideCatalogSettings;
 import org.libra.spark.session.settings.KeepLockedSettings;
+import org.libra.spark.smallqueries.DeltaLogs;
+import org.libra.spark.smallqueries.ReadSmallDeltaLogs;
 import org.libra.spark.smallqueries.SmallQueries;
 import org.libra.spark.write.files.IgnoreCommitProtocolSetting;
 import org.libra.spark.write.formats.IcebergCommits;
@@ -114,6 +116,7 @@ final class HookOrder {
     hooks.add(beforeExecution("RecordOwners", RecordOwners::new));
     hooks.addAll(forSharedTables());
     hooks.addAll(forFinalPlan());
+    hooks.add(beforeExecution("ReadSmallDeltaLogs", ReadSmallDeltaLogs::new));
     hooks.addAll(forSchemaEvolution(CheckSchemaEvolution::check));
     return hooks;
   }
@@ -241,6 +244,7 @@ final class HookOrder {
         beforeExecution("RefreshCachedSnapshots", it -> new RefreshCachedSnapshots(it, true)),
         beforeExecution("RecordTargetReads", RecordTargetReads::new),
         beforeExecution("RefreshStaleCacheEntries", RefreshStaleCacheEntries::new),
+        beforeExecution("DeltaLogs", session -> plan -> DeltaLogs.choosePartitions(plan, session)),
         afterOptimization("RecordTargetReads", RecordTargetReads::afterOptimization),
         planner("IcebergCommits", session -> new IcebergCommits()),
         planner("RefuseRowChangesInFiles", session -> new RefuseRowChangesInFiles()),

@@ -19,7 +19,10 @@ import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.common.NeedsLake;
 import org.libra.spark.protocol.Protocol;
 
-/** Delta Lake reads its log with jobs. A refused job leaves its snapshots and caches intact. */
+/**
+ * Delta Lake reads its log with jobs. A refused job leaves its snapshots and caches intact. The
+ * small path is off here, so small logs behave like large ones.
+ */
 @NeedsLake
 @DisabledIfEnvironmentVariable(named = "LIBRA_TEST_TIER", matches = "short")
 class LakeJobGateTest {
@@ -33,10 +36,12 @@ class LakeJobGateTest {
         new AnalysisRequests(
             warehouse,
             Map.of(
-                "spark.sql.extensions", "io.delta.sql.DeltaSparkSessionExtension",
+                "spark.sql.extensions",
+                "io.delta.sql.DeltaSparkSessionExtension",
                 "spark.sql.catalog.spark_catalog",
-                    "org.apache.spark.sql.delta.catalog.DeltaCatalog",
-                "spark.databricks.delta.snapshotPartitions", "1"));
+                "org.apache.spark.sql.delta.catalog.DeltaCatalog",
+                SmallQueryServer.SWITCH_KEY,
+                "false"));
     succeeded(requests.client.sql("CREATE TABLE t USING delta AS SELECT 'kept' AS found"));
   }
 

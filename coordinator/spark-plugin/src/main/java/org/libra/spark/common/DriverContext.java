@@ -79,6 +79,12 @@ public final class DriverContext {
   /** The local property that is set while a waiting statement is probed, and does not run. */
   public static final String PROBE_PROPERTY = "libra.isProbe";
 
+  /**
+   * The local property of the small jobs that read a small log of Delta Lake. These are the only
+   * jobs that a request without a statement may start (I33).
+   */
+  public static final String SMALL_LOG_PROPERTY = "libra.readsSmallLog";
+
   /** The local properties that tie a thread and its jobs to one operation. */
   public static final List<String> OPERATION_PROPERTIES =
       List.of(

@@ -13,8 +13,12 @@ import java.util.TreeMap;
 import java.util.stream.Stream;
 import org.apache.commons.lang3.exception.ExceptionUtils;
 import org.apache.hadoop.fs.Path;
+import org.apache.spark.rdd.RDD;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.ScalaUDF;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.RepartitionByExpression;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.Table;
@@ -128,6 +132,47 @@ public final class TableFormats {
   public static boolean isDeltaTimeTravel(FileIndex files) {
     return files.getClass().getName().equals(DELTA + "files.TahoeLogFileIndex")
         && Reflection.<Boolean>callGetterChain(files, "isTimeTravelQuery");
+  }
+
+  /**
+   * Returns whether this lists commits or checkpoints. Only Delta's own code creates such lists.
+   */
+  public static boolean isDeltaLogIndex(FileIndex files) {
+    return files.getClass().getName().equals(DELTA + "DeltaLogFileIndex");
+  }
+
+  /** Returns whether a shuffle has the key by which Delta groups the actions of a log. */
+  public static boolean isShuffleOfDeltaReplay(RepartitionByExpression shuffle) {
+    return shuffle.references().exists(column -> column.name().equals("add_path_canonical"));
+  }
+
+  /** Returns whether Delta has cached a replayed log in this RDD. No client can name an RDD. */
+  public static boolean isDeltaState(RDD<?> rdd) {
+    return rdd.name() != null && rdd.name().startsWith("Delta Table State ");
+  }
+
+  /** Returns whether this is a function with which Delta counts files and adds up their sizes. */
+  public static boolean isDeltaFileCounter(Expression expression) {
+    return expression instanceof ScalaUDF call
+        ? call.function().getClass().getName().startsWith(DELTA + "stats.DataSkippingReaderBase$")
+        : isDeltaObject(expression) && expression.getClass().getName().endsWith("HistogramAgg");
+  }
+
+  /**
+   * Returns whether Delta's reader would only call Spark's Parquet reader: the table has no column
+   * mapping, and the scan needs neither deletion vectors nor row indexes.
+   */
+  public static boolean readsDeltaAsPlainParquet(HadoopFsRelation relation, StructType columns) {
+    return isPreparedDeltaScan(relation)
+        && callGetterChain(relation.fileFormat(), "columnMappingMode", "name").equals("none")
+        && !Reflection.<Boolean>callGetterChain(relation.fileFormat(), "hasTablePath")
+        && Stream.of(columns.fieldNames()).noneMatch(name -> name.startsWith("__delta_internal_"));
+  }
+
+  /** Returns whether data skipping has selected the files of a scan of Delta. */
+  public static boolean isPreparedDeltaScan(HadoopFsRelation relation) {
+    return relation.location().getClass().getName().equals(DELTA + "stats.PreparedDeltaFileIndex")
+        && relation.fileFormat().getClass().getName().equals(DELTA + "DeltaParquetFileFormat");
   }
 
   /** Returns whether this is a table of Iceberg, and not its change log. */

@@ -33,7 +33,7 @@ final class FileInput implements InputKind {
   private static final int COMPRESSION_RATIO = 10;
 
   /** One task opens its files one after the other, so the latency of a remote store adds up. */
-  private static final long EXTRA_BYTES_PER_REMOTE_FILE = 3 * InputSize.BYTES_PER_FILE;
+  static final long EXTRA_BYTES_PER_REMOTE_FILE = 3 * InputSize.BYTES_PER_FILE;
 
   /** With more files, an input is large by any sensible limit. */
   private static final int MAX_FILES = 10_000;

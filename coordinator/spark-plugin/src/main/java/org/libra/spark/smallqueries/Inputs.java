@@ -14,7 +14,8 @@ import scala.jdk.javaapi.CollectionConverters;
 /** The leaves of the small path. Cached data, JDBC, Hive's readers and RDDs are none. */
 final class Inputs {
   /** The first answer counts. */
-  private static final List<InputKind> KINDS = List.of(Inputs::measureGenerated, new FileInput());
+  private static final List<InputKind> KINDS =
+      List.of(Inputs::measureGenerated, new TableFormatInput(), new FileInput());
 
   /** Local data travels with the task, in Java's serialization. */
   private static final int WEIGHT_OF_LOCAL_DATA = 16;

@@ -6,6 +6,7 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import org.apache.spark.sql.catalyst.expressions.Attribute;
 import org.apache.spark.sql.catalyst.expressions.AttributeReference;
 import org.apache.spark.sql.catalyst.expressions.ExprId;
 import org.apache.spark.sql.catalyst.expressions.Expression;
@@ -18,6 +19,7 @@ import org.apache.spark.sql.execution.FileSourceScanExec;
 import org.apache.spark.sql.execution.QueryExecution$;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.datasources.v2.BatchScanExec;
+import org.apache.spark.sql.types.StructType;
 import org.libra.spark.smallqueries.expressions.BoundedExpressions;
 import org.libra.spark.smallqueries.expressions.DriverCost;
 import org.libra.spark.smallqueries.expressions.NotSmall;
@@ -71,6 +73,7 @@ final class PlanCheck {
     List<SparkPlan> leaves = new ArrayList<>();
     List<ScalarSubquery> found = new ArrayList<>();
     checkOperator(plan, leaves, found);
+    CollectionConverters.asJava(plan.output()).forEach(PlanCheck::checkHidesSplits);
     leaves.forEach(this::checkInput);
     for (ScalarSubquery subquery : found) {
       if (subqueries.size() >= MAX_SUBQUERIES) {
@@ -114,9 +117,7 @@ final class PlanCheck {
     if (expressions > DriverCost.MAX_EXPRESSIONS) {
       throw new NotSmall("The query has too many expressions.");
     } else if (expression instanceof AttributeReference column) {
-      if (column.name().startsWith("file_block_") && column.metadata().contains("__metadata_col")) {
-        throw new NotSmall("The query shows how its files are split.");
-      }
+      checkHidesSplits(column);
       // A generated name can contain a literal or an id.
       addToShape(column.dataType().typeName());
     } else if (expression instanceof Literal literal) {
@@ -131,6 +132,17 @@ final class PlanCheck {
       addToShape(
           expression instanceof InSet ? In.class.getName() : expression.getClass().getName());
       CollectionConverters.asJava(expression.children()).forEach(it -> checkExpression(it, found));
+    }
+  }
+
+  /**
+   * Spark reduces the column {@code _metadata} to the fields that a query uses. The columns of the
+   * scan would not do: for its deletion vectors, Delta Lake adds all fields and uses none.
+   */
+  private static void checkHidesSplits(Attribute column) {
+    if (column.dataType() instanceof StructType struct
+        && struct.exists(field -> field.name().startsWith("file_block_"))) {
+      throw new NotSmall("The query shows how its files are split.");
     }
   }
 

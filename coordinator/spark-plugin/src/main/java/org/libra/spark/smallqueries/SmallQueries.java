@@ -1,6 +1,7 @@
 package org.libra.spark.smallqueries;
 
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.function.Supplier;
 import org.apache.spark.sql.catalyst.InternalRow;
@@ -58,7 +59,7 @@ public final class SmallQueries {
   public static void beforeExecution(LogicalPlan plan) {
     Settings.checkIfSet(plan);
     CollectedQueries queries = CollectedQueries.ofThread();
-    if (queries != null) {
+    if (queries != null && !DeltaLogs.readsLog(plan)) {
       queries.announce(plan);
       if (queries.hasCommand()) {
         StatementPath.record(Operations.findOfThread(), null);
@@ -94,26 +95,16 @@ public final class SmallQueries {
   }
 
   /**
-   * Runs an inner query of this thread's statement on the small path, without a SQL execution of
-   * its own. Returns empty if the query is not small, gives up or fails.
+   * Runs an inner query of this thread's statement as a small job, without a SQL execution of its
+   * own. Pass its exceptions to {@link SmallJob#throwIfCancellation}.
+   *
+   * @param optimized a plan without subqueries, which the caller has checked to be small
    */
-  public static Optional<List<InternalRow>> tryCollect(
-      LogicalPlan optimized, SparkSession session) {
+  static List<InternalRow> collect(LogicalPlan optimized, SparkSession session) {
+    SmallPlanner planner = new SmallPlanner(session, of(session).readers, Map.of());
     Supplier<List<InternalRow>> run =
-        () -> {
-          SparkPlan normal = planNormally(optimized.clone(), session);
-          SmallQueries server = of(session);
-          PlanCheck check = server.check(normal, session);
-          return SmallQueryExec.collect(server.plannerFor(check, session).prepare(normal));
-        };
-    try {
-      Settings.requireEnabled(session);
-      return Optional.of(
-          session.withActive(() -> SQLExecution.withSQLConfPropagated(session, run::get)));
-    } catch (Exception error) {
-      SmallJob.throwIfCancellation(error);
-      return Optional.empty();
-    }
+        () -> SmallQueryExec.collect(planner.prepare(planNormally(optimized, session)));
+    return session.withActive(() -> SQLExecution.withSQLConfPropagated(session, run::get));
   }
 
   /** Returns the small path of a session's server. Throws {@link NotSmall} in a batch. */

@@ -19,6 +19,8 @@ import org.libra.spark.common.Errors;
  * Refuses the jobs of a request that is no statement (I33). The coordinator then sends the request
  * again, as a statement. Also holds back the jobs of a statement without a {@link LongWorkPermit}.
  *
+ * <p>The small jobs that read a small log of Delta Lake need no statement.
+ *
  * <p>Each job enters Spark's scheduler as an event in one queue. This class stands before that
  * queue, so a refused job has no stage and no task, and no listener hears of it. Spark's own list
  * of cancelled job groups would not do: it forgets groups, and ignores the shuffles of adaptive
@@ -149,6 +151,9 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
   private static boolean failIfBanned(int jobId, Properties job, JobListener listener) {
     Operation request = job == null ? Operation.NONE : requestOf(job::getProperty);
     Ban ban = request.get(BAN);
+    if (ban == Ban.NO_STATEMENT && readsSmallLog(job)) {
+      return false;
+    }
     if (ban == Ban.CANCELLED) {
       String group = Objects.toString(job.getProperty(DriverContext.JOB_GROUP_PROPERTY), "");
       listener.jobFailed(SparkCoreErrors.sparkJobCancelledAsPartOfJobGroupError(jobId, group));
@@ -156,6 +161,11 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
       listener.jobFailed(refuse(request));
     }
     return ban != null;
+  }
+
+  private static boolean readsSmallLog(Properties job) {
+    return job.getProperty(DriverContext.SMALL_LOG_PROPERTY) != null
+        && job.getProperty(DriverContext.SMALL_JOB_PROPERTY) != null;
   }
 
   @Override

@@ -2,7 +2,9 @@ package org.libra.spark.compat.iceberg;
 
 import static org.libra.spark.compat.Reflection.callGetterChain;
 
+import java.util.List;
 import java.util.Objects;
+import java.util.Optional;
 import org.apache.spark.sql.connector.catalog.StagedTable;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.read.Scan;
@@ -67,9 +69,37 @@ public final class IcebergReads {
 
   /** Returns Iceberg's expression for the rows of a scan. An unknown scan reads all rows. */
   public static Object filterOf(Scan scan) {
-    return scan.getClass().getName().equals(ICEBERG + "spark.source.SparkBatchQueryScan")
-        ? Reflection.callProtected(scan, "filter")
-        : allRows();
+    return isScanOfQuery(scan) ? Reflection.callProtected(scan, "filter") : allRows();
+  }
+
+  /**
+   * What a scan reads, with its delete files.
+   *
+   * @param rows an estimate, before deletes
+   */
+  public record ScanSize(long bytes, long files, long rows) {}
+
+  /**
+   * Returns the size of a query's scan of a table, after Iceberg has pruned its files. Empty for
+   * other scans, and for metadata tables, whose tasks have no true sizes.
+   */
+  public static Optional<ScanSize> sizeOf(Scan scan, Table table) {
+    if (!isScanOfQuery(scan) || !isDataTable(table)) {
+      return Optional.empty();
+    }
+    long bytes = 0;
+    long files = 0;
+    long rows = 0;
+    for (Object group : (List<?>) Reflection.callProtected(scan, "taskGroups")) {
+      bytes += Reflection.<Long>callGetterChain(group, "sizeBytes");
+      files += Reflection.<Integer>callGetterChain(group, "filesCount");
+      rows += Reflection.<Long>callGetterChain(group, "estimatedRowsCount");
+    }
+    return Optional.of(new ScanSize(bytes, files, rows));
+  }
+
+  private static boolean isScanOfQuery(Scan scan) {
+    return scan.getClass().getName().equals(ICEBERG + "spark.source.SparkBatchQueryScan");
   }
 
   /** Returns Iceberg's expression that is true for all rows. */

@@ -5,6 +5,7 @@ import java.util.List;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.libra.spark.authorization.ConnectToken;
@@ -40,6 +41,9 @@ final class Guarantees {
           "(?i).*(secret|password|credential|token|authorization|(api|private)[._-]?key|sas-token[.].*|connection-string.*)");
   private static final Pattern SECRET_IN_URL =
       Pattern.compile("(?i)(password|pwd|token)=|://[^/@]+:[^/@]+@");
+
+  /** Spark's default for the attempts of a task, and for those of a stage. */
+  private static final int DEFAULT_ATTEMPTS = 4;
 
   static final String WRITERS = "Two writers lose no rows";
   static final String OVERWRITE = "A failed OVERWRITE keeps the old rows";
@@ -129,7 +133,9 @@ final class Guarantees {
     }
     if (FindPreemptibleStages.reaperEndsExecutors(context)) {
       all.addAll(checkKillTimeout(context.conf()));
+      all.addAll(checkRetries(context.conf()));
     }
+    all.addAll(checkHeartbeats(context.conf()));
     all.addAll(HomeDirectories.current().guaranteeReports(Grants.current()));
     all.addAll(PythonSandbox.guaranteeReports());
     all.addAll(CoreScheduler.of(context).guaranteeReports());
@@ -151,6 +157,40 @@ final class Guarantees {
             "a native task of Comet can run to its end after a cancellation, and the task reaper"
                 + " kills its executor first",
             "set spark.task.reaper.killTimeout=300s (deploy/docs/comet.md)"));
+  }
+
+  /** The task reaper ends executors, and with them the tasks and shuffle files of other users. */
+  static List<GuaranteeReport> checkRetries(SparkConf conf) {
+    List<String> tooLow =
+        Stream.of("spark.task.maxFailures", "spark.stage.maxConsecutiveAttempts")
+            .filter(key -> conf.getInt(key, DEFAULT_ATTEMPTS) <= DEFAULT_ATTEMPTS)
+            .toList();
+    if (tooLow.isEmpty()) {
+      return List.of();
+    }
+    return List.of(
+        new GuaranteeReport(
+            "A statement survives the cancellations of others",
+            "limited",
+            "the task reaper ends executors, and a statement fails after it has lost a few of them",
+            "set "
+                + String.join(" and ", tooLow)
+                + " to 16, with the other settings of deploy/docs/runaways.md"));
+  }
+
+  /** Only heartbeats report what a running task has read. Executors read the interval at launch. */
+  static List<GuaranteeReport> checkHeartbeats(SparkConf conf) {
+    String key = "spark.executor.heartbeatInterval";
+    long intervalMs = conf.getTimeAsMs(key, "10s");
+    if (intervalMs <= 2_000) {
+      return List.of();
+    }
+    return List.of(
+        new GuaranteeReport(
+            "A statement stops at its pool's maxReadBytes",
+            "limited",
+            "running tasks report what they have read only every " + intervalMs / 1000 + " s",
+            "if a pool has that limit, set " + key + "=2s"));
   }
 
   static List<GuaranteeReport> checkPrivileges(SparkConf conf) {

@@ -72,6 +72,13 @@ public final class OnePartitionExec extends OwnOperator {
     return new OnePartitionExec(children.head(), mode, readers);
   }
 
+  /** Spark copies each plan once. A copy of Iceberg's scan would broadcast its table again. */
+  @Override
+  public SparkPlan clone() {
+    return new OnePartitionExec(
+        child instanceof BatchScanExec ? child : child.clone(), mode, readers);
+  }
+
   @Override
   public Partitioning outputPartitioning() {
     return SinglePartition$.MODULE$;

@@ -32,6 +32,7 @@ import org.apache.spark.sql.sources.Filter;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
+import org.libra.spark.compat.TableFormats;
 import org.libra.spark.smallqueries.task.FilteredReader;
 import scala.Function1;
 import scala.collection.Iterator;
@@ -85,7 +86,8 @@ public final class SharedReaders {
 
   /** Returns whether {@link #read} can replace the RDD of a scan. */
   static boolean accepts(FileSourceScanExec scan) {
-    return scan.relation().fileFormat().getClass() == ParquetFileFormat.class
+    return (scan.relation().fileFormat().getClass() == ParquetFileFormat.class
+            || TableFormats.readsDeltaAsPlainParquet(scan.relation(), scan.requiredSchema()))
         && scan.supportsColumnar()
         && scan.relation().bucketSpec().isEmpty()
         && scan.fileConstantMetadataColumns().isEmpty()

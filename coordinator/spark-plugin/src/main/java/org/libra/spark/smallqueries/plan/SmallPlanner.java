@@ -32,6 +32,7 @@ import org.apache.spark.sql.catalyst.plans.RightOuter$;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.CollectLimitExec;
 import org.apache.spark.sql.execution.ExpandExec;
+import org.apache.spark.sql.execution.FileSourceScanExec;
 import org.apache.spark.sql.execution.FilterExec;
 import org.apache.spark.sql.execution.GenerateExec;
 import org.apache.spark.sql.execution.GlobalLimitExec;
@@ -134,6 +135,15 @@ public final class SmallPlanner {
       SparkPlan unsplit =
           new RangeExec(CaseClass.copy(range.range(), "numSlices", Option.apply(1)));
       return onePartition(unsplit, Mode.CONCATENATE);
+    }
+    if (leaf instanceof FileSourceScanExec scan
+        && scan.partitionFilters().exists(SmallPlanner::isRuntimeFilter)) {
+      // For any filter that it has not yet seen, Delta Lake would search its log again.
+      List<Expression> others =
+          CollectionConverters.asJava(scan.partitionFilters()).stream()
+              .filter(it -> !isRuntimeFilter(it))
+              .toList();
+      return source(CaseClass.copy(scan, "partitionFilters", Plans.seq(others)));
     }
     // A scan keeps its literals, because it prunes partitions and row groups with them.
     return onePartition(leaf.mapExpressions(this::withSmallSubqueries), Mode.CONCATENATE);

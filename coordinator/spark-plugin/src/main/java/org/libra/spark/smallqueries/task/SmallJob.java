@@ -11,6 +11,7 @@ import java.util.Properties;
 import java.util.concurrent.atomic.AtomicReference;
 import org.apache.spark.NarrowDependency;
 import org.apache.spark.SparkContext;
+import org.apache.spark.SparkEnv;
 import org.apache.spark.SparkThrowable;
 import org.apache.spark.TaskContext;
 import org.apache.spark.rdd.RDD;
@@ -84,6 +85,21 @@ public final class SmallJob {
     TaskResult result = new TaskResult(Errors.orThrow(() -> run(job, context)));
     statement.update(LEFT, now -> Objects.requireNonNullElse(now, whole).minus(result.used()));
     return result.rows(columns);
+  }
+
+  /**
+   * Takes processor time that the driver has spent on rows from the budget of this thread's
+   * statement. Throws {@link GiveUp} if the budget is used up, or if the thread is interrupted.
+   */
+  public static void chargeWorkOnDriver(long nanos) {
+    Budget whole = Budget.ofServer(SparkEnv.get().conf());
+    Budget used = new Budget(nanos, 0);
+    Budget left =
+        Operations.findOfThread()
+            .update(LEFT, now -> Objects.requireNonNullElse(now, whole).minus(used));
+    if (left.processorNanos() <= 0 || Thread.currentThread().isInterrupted()) {
+      throw new GiveUp(Reason.PROCESSOR_TIME);
+    }
   }
 
   private static boolean hasShuffle(RDD<?> rdd) {

@@ -36,6 +36,19 @@ class GuaranteesTest {
     assertEquals(reports, guarantees.reports.size());
   }
 
+  @Test
+  void whatLibrasImageSetsIsRecommendedToOtherServers() {
+    SparkConf conf = new SparkConf(false).set("spark.task.maxFailures", "16");
+    assertTrue(Guarantees.checkHeartbeats(conf).get(0).reason().endsWith("every 10 s"));
+    String remedy = Guarantees.checkRetries(conf).get(0).cure();
+    assertTrue(remedy.startsWith("set spark.stage.maxConsecutiveAttempts to 16"), remedy);
+
+    conf.set("spark.executor.heartbeatInterval", "2s");
+    conf.set("spark.stage.maxConsecutiveAttempts", "16");
+    assertEquals(List.of(), Guarantees.checkHeartbeats(conf));
+    assertEquals(List.of(), Guarantees.checkRetries(conf));
+  }
+
   /** A setting that begins with a dot belongs to an Iceberg catalog. */
   @ParameterizedTest
   @CsvSource({

@@ -1,0 +1,280 @@
+package org.libra.spark;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.libra.spark.AnalysisRequests.schemaOf;
+import static org.libra.spark.AnalysisRequests.sql;
+import static org.libra.spark.AnalysisRequests.succeeded;
+import static org.libra.spark.SmallQueryServer.SWITCH_KEY;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import org.apache.commons.io.FileUtils;
+import org.apache.spark.metrics.source.CodegenMetrics;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.DisabledIfEnvironmentVariable;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.libra.spark.ServerWithAuthorization.Session;
+import org.libra.spark.SmallQueryServer.Run;
+import org.libra.spark.common.NeedsLake;
+import org.libra.spark.common.operations.JobGate;
+import org.libra.spark.protocol.Protocol;
+import org.sparkproject.connect.grpc.ClientInterceptors;
+import org.sparkproject.connect.grpc.Metadata;
+import org.sparkproject.connect.grpc.stub.MetadataUtils;
+import scala.jdk.javaapi.CollectionConverters;
+
+/** Delta Lake and Iceberg on the small path, with their default settings. */
+@NeedsLake
+@DisabledIfEnvironmentVariable(named = "LIBRA_TEST_TIER", matches = "short")
+class LakeSmallQueriesTest {
+  private static final String PARTITIONS_KEY = "spark.databricks.delta.snapshotPartitions";
+  private static final String ROWS =
+      " AS SELECT id, concat('n', id % 5) name, int(id % 3) day FROM range(0, 30, 1, 1)";
+
+  @TempDir private static Path warehouse;
+  private static SmallQueryServer server;
+  private static Session admin;
+  private static Session plain;
+
+  @BeforeAll
+  static void start() {
+    server =
+        new SmallQueryServer(
+            warehouse,
+            Map.of(
+                "spark.sql.extensions",
+                "io.delta.sql.DeltaSparkSessionExtension,"
+                    + "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions",
+                "spark.sql.catalog.spark_catalog",
+                "org.apache.spark.sql.delta.catalog.DeltaCatalog",
+                "spark.sql.catalog.ice",
+                "org.apache.iceberg.spark.SparkCatalog",
+                "spark.sql.catalog.ice.type",
+                "hadoop",
+                "spark.sql.catalog.ice.warehouse",
+                warehouse.resolve("ice").toString(),
+                // No test here is about time.
+                "spark.libra.smallQueries.budget",
+                "60s"));
+    admin = server.connect.spark.session("admin");
+    plain = server.connect.spark.session("admin");
+    plain.run("SET " + SWITCH_KEY + " = false");
+    admin.run(
+        "CREATE TABLE d USING delta PARTITIONED BY (day)" + ROWS,
+        "CREATE TABLE mapped USING delta TBLPROPERTIES ('delta.columnMapping.mode' = 'name',"
+            + " 'delta.enableDeletionVectors' = 'true', 'delta.checkpointInterval' = '1')"
+            + ROWS,
+        "DELETE FROM mapped WHERE id % 4 = 1",
+        "CREATE TABLE ice.s.i USING iceberg PARTITIONED BY (day)"
+            + " TBLPROPERTIES ('write.delete.mode' = 'merge-on-read')"
+            + ROWS,
+        "ALTER TABLE ice.s.i CREATE TAG whole",
+        "DELETE FROM ice.s.i WHERE id % 4 = 1");
+  }
+
+  @AfterAll
+  static void stop() {
+    server.close();
+  }
+
+  /** Copies a table to a path that Delta has not loaded, as a writer without checksums left it. */
+  private static Path copyOf(String table) throws IOException {
+    Path copy = warehouse.resolve(UUID.randomUUID().toString());
+    FileUtils.copyDirectory(
+        warehouse.resolve(table).toFile(), copy.toFile(), file -> !file.getName().endsWith(".crc"));
+    return copy;
+  }
+
+  private static String nameOf(Path table) {
+    return "delta.`" + table + "`";
+  }
+
+  /** Adds a commit that makes the log 1.5 MB larger. */
+  private static void enlargeLog(Path table) throws IOException {
+    Files.writeString(
+        table.resolve("_delta_log/%020d.json".formatted(1)),
+        "{\"commitInfo\":{\"operation\":\"" + "a".repeat(3 << 19) + "\"}}\n");
+  }
+
+  private static List<Integer> partitionsOfState(Path table, int version) {
+    return CollectionConverters.asJava(server.context.getPersistentRDDs()).values().stream()
+        .filter(rdd -> rdd.name().startsWith("Delta Table State #" + version + " "))
+        .filter(rdd -> rdd.name().contains(table.toString()))
+        .map(rdd -> rdd.getNumPartitions())
+        .toList();
+  }
+
+  private static Run assertSmall(Session session, String query) {
+    Run run = server.collect(session, query);
+    assertTrue(run.isSmall(), query + ": " + run);
+    return run;
+  }
+
+  @ParameterizedTest
+  @ValueSource(
+      strings = {
+        "SELECT * FROM d ORDER BY id",
+        "SELECT name, sum(id) FROM d WHERE day = 1 AND id > 7 GROUP BY name ORDER BY name",
+        "SELECT id FROM d WHERE day % 2 = 0 ORDER BY id",
+        "SELECT id FROM d WHERE name LIKE 'n1%' OR id IN (2, 3) OR name IS NULL ORDER BY id",
+        "SELECT id FROM d WHERE id > 1000",
+        "SELECT count(*) FROM (SELECT * FROM d LIMIT 4)",
+        "SELECT count(*), max(id), min(day) FROM d",
+        "SELECT * FROM mapped WHERE id > 3 ORDER BY id",
+        "SELECT count(*) FROM mapped",
+        "SELECT * FROM mapped VERSION AS OF 0 WHERE id < 9 ORDER BY id",
+        "SELECT * FROM ice.s.i WHERE id > 3 ORDER BY id",
+        "SELECT * FROM ice.s.i VERSION AS OF 'whole' WHERE day = 1 ORDER BY id",
+        "SELECT id FROM ice.s.i WHERE day = 7",
+        "SELECT i.id FROM ice.s.i JOIN d ON i.day = d.day WHERE d.id = 4 ORDER BY i.id",
+        "SELECT d.id FROM d JOIN ice.s.i ON i.day = d.day WHERE i.id = 4 ORDER BY d.id",
+        "SELECT id FROM d WHERE day = (SELECT max(day) FROM mapped WHERE id < 3) ORDER BY id"
+      })
+  void aQueryHasOnlySmallJobsAndTheRowsOfTheNormalPath(String query) {
+    Run small = assertSmall(admin, query);
+    Run normal = server.collect(plain, query);
+    assertEquals(normal.rows(), small.rows());
+    assertEquals(0, normal.smallJobs());
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"d", "ice.s.i"})
+  void aKnownShapeIsOneJobAndCompilesNothing(String table) {
+    String query = "SELECT sum(id) FROM " + table + " WHERE day = %d AND id > %d";
+    assertSmall(admin, query.formatted(0, 2));
+    long compiled = CodegenMetrics.METRIC_COMPILATION_TIME().getCount();
+    assertEquals(1, assertSmall(admin, query.formatted(1, 5)).smallJobs());
+    assertEquals(compiled, CodegenMetrics.METRIC_COMPILATION_TIME().getCount());
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"d", "ice.s.i"})
+  void onlyTheFilesThatRemainAfterPruningCount(String table) {
+    Session limited = server.connect.spark.session("admin");
+    limited.run("SET spark.libra.smallQueries.maxBytes = 150k");
+    assertSmall(limited, "SELECT sum(id) FROM " + table + " WHERE day = 1");
+    Run whole = server.collect(limited, "SELECT sum(id) FROM " + table);
+    assertTrue(whole.path().reason().contains("exceeds"), whole.toString());
+  }
+
+  @Test
+  void aMetadataTableTakesTheNormalPath() {
+    Run run = server.collect(admin, "SELECT count(*) > 0 FROM ice.s.i.files");
+    assertEquals("[true]", run.rows());
+    assertFalse(run.isSmall());
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"_metadata", "_metadata.file_block_length"})
+  void aQueryThatShowsASplitTakesTheNormalPath(String column) {
+    Run run = server.collect(admin, "SELECT " + column + " FROM mapped");
+    assertTrue(run.path().reason().contains("split"), run.toString());
+  }
+
+  @Test
+  void eachSnapshotGetsPartitionsForTheSizeOfItsOwnLog() throws IOException {
+    Path tiny = copyOf("d");
+    Path growing = copyOf("d");
+    String join =
+        "SELECT count(*) FROM " + nameOf(tiny) + " JOIN " + nameOf(growing) + " USING (id)";
+    assertEquals("[30]", plain.run(join));
+    assertEquals(List.of(1), partitionsOfState(growing, 0));
+
+    enlargeLog(growing);
+    Run run = server.collect(admin, join);
+    assertEquals("[30]", run.rows());
+    assertTrue(run.otherJobs() > 0, "a large log is read by ordinary jobs");
+    assertEquals(List.of(2), partitionsOfState(growing, 1));
+    assertEquals(List.of(1), partitionsOfState(tiny, 0));
+  }
+
+  @Test
+  void aNumberOfPartitionsThatSomebodyHasSetStays() throws IOException {
+    Path table = copyOf("d");
+    Session tuned = server.connect.spark.session("admin");
+    assertEquals(
+        "[435]",
+        tuned.run("SET " + PARTITIONS_KEY + " = 3", "SELECT sum(id) FROM " + nameOf(table)));
+    assertEquals(List.of(3), partitionsOfState(table, 0));
+  }
+
+  @Test
+  void aReadAfterAWriteHasTheNewRowsAndNoOrdinaryJob() throws IOException {
+    String table = nameOf(copyOf("d"));
+    String query = "SELECT max(id) FROM " + table + " WHERE id > 20";
+    assertEquals("[29]", assertSmall(admin, query).rows());
+    admin.run("INSERT INTO " + table + " VALUES (77, 'new', 5)");
+    assertEquals("[77]", assertSmall(admin, query).rows());
+    admin.run("DELETE FROM " + table + " WHERE day = 5");
+    assertEquals("[29]", assertSmall(admin, query).rows());
+  }
+
+  @Test
+  void aUsersOwnWorkOnTheLogIsNoSmallJob() {
+    Run costly = server.collect(admin, "SELECT sum(id) FROM d WHERE size(sequence(0, day)) = 2");
+    assertEquals("[145]", costly.rows());
+    assertTrue(costly.otherJobs() > 1, "an ordinary job evaluates the condition on the log");
+
+    String log = "json.`" + warehouse.resolve("d/_delta_log") + "`";
+    assertRefused(analyzeWithoutJobs(schemaOf(sql("SELECT * FROM " + log))));
+  }
+
+  @Test
+  void anAnalysisMayReadASmallLogButNoLargeOne() throws IOException {
+    for (String table : List.of("d", "mapped")) {
+      String query = sql("SELECT * FROM " + nameOf(copyOf(table)) + " WHERE id = 3");
+      assertTrue(succeeded(analyzeWithoutJobs(schemaOf(query))).contains("name"));
+      String files = analyzeWithoutJobs("input_files { plan { root { " + query + " } } }");
+      assertTrue(files.contains(".parquet"), files);
+    }
+    Path large = copyOf("d");
+    enlargeLog(large);
+    assertRefused(analyzeWithoutJobs(schemaOf(sql("SELECT * FROM " + nameOf(large)))));
+  }
+
+  private static String analyzeWithoutJobs(String request) {
+    Metadata headers = new Metadata();
+    headers.put(Protocol.NO_JOBS_HEADER, "1");
+    ConnectServer.Client client = server.connect.client("admin");
+    var attach = MetadataUtils.newAttachHeadersInterceptor(headers);
+    return new ConnectServer.Client(
+            ClientInterceptors.intercept(client.channel(), attach), client.session())
+        .analyze(request);
+  }
+
+  private static void assertRefused(String answer) {
+    assertTrue(answer.contains(JobGate.NEEDS_STATEMENT), answer);
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"default.d", "ice.s.i"})
+  void privilegesAndPoliciesHold(String table) {
+    Session bob = server.connect.spark.session("bob");
+    String query = "SELECT id, name FROM " + table + " WHERE id < 5 ORDER BY id";
+    assertSmall(admin, query);
+    assertTrue(server.collect(bob, query).rows().contains(ServerWithAuthorization.DENIED));
+    try {
+      admin.run(
+          "GRANT SELECT ON " + table + " TO bob",
+          "CREATE POLICY f ON " + table + " ROW FILTER (day = 0)",
+          "CREATE POLICY m ON " + table + " COLUMN MASK name USING ('*')");
+      Run run = server.collect(bob, query);
+      assertEquals("[0,*][3,*]", run.rows());
+      assertEquals(0, run.otherJobs());
+      bob.run("SET " + SWITCH_KEY + " = false");
+      assertEquals(run.rows(), server.collect(bob, query).rows());
+    } finally {
+      server.connect.spark.removePolicies();
+    }
+  }
+}
