@@ -116,7 +116,6 @@ final class HookOrder {
     hooks.add(beforeExecution("RecordOwners", RecordOwners::new));
     hooks.addAll(forSharedTables());
     hooks.addAll(forFinalPlan());
-    hooks.add(beforeExecution("ReadSmallDeltaLogs", ReadSmallDeltaLogs::new));
     hooks.addAll(forSchemaEvolution(CheckSchemaEvolution::check));
     return hooks;
   }
@@ -268,6 +267,7 @@ final class HookOrder {
         beforeExecution(
             "ProtectCachesFromRefusals",
             session -> observer(plan -> ProtectCachesFromRefusals.beforeExecution(plan, session))),
+        beforeExecution("ReadSmallDeltaLogs", ReadSmallDeltaLogs::new),
         beforeExecution("NoteCachedPlans", NoteCachedPlans::new),
         afterOptimization(
             "ProtectCachesFromRefusals", ProtectCachesFromRefusals::afterOptimization),
