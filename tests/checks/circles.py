@@ -26,7 +26,8 @@ INSERT_CLASS = re.compile(r"\bInsertInto\w+")
 JAVA_COMMENT_OR_STRING = re.compile(r'""".*?"""|"(?:\\.|[^"\\\n])*"|\'(?:\\.|[^\'\\])\'|/\*.*?\*/|//[^\n]*', re.S)
 JAVA_CLASS = re.compile(r"\borg\.libra\.spark((?:\.[a-z]\w*)*)\.[A-Z]")
 REFLECTION = re.compile(r"\b(?:java\.lang\.reflect|Class\.forName|getMethod\(|getDeclared\w+)")
-LOOK_AT_STACK = re.compile(r"\b(?:StackWalker|get\w*Stack(?:Trace|Frame)\w*|getCallSite|getThreadInfo|dumpAllThreads)")
+# With a depth of 0, getThreadInfo reads no frame.
+LOOK_AT_STACK = re.compile(r"\b(?:StackWalker|get\w*Stack(?:Trace|Frame)\w*|getCallSite|getThreadInfo(?!\(\w+, 0\))|dumpAllThreads)")
 
 
 def module_of(path):

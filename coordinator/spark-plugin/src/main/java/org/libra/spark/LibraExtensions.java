@@ -20,6 +20,7 @@ import org.libra.spark.common.proof.HookProof;
 import org.libra.spark.common.proof.UnprovenHooks;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkThreads;
+import org.libra.spark.scheduling.CoreScheduler;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
 import org.libra.spark.scheduling.usage.OperationTracker;
 import org.libra.spark.scheduling.usage.ProfileCollector;
@@ -119,6 +120,7 @@ final class LibraExtensions {
     JobGate.install(context);
     OperationTracker.startListening(context);
     ProfileCollector.startListening(context);
+    CoreScheduler.of(context).watchSharedWork();
     Diagnostics.collectLogs(context);
     SparkThreads.startNewThreadForEachFlow();
     IsMember.install();

@@ -22,6 +22,7 @@ import org.libra.spark.common.operations.Operation.Key;
 import org.libra.spark.common.operations.Operations;
 import org.libra.spark.compat.connect.ConnectOperations;
 import org.libra.spark.protocol.Protocol;
+import org.libra.spark.scheduling.SharedWork;
 import org.libra.spark.write.WriteAttempt;
 import org.libra.spark.write.WriteAttempts;
 import org.sparkproject.connect.grpc.ForwardingServerCall.SimpleForwardingServerCall;
@@ -161,6 +162,7 @@ final class OperationCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
     if (key == null) {
       return;
     }
+    SharedWork.watch(operation, context);
     boolean isFirst = execution() == null;
     for (Operation each : List.of(operation, unnamed)) {
       // The context learns of Spark's thread only when that thread first asks for it.

@@ -185,7 +185,16 @@ final class ConnectServer implements AutoCloseable {
   }
 
   Client client(String user) {
+    return client(user, new Metadata());
+  }
+
+  Client clientInPool(String user, String pool) {
     Metadata headers = new Metadata();
+    headers.put(Protocol.POOL_HEADER, pool);
+    return client(user, headers);
+  }
+
+  private Client client(String user, Metadata headers) {
     headers.put(Protocol.USER_HEADER, user);
     headers.put(Protocol.TICKET_HEADER, user + "~ticket");
     CallerInfo info = new CallerInfo(List.of(), true, user.equals("admin"), false, false);

@@ -199,6 +199,13 @@ public final class RequestContext {
     OWNER.set(this);
   }
 
+  /** Returns the threads that the request owns. They can have ended. */
+  public List<Thread> ownThreads() {
+    synchronized (threads) {
+      return threads.stream().toList();
+    }
+  }
+
   /** Returns whether the request is still running. */
   public boolean hasLiveThread() {
     synchronized (threads) {

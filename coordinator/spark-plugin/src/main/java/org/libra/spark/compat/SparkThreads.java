@@ -1,5 +1,19 @@
 package org.libra.spark.compat;
 
+import java.util.Map;
+import java.util.concurrent.Executor;
+import java.util.concurrent.ThreadFactory;
+import java.util.function.BiFunction;
+import org.apache.spark.SparkConf;
+import org.apache.spark.internal.config.ConfigEntry;
+import org.apache.spark.sql.execution.SubqueryBroadcastExec$;
+import org.apache.spark.sql.execution.SubqueryExec$;
+import org.apache.spark.sql.execution.adaptive.ResultQueryStageExec$;
+import org.apache.spark.sql.execution.exchange.BroadcastExchangeExec$;
+import org.apache.spark.sql.execution.exchange.ShuffleExchangeExec$;
+import org.apache.spark.sql.internal.StaticSQLConf;
+import scala.concurrent.ExecutionContext;
+import scala.concurrent.impl.ExecutionContextImpl;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.atomic.AtomicLong;
 import org.apache.spark.sql.connect.execution.ExecuteThreadRunner;
@@ -25,6 +39,43 @@ public final class SparkThreads {
   /** Returns whether this thread runs the batches of a streaming query. */
   public static boolean isOfStream(Thread thread) {
     return thread instanceof QueryExecutionThread;
+  }
+
+  /**
+   * Replaces the pools whose threads wait for jobs: those for subqueries, broadcasts, dynamic
+   * pruning, shuffles and the results of adaptive plans. A pool stays as it is if the operator has
+   * lowered its size, which is a way to limit the driver's memory.
+   *
+   * @param replacement gets the thread factory and the size of a pool
+   */
+  public static void replaceWaitingPools(
+      SparkConf conf, BiFunction<ThreadFactory, Integer, Executor> replacement) {
+    var broadcasts = StaticSQLConf.BROADCAST_EXCHANGE_MAX_THREAD_THRESHOLD();
+    Map<ExecutionContext, ConfigEntry<Object>> sizes =
+        Map.of(
+            SubqueryExec$.MODULE$.executionContext(),
+            StaticSQLConf.SUBQUERY_MAX_THREAD_THRESHOLD(),
+            BroadcastExchangeExec$.MODULE$.executionContext(),
+            broadcasts,
+            SubqueryBroadcastExec$.MODULE$.executionContext(),
+            broadcasts,
+            ShuffleExchangeExec$.MODULE$.executionContext(),
+            StaticSQLConf.SHUFFLE_EXCHANGE_MAX_THREAD_THRESHOLD(),
+            ResultQueryStageExec$.MODULE$.executionContext(),
+            StaticSQLConf.RESULT_QUERY_STAGE_MAX_THREAD_THRESHOLD());
+    for (Map.Entry<ExecutionContext, ConfigEntry<Object>> each : sizes.entrySet()) {
+      var pool = (ThreadPoolExecutor) ((ExecutionContextImpl) each.getKey()).executor();
+      int size = (Integer) conf.get(each.getValue());
+      if (size >= (Integer) each.getValue().defaultValue().get()) {
+        Executor other = replacement.apply(pool.getThreadFactory(), size);
+        pool.setRejectedExecutionHandler((task, executor) -> other.execute(task));
+        // A pool that is shut down rejects each task, on the thread that submits it.
+        pool.shutdown();
+      } else {
+        // Spark reads the size from the active session, which this thread may lack.
+        pool.setCorePoolSize(Math.min(size, pool.getCorePoolSize()));
+      }
+    }
   }
 
   /**

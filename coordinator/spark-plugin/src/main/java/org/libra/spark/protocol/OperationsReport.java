@@ -21,6 +21,7 @@ public record OperationsReport(
    * @param preemptedCoreMs the core time of preempted tasks, which is not part of {@code coreMs}
    * @param coreWait null unless the operation is waiting for cores with no task running
    * @param lockWait null if the operation is not waiting for a lock
+   * @param sharedWork the ids of the operations for whose work it waits; null if it waits for none
    * @param tablesRead the names of the tables and views that the operation has read
    * @param tablesWritten the names of the tables and views that the operation has changed
    * @param policies the policies that have applied. Libra then shows no bytes and no tasks
@@ -40,6 +41,7 @@ public record OperationsReport(
       long preemptedCoreMs,
       @MayBeAbsent CoreWait coreWait,
       @MayBeAbsent @JsonProperty("waitsFor") LockWait lockWait,
+      @MayBeAbsent List<String> sharedWork,
       @JsonProperty("reads") List<String> tablesRead,
       @JsonProperty("writes") List<String> tablesWritten,
       List<LifecycleChange> lifecycleChanges,

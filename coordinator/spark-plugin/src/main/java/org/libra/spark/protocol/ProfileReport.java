@@ -9,7 +9,8 @@ import java.util.List;
  * @param plans the operators of each plan; empty if Spark no longer retains the plans
  * @param coreWaitMs how long the operation has waited for cores with no task running
  * @param lockWaitMs how long the operation has waited for table locks
- * @param planningMs the time before the first stage of a plan, without the waits for locks; null if
+ * @param sharedWorkWaitMs how long the operation has waited for the work of other operations
+ * @param planningMs the time before the first stage of a plan, without the last two waits; null if
  *     there is no such stage
  * @param path null if no query was planned, and under a policy
  * @param hasPolicies whether a policy applies. Then there are only waits and names of operators
@@ -20,6 +21,7 @@ public record ProfileReport(
     List<Stage> stages,
     long coreWaitMs,
     long lockWaitMs,
+    long sharedWorkWaitMs,
     @MayBeAbsent Long planningMs,
     @MayBeAbsent Path path,
     boolean hasPolicies,

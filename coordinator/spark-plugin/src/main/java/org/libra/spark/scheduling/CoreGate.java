@@ -51,7 +51,7 @@ final class CoreGate {
   private final Map<TaskSetManager, Job> jobs = new WeakHashMap<>();
   private final List<Guest> guests = new ArrayList<>();
   private final Loans loans = new Loans();
-  private Map<TaskSetManager, List<Requester>> waiters = Map.of();
+  private Map<Integer, Set<Requester>> waiters = Map.of();
   private List<CoreAccount> accounts = List.of();
   private int cores;
 
@@ -151,9 +151,18 @@ final class CoreGate {
     CoreAccount.divide(cores, accounts);
   }
 
-  /** Names the statements that wait for the work of other statements' stages. */
-  void setWaiters(Map<TaskSetManager, List<Requester>> byStage) {
+  /** Names the statements that need each stage, by its id. */
+  void setWaiters(Map<Integer, Set<Requester>> byStage) {
     waiters = byStage;
+  }
+
+  /** Returns the statements that wait for a stage, apart from the one that has submitted it. */
+  List<Requester> waitersOf(TaskSetManager stage) {
+    Set<Requester> all = waiters.get(stage.stageId());
+    Requester own = requesterOf(stage);
+    return all == null || stage.isZombie() || (all.size() == 1 && all.contains(own))
+        ? List.of()
+        : all.stream().filter(it -> !it.equals(own)).toList();
   }
 
   /** Returns the statement that has submitted a stage. */
@@ -192,7 +201,7 @@ final class CoreGate {
         own.runningTasks = stage.runningTasks();
         // A barrier stage cannot use a part of its cores. Two that held a part would deadlock.
         own.waitingTasks = stage.isBarrier() ? 0 : Stages.waitingTasks(stage);
-        for (Requester waiter : waiters.getOrDefault(stage, List.of())) {
+        for (Requester waiter : waitersOf(stage)) {
           GatedPool heir = pools.get(waiter.pool());
           if (heir != null && own.waitingTasks > 0) {
             Claim<TaskSetManager> inherited = addClaim(stage, waiter, heir, now, all);

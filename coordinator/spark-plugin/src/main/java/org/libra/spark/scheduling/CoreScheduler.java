@@ -4,6 +4,9 @@ import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.function.Function;
 import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.TimeUnit;
 import org.apache.spark.SparkContext;
@@ -42,6 +45,7 @@ public final class CoreScheduler {
   private final SparkContext context;
   private final CoreGate gate;
   private final Preemption preemption;
+  private final SharedWork sharedWork = new SharedWork();
   private List<PoolsAndPrivilegesUpdate.Pool> pools = List.of();
   private long lastCheck = System.nanoTime();
 
@@ -66,6 +70,11 @@ public final class CoreScheduler {
    */
   public static void disableReservations() {
     hasReservations = false;
+  }
+
+  /** Lets work run at the priority of the statements that wait for it. Call this only once. */
+  public void watchSharedWork() {
+    sharedWork.install(context);
   }
 
   /** Applies Libra's pool settings to Spark's scheduler. */
@@ -121,13 +130,15 @@ public final class CoreScheduler {
     }
     try {
       boolean canStart;
+      SharedWork.Waits waits = sharedWork.find();
       synchronized (context.taskScheduler()) {
         long now = System.nanoTime();
+        gate.setWaiters(waits.waiters());
         gate.divide(cores());
         preemption.chooseVictims(now).forEach(preemption::kill);
         List<TaskSetManager> stages = Stages.below(context.taskScheduler().rootPool());
         stages.forEach(this::abortIfItNeedsReservations);
-        recordWaits(stages, Duration.ofNanos(now - lastCheck));
+        recordWaits(stages, waits, Duration.ofNanos(now - lastCheck));
         lastCheck = now;
         canStart =
             stages.stream().anyMatch(it -> Stages.waitingTasks(it) > 0 && gate.hasCoreFor(it));
@@ -163,7 +174,7 @@ public final class CoreScheduler {
    * Records which stages and operations are waiting for cores. Each is assumed to have waited since
    * the last check, which is accurate on average.
    */
-  private void recordWaits(List<TaskSetManager> stages, Duration sinceLastCheck) {
+  private void recordWaits(List<TaskSetManager> stages, SharedWork.Waits shared, Duration sinceLastCheck) {
     Map<String, Integer> running = OperationTracker.runningTasks(context);
     List<String> holders =
         running.entrySet().stream()
@@ -181,5 +192,23 @@ public final class CoreScheduler {
     }
     waits.keySet().removeAll(running.keySet());
     OperationTracker.recordCoreWaits(waits, sinceLastCheck);
+    Map<String, Set<String>> workers = workersByWaiter(stages, shared);
+    workers.keySet().removeIf(it -> running.containsKey(it) || waits.containsKey(it));
+    OperationTracker.recordSharedWorkWaits(workers, sinceLastCheck);
+  }
+
+  /** Returns the ids of the operations for whose work each operation waits. */
+  private Map<String, Set<String>> workersByWaiter(
+      List<TaskSetManager> stages, SharedWork.Waits shared) {
+    Map<String, Set<String>> workers = new HashMap<>();
+    Function<Requester, Set<String>> workersOf =
+        waiter -> workers.computeIfAbsent(waiter.operationId(), first -> new TreeSet<>());
+    shared.lockHolders().forEach((waiter, holders) -> workersOf.apply(waiter).addAll(holders));
+    for (TaskSetManager stage : stages) {
+      gate.waitersOf(stage).forEach(it -> workersOf.apply(it).add(Stages.operationId(stage)));
+    }
+    // A request that is no statement has no id.
+    workers.values().forEach(it -> it.remove(""));
+    return workers;
   }
 }

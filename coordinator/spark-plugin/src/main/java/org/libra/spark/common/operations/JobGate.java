@@ -3,6 +3,7 @@ package org.libra.spark.common.operations;
 import java.time.Duration;
 import java.util.Objects;
 import java.util.Properties;
+import java.util.function.Consumer;
 import java.util.function.UnaryOperator;
 import org.apache.spark.SparkContext;
 import org.apache.spark.errors.SparkCoreErrors;
@@ -47,6 +48,8 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
 
   private final DAGSchedulerEventProcessLoop queue;
 
+  private volatile Consumer<DAGSchedulerEvent> observer = event -> {};
+
   private JobGate(DAGScheduler scheduler) {
     super(scheduler);
     queue = scheduler.eventProcessLoop();
@@ -58,6 +61,11 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
     if (!(scheduler.eventProcessLoop() instanceof JobGate)) {
       scheduler.setEventProcessLoop(new JobGate(scheduler));
     }
+  }
+
+  /** Shows each event that passes the installed gate to an observer, on the posting thread. */
+  public static void observe(SparkContext context, Consumer<DAGSchedulerEvent> observer) {
+    ((JobGate) context.dagScheduler().eventProcessLoop()).observer = observer;
   }
 
   /** Refuses the jobs that name this operation in their {@code UNNAMED_OPERATION_PROPERTY}. */
@@ -125,6 +133,7 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
             || (event instanceof MapStageSubmitted shuffle
                 && !admits(shuffle.jobId(), shuffle.properties(), shuffle.listener()));
     if (!isRefused) {
+      observer.accept(event);
       queue.post(event);
     }
   }

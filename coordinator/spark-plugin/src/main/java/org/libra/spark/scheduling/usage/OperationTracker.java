@@ -52,8 +52,8 @@ public final class OperationTracker extends SparkListener {
 
   private static final Duration KEPT_FOR = Duration.ofMinutes(10);
 
-  /** Name of the queue in which Spark's events wait for this listener. */
-  static final String QUEUE = "libra";
+  /** Name of the queue in which Spark's events wait for the plug-in's listeners. */
+  public static final String QUEUE = "libra";
 
   /** The sessions in which a statement has run share its record. */
   private static final Attachment<Usage> USAGE = Attachment.keptFor(MAX_OPERATIONS);
@@ -77,6 +77,9 @@ public final class OperationTracker extends SparkListener {
 
   /** The operations that are waiting for cores and have no running task. */
   private static Map<String, OperationsReport.CoreWait> coreWaits = Map.of();
+
+  /** The operations that wait for the work of others, and have no task of their own. */
+  private static Map<String, Set<String>> sharedWork = Map.of();
 
   /** Maps the id of each stage to the id of its operation. */
   private final Map<Integer, String> stages = BoundedMaps.withMaxSize(MAX_OPERATIONS);
@@ -186,6 +189,22 @@ public final class OperationTracker extends SparkListener {
     coreWaits.keySet().forEach(id -> change(id, it -> {}));
     coreWaits = waits;
     waits.keySet().forEach(id -> change(id, it -> it.coreWaitMs += time.toMillis()));
+  }
+
+  /**
+   * Records that operations have waited for the work of others during {@code time}.
+   *
+   * @param workers the ids of the operations that do the work, by the id of each waiting operation
+   */
+  public static synchronized void recordSharedWorkWaits(
+      Map<String, Set<String>> workers, Duration time) {
+    sharedWork.keySet().forEach(id -> change(id, it -> {}));
+    sharedWork = workers;
+    workers.keySet().forEach(id -> change(id, it -> it.sharedWorkWaitMs += time.toMillis()));
+  }
+
+  static synchronized long sharedWorkWaitMs(String id) {
+    return usageOf(id).map(it -> it.sharedWorkWaitMs).orElse(0L);
   }
 
   static synchronized boolean hasPolicies(String id) {
@@ -331,6 +350,7 @@ public final class OperationTracker extends SparkListener {
     private final Map<Long, Task> running = new HashMap<>();
     private int runningTasks;
     private long coreWaitMs;
+    private long sharedWorkWaitMs;
     private boolean readsViewOfOthers;
     private final UsedTables tables = new UsedTables();
     private final Set<String> policies = new TreeSet<>();
@@ -412,6 +432,7 @@ public final class OperationTracker extends SparkListener {
           usage.preemptedCoreMs,
           coreWaits.get(id),
           wait == null ? null : wait.report(),
+          sharedWork.containsKey(id) ? List.copyOf(sharedWork.get(id)) : null,
           tables.reads(),
           tables.writes(),
           tables.lifecycleChanges(),

@@ -218,8 +218,8 @@ public final class ProfileCollector extends SparkListener {
     long startMs =
         System.currentTimeMillis() - Duration.ofNanos(System.nanoTime() - startNanos).toMillis();
     long beforeMs = (Long) stage.submissionTime().get() - startMs;
-    Operations.sharing(operation, PLANNING)
-        .attach(PLANNING, Math.max(0, beforeMs - OperationTracker.lockWaitMs(operation)));
+    long waitMs = OperationTracker.lockWaitMs(operation) + OperationTracker.sharedWorkWaitMs(operation);
+    Operations.sharing(operation, PLANNING).attach(PLANNING, Math.max(0, beforeMs - waitMs));
   }
 
   @Override
@@ -278,6 +278,7 @@ public final class ProfileCollector extends SparkListener {
             .toList(),
         OperationTracker.coreWaitMs(operation),
         OperationTracker.lockWaitMs(operation),
+        OperationTracker.sharedWorkWaitMs(operation),
         executions.hasPolicies() ? null : Operations.shared(operation, PLANNING),
         path == null ? null : new ProfileReport.Path(path.isSmall(), path.reason()),
         executions.hasPolicies(),
