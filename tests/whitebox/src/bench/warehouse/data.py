@@ -6,13 +6,14 @@ import shutil
 import subprocess
 import time
 import uuid
+from contextlib import closing
 from functools import cache
 from importlib.util import find_spec
 from pathlib import Path
 from urllib.parse import urlsplit
 
 import pyarrow as pa
-from host import HERE, OPTIONS, REPOSITORY, SCRATCH, ask, scaled
+from host import HERE, OPTIONS, REPOSITORY, SCRATCH, ask, is_selected, scaled
 from impala._thrift_gen.hive_metastore import ThriftHiveMetastore, ttypes
 from pyarrow import parquet
 from thrift.protocol.TBinaryProtocol import TBinaryProtocol
@@ -67,9 +68,10 @@ def classes():
 
 @cache
 def metastore():
-    """Starts the metastore, and returns its port. Creates the tables, unless an earlier run has."""
-    complete = ROOT / "complete"
-    if not complete.exists():
+    """Starts the metastore, and returns its port. Creates the tables of the selected cases, unless an earlier run has."""
+    created = ROOT / "created"
+    # An interrupted run leaves a part of some tables.
+    if not created.exists():
         shutil.rmtree(ROOT, ignore_errors=True)
         ROOT.mkdir(parents=True)
     settings = HADOOP_SETTINGS | {
@@ -78,40 +80,88 @@ def metastore():
         "hive.warehouse.subdir.inherit.perms": "false",
     }
     port = urlsplit(ask("metastore", warehouse=url(ROOT), class_path=classes(), settings=list(settings.items())).uri).port
-    if not complete.exists():
-        create_tables(port)
-        complete.touch()
+    present = created.read_text().split() if created.exists() else []
+    needed = [create for create, cases in CASES_OF_TABLES.items() if not cases or OPTIONS.only == ["seed"] or any(map(is_selected, cases))]
+    if missing := [create for create in needed if create.__name__ not in present]:
+        created.unlink(missing_ok=True)
+        with closing(TBufferedTransport(TSocket("127.0.0.1", port))) as transport:
+            transport.open()
+            for create in missing:
+                create(ThriftHiveMetastore.Client(TBinaryProtocol(transport)))
+        created.write_text("\n".join(present + [create.__name__ for create in missing]))
     # Undoes the commits of an earlier run.
-    for table in ("delta", "iceberg"):
-        shutil.rmtree(LARGE / table, ignore_errors=True)
-        shutil.copytree(ROOT / f"original-{table}", LARGE / table, copy_function=os.link)
+    for original in ROOT.glob("original-*"):
+        table = LARGE / original.name.removeprefix("original-")
+        shutil.rmtree(table, ignore_errors=True)
+        shutil.copytree(original, table, copy_function=os.link)
     return port
 
 
-def create_tables(port):
+def create_basic_tables(hive):
     parquet.write_table(pa.table([IDS], pa.schema([pa.field("id", pa.int32(), metadata={"PARQUET:field_id": "1"})])), FILE)
-    transport = TBufferedTransport(TSocket("127.0.0.1", port))
-    transport.open()
-    hive = ThriftHiveMetastore.Client(TBinaryProtocol(transport))
     for schema in ("many", "large"):
         hive.create_database(ttypes.Database(schema, "", url(ROOT / schema), {}, ownerName="etl", ownerType=ttypes.PrincipalType.USER))
+    create_unpartitioned(hive, "orders", 2)
+    create_unpartitioned(hive, "customers", 1)
+    create_partitioned(hive, "months", PARTITIONS)
+
+
+def create_many_tables(hive):
     for name in TABLES:
         hive.create_table(table_entry(ROOT / "many" / name, owner="owner" if name in VISIBLE["owner"] else "etl"))
-    for name, count in {"files": FILES, "orders": 2, "customers": 1}.items():
-        hive.create_table(table_entry(LARGE / name))
-        add_files(LARGE / name, count)
-    for name, count in {"years": MANY_PARTITIONS, "months": PARTITIONS, "target_plain": PARTITIONS, "target_libra": PARTITIONS}.items():
-        hive.create_table(table_entry(LARGE / name, is_partitioned=True))
-        days = enumerate(add_days(LARGE / name, count))
-        hive.add_partitions([ttypes.Partition([str(day)], "large", name, 0, 0, storage(path), {}) for day, path in days])
+
+
+def create_many_files(hive):
+    create_unpartitioned(hive, "files", FILES)
+
+
+def create_many_partitions(hive):
+    create_partitioned(hive, "years", MANY_PARTITIONS)
+
+
+def create_targets(hive):
+    for name in ("target_plain", "target_libra"):
+        create_partitioned(hive, name, PARTITIONS)
+
+
+def create_delta(hive):
     delta = table_entry(LARGE / "delta")
     delta.parameters |= {"spark.sql.sources.provider": "delta", "spark.sql.sources.schema": schema_json()}
     hive.create_table(delta)
-    transport.close()
-    for table, write_history in {"delta": write_delta_log, "iceberg": write_iceberg_snapshots}.items():
-        add_days(LARGE / table, COMMITS)
-        write_history(LARGE / table)
-        (LARGE / table).rename(ROOT / f"original-{table}")
+    create_history("delta", write_delta_log)
+
+
+def create_iceberg(_hive):
+    create_history("iceberg", write_iceberg_snapshots)
+
+
+# The cases that need the tables of each function. No cases means all.
+CASES_OF_TABLES = {
+    create_basic_tables: [],
+    create_many_tables: ["lists"],
+    create_many_files: ["cache-hit"],
+    create_many_partitions: ["first-query"],
+    create_targets: ["commit"],
+    create_delta: ["delta"],
+    create_iceberg: ["iceberg"],
+}
+
+
+def create_unpartitioned(hive, name, files):
+    hive.create_table(table_entry(LARGE / name))
+    add_files(LARGE / name, files)
+
+
+def create_partitioned(hive, name, partitions):
+    hive.create_table(table_entry(LARGE / name, is_partitioned=True))
+    days = enumerate(add_days(LARGE / name, partitions))
+    hive.add_partitions([ttypes.Partition([str(day)], "large", name, 0, 0, storage(path), {}) for day, path in days])
+
+
+def create_history(name, write_history):
+    add_days(LARGE / name, COMMITS)
+    write_history(LARGE / name)
+    (LARGE / name).rename(ROOT / f"original-{name}")
 
 
 def add_files(directory, count):

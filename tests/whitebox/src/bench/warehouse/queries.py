@@ -17,6 +17,8 @@ from servers import libra, plain, rows, sessions, thrift_server
 
 # All files are equal, so a LIMIT has the same rows whichever file it reads.
 FIRST_ROWS = [(it,) for it in IDS[:9]]
+# The limit for the elapsed time of work that the peer does from memory, or without a cluster's registry.
+MAX_WAIT_RATIO = 1.4
 
 
 def limit_of(table):
@@ -47,7 +49,7 @@ def join():
     for server in servers * len(turns(7)):
         with login.take(server, server.thrift) as connection:
             query.take(server, lambda: run(connection), expected)
-    login.ratio(TIME, peer="thrift-server")
+    login.ratio(TIME, at_most=MAX_WAIT_RATIO, peer="thrift-server")
     query.maximum(CLASSES, at_most=0)
     query.ratio(TIME, at_most=1, peer="thrift-server")
     query.ratio(CPU, peer="thrift-server")
@@ -108,7 +110,7 @@ def limit():
                 four_times.take(server, lambda: shown(session, union), FIRST_ROWS)
         check_reads_are_fresh(both[libra()])
     once.ratio(CPU, at_most=1.5)
-    once.ratio(TIME)
+    once.ratio(TIME, at_most=MAX_WAIT_RATIO)
     once.maximum(LISTINGS, at_most=1)
     four_times.ratio(CPU)
     four_times.maximum(LISTINGS, at_most=1)
@@ -202,6 +204,7 @@ def table_format(name, table):
             for server, session in both.items():
                 repeated.take(server, lambda: rows(session, sql), expected, repeats=3)
         repeated.ratio(CPU, at_most=1.2)
+        repeated.ratio(TIME, at_most=MAX_WAIT_RATIO)
         for _ in turns(3):
             for server in both:
                 with server.session() as session:
