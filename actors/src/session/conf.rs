@@ -10,7 +10,7 @@ use libra_proto::secrets;
 use libra_proto::types::{DEFAULT_CATALOG_KEY, SESSION_CATALOG};
 use parking_lot::Mutex;
 
-use crate::spark::{Client, SparkError, SparkErrorKind};
+use crate::spark::{Client, KnownUis, SparkError, SparkErrorKind};
 
 /// Default settings of all Spark sessions. If Spark refuses a key, such as a static one, the key is left out
 /// from then on, with one warning.
@@ -21,6 +21,7 @@ pub struct DefaultConf {
     /// Servers whose plug-in was checked, each with the id of its Spark application.
     checked: Mutex<BTreeSet<(String, String)>>,
     plugins: Plugins,
+    known_uis: KnownUis,
 }
 
 /// What Spark's settings on one server reveal: whether Libra's plug-in (`coordinator/spark-plugin`) is loaded, and which
@@ -86,6 +87,7 @@ impl DefaultConf {
             refused: Mutex::default(),
             checked: Mutex::default(),
             plugins: Plugins::default(),
+            known_uis: KnownUis::default(),
         }
     }
 
@@ -127,7 +129,9 @@ impl DefaultConf {
         spark_session_id: &str,
         own: &BTreeMap<String, String>,
     ) -> Result<Incarnation, SparkError> {
-        let incarnation = client.open(spark_session_id, own).await?;
+        let incarnation = client
+            .open_with(spark_session_id, own, &self.known_uis)
+            .await?;
         let session = client.session(&incarnation);
         session.config_set_defaults(&self.beside(own)).await?;
         Ok(incarnation)

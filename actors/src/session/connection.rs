@@ -23,6 +23,8 @@ use super::state::State;
 const MAX_KEEP_ALIVE_PERIOD: Duration = Duration::from_secs(600);
 /// Interval at which the actor closes its connection to Spark if that is idle.
 const CHANNEL_CHECK_PERIOD: Duration = Duration::from_secs(60);
+/// How long a new session keeps its connection to Spark for its first statement.
+const FIRST_STATEMENT_WAIT: Duration = Duration::from_secs(1);
 /// How long a closing session waits for Spark to release it.
 const RELEASE_LIMIT: Duration = Duration::from_secs(5);
 
@@ -51,6 +53,17 @@ pub(super) fn start(state: &mut State, to: &ActorRef<Message>) {
     let task = tick(state, to, CHANNEL_CHECK_PERIOD, || Message::ChannelCheck);
     track(state, task);
     pace_keep_alive(state, to);
+}
+
+/// Closes the connection of a session that has just been opened, unless a statement follows. Thousands of sessions may be
+/// opened at the same time and then stay idle.
+pub(super) fn close_channel_soon(state: &mut State, to: &ActorRef<Message>) {
+    let to = to.clone();
+    let task = state.tasks.spawn(async move {
+        sleep(FIRST_STATEMENT_WAIT).await;
+        let _ = to.cast(Message::ChannelCheck);
+    });
+    track(state, task.abort_handle());
 }
 
 /// Sets the interval of keep-alive calls, which depends on Spark's session timeout.

@@ -419,9 +419,7 @@ fn proposed(me: &Me, state: &mut State, what: Proposal, result: Proposed) {
     }
     reconcile(me, state);
     if what == Proposal::Open {
-        // Close the connection now, because thousands of sessions may be opened at the same time and then stay
-        // idle.
-        state.close_idle_channel();
+        connection::close_channel_soon(state, me);
     }
 }
 

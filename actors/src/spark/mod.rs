@@ -71,6 +71,7 @@ pub use session::{
 pub use session_state::{Restored, unknown_changes};
 pub use stream::{Body, Response, ResponseStream};
 pub use streaming::{StreamState, started};
+pub(crate) use ui::KnownUis;
 
 /// Maximum time from sending an operation until Spark has started the operation's thread.
 ///

@@ -14,7 +14,8 @@ use tonic::Status;
 
 use super::client::{Client, Rpc, user_context};
 use super::error::{SparkError, SparkErrorKind};
-use super::{time_text, ui};
+use super::time_text;
+use super::ui::{self, KnownUis};
 
 const APP_ID: &str = "spark.app.id";
 /// Setting: how long Spark remembers the ids of ended operations. A Spark without this setting does not
@@ -47,6 +48,17 @@ impl Client {
         &self,
         spark_session_id: &str,
         conf: &BTreeMap<String, String>,
+    ) -> Result<Incarnation, SparkError> {
+        self.open_with(spark_session_id, conf, &KnownUis::default())
+            .await
+    }
+
+    /// Like [`Self::open`], for a caller that opens many sessions.
+    pub(crate) async fn open_with(
+        &self,
+        spark_session_id: &str,
+        conf: &BTreeMap<String, String>,
+        known_uis: &KnownUis,
     ) -> Result<Incarnation, SparkError> {
         let limit = self.options().open_timeout;
         // A new session copies the settings of the catalogs. On the previous plug-in, its statements fail with the reason.
@@ -99,7 +111,7 @@ impl Client {
         session.config_set(conf).await?;
         if let Some(authority) = ui::authority(&settings) {
             incarnation.silent_ui = authority;
-            incarnation = with_ui(incarnation).await;
+            incarnation = with_ui(incarnation, known_uis).await;
         }
         Ok(incarnation)
     }
@@ -126,10 +138,10 @@ impl Client {
     }
 }
 
-/// Calls the web UI of the incarnation's driver once. If the UI answers, the returned incarnation contains its URL.
-async fn with_ui(mut incarnation: Incarnation) -> Incarnation {
+/// Calls the web UI of the incarnation's driver at most once. If the UI answers, the returned incarnation contains its URL.
+async fn with_ui(mut incarnation: Incarnation, known_uis: &KnownUis) -> Incarnation {
     let place = &incarnation.silent_ui;
-    if let Some(url) = ui::find(place, &incarnation.app_id, UI_LIMIT).await {
+    if let Some(url) = known_uis.find(place, &incarnation.app_id, UI_LIMIT).await {
         incarnation.spark_ui_url = url;
         incarnation.silent_ui.clear();
     }
@@ -144,7 +156,7 @@ pub async fn until_ui_answers(mut incarnation: Incarnation) -> Option<Incarnatio
     while Instant::now() < ends {
         sleep(pause).await;
         pause = (pause * 2).min(MAX_UI_PAUSE);
-        incarnation = with_ui(incarnation).await;
+        incarnation = with_ui(incarnation, &KnownUis::default()).await;
         if incarnation.silent_ui.is_empty() {
             return Some(incarnation);
         }

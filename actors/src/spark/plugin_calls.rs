@@ -24,7 +24,7 @@ use super::error::{SparkError, SparkErrorKind};
 use super::files::{FileExchange, WantedPart};
 use super::plugin_protocol::{Call, GrantAnswer, OperationKey, OperationName};
 use super::pushed_state::{
-    GrantMessage, OwnershipMessage, PolicyMessage, PoolSettings, PushedState, Sender,
+    GrantMessage, OwnershipMessage, PolicyMessage, PoolSettings, PushedState, Revision, Sender,
 };
 
 /// Time limit for a look-up in the log of a table, or for a commit to it.
@@ -478,8 +478,41 @@ impl Client {
         self.push_to_plugin(state, CALL_LIMIT).await.map(drop)
     }
 
+    /// Like [`Self::push`], for a plug-in that probably has the state. The state grows with the number of grants, so it is
+    /// sent only if the plug-in lacks it.
+    ///
+    /// # Errors
+    /// As [`Self::push`].
+    pub async fn push_if_behind(&self, state: &PushedState) -> Result<(), SparkError> {
+        self.ensure_state(state, CALL_LIMIT).await.map(drop)
+    }
+
+    /// False if Spark has no plug-in. `limit` applies to each of up to two calls.
+    pub(super) async fn ensure_state(
+        &self,
+        state: &PushedState,
+        limit: Duration,
+    ) -> Result<bool, SparkError> {
+        // The answer to a push is the plug-in's revision. The previous plug-in has no other call that tells it.
+        let placeholder = state.placeholder();
+        if placeholder.revision == state.revision {
+            // A plug-in that had kept the placeholder would never take this state.
+            return self.push_to_plugin(state, limit).await;
+        }
+        let answer = self
+            .call_plugin::<Option<String>>(Call::PushState(&placeholder), limit)
+            .await;
+        if let Ok(Some(revision)) = &answer
+            && revision.as_deref().and_then(Revision::parse) < Some(state.revision)
+        {
+            return self.push_to_plugin(state, limit).await;
+        }
+        self.note_push(state, matches!(answer, Ok(Some(_))));
+        answer.map(|it| it.is_some())
+    }
+
     /// False if Spark has no plug-in.
-    pub(super) async fn push_to_plugin(
+    async fn push_to_plugin(
         &self,
         state: &PushedState,
         limit: Duration,
@@ -549,8 +582,7 @@ impl Client {
             return Ok(());
         };
         if self.has_plugin_for(&state)
-            || self
-                .push_to_plugin(&state, CALL_LIMIT)
+            || Box::pin(self.ensure_state(&state, CALL_LIMIT))
                 .await
                 .map_err(not_pushed)?
         {
@@ -675,7 +707,7 @@ mod tests {
 
     use super::super::conf::DEFAULTS_HEADER;
     use super::super::plugin_protocol::{CALL_HEADER, CALL_KEY, RESULT_KEY, StatementKey};
-    use super::super::pushed_state::{CALLER_HEADER, PushedPool, PushedPrivileges, Revision};
+    use super::super::pushed_state::{CALLER_HEADER, PushedPool, PushedPrivileges};
     use super::super::sender::{SMALL_WORK_HEADER, TICKET_HEADER};
     use super::super::session::{
         CANCEL_JOBS_HEADER, NEEDS_STATEMENT_TRAILER, NO_JOBS_HEADER, OPERATION_HEADER, POOL_HEADER,

@@ -22,6 +22,17 @@ pub struct Revision {
     pub index: u64,
 }
 
+impl Revision {
+    /// Reads the form that [`fmt::Display`] writes.
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let (clock_ms, index) = text.split_once('-')?;
+        Some(Self {
+            clock_ms: clock_ms.parse().ok()?,
+            index: index.parse().ok()?,
+        })
+    }
+}
+
 impl fmt::Display for Revision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.clock_ms, self.index)
@@ -324,6 +335,32 @@ impl PushedState {
             caller.has_all_groups = caller.groups.len() == access.groups.len();
         }
         json_header(CALLER_HEADER, &caller)
+    }
+
+    /// A small state of the lowest revision, with the same pools, mode and catalogs. Only a plug-in without any state keeps
+    /// it. The state grants nothing, and its revision lets no statement run.
+    pub(super) fn placeholder(&self) -> Self {
+        Self {
+            revision: Revision {
+                clock_ms: 0,
+                index: 0,
+            },
+            pools: self.pools.clone(),
+            privileges: PushedPrivileges {
+                mode: self.privileges.mode,
+                grants: Vec::new(),
+                python_grantees: self.privileges.python_grantees.as_ref().map(|_| Vec::new()),
+                policies: Vec::new(),
+                owners: Vec::new(),
+                ranger: None,
+                users: Vec::new(),
+                own_groups: BTreeMap::new(),
+                groups: BTreeSet::new(),
+            },
+            catalog_identity: self.catalog_identity.clone(),
+            registry_id: None,
+            settings: BTreeMap::new(),
+        }
     }
 
     /// Whether a statement with this access must not run without the plug-in.

@@ -64,7 +64,7 @@ impl Client {
     /// could load them with its own. `limit` must allow for the slow first call of a new JVM.
     pub(super) async fn push_catalog_identity(&self, limit: Duration) -> Result<(), SparkError> {
         match self.state().filter(|it| it.catalog_identity.is_some()) {
-            Some(state) => Box::pin(self.push_to_plugin(&state, limit)).await.map(drop),
+            Some(state) => Box::pin(self.ensure_state(&state, limit)).await.map(drop),
             None => Ok(()),
         }
     }

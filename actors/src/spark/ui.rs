@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -34,7 +35,35 @@ pub(super) async fn find(authority: &str, app_id: &str, limit: Duration) -> Opti
     }
     // Spark answers 404 for any other application.
     get(authority, &format!("/api/v1/applications/{app_id}"), limit).await?;
-    Some(format!("http://{authority}"))
+    Some(url_of(authority))
+}
+
+/// The UIs that have answered: the id of the application, by `host:port`. So only the first session of a driver waits for
+/// its UI.
+#[derive(Debug, Default)]
+pub(crate) struct KnownUis(Mutex<BTreeMap<String, String>>);
+
+impl KnownUis {
+    /// Like [`find`], but makes no request if this application's UI has answered before.
+    pub(super) async fn find(
+        &self,
+        authority: &str,
+        app_id: &str,
+        limit: Duration,
+    ) -> Option<String> {
+        if self.0.lock().get(authority).is_some_and(|it| it == app_id) {
+            return Some(url_of(authority));
+        }
+        let url = find(authority, app_id, limit).await?;
+        self.0
+            .lock()
+            .insert(authority.to_owned(), app_id.to_owned());
+        Some(url)
+    }
+}
+
+fn url_of(authority: &str) -> String {
+    format!("http://{authority}")
 }
 
 /// Makes a GET request. Returns the body of the response, if its status is 200 and it arrives within `limit`.

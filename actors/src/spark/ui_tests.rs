@@ -31,6 +31,20 @@ async fn the_ui_url_is_returned_only_if_the_ui_knows_the_application() {
     assert_eq!(find(&there, "", LIMIT).await, None);
 }
 
+#[tokio::test]
+async fn a_ui_is_asked_only_once_for_each_application() {
+    const LIMIT: Duration = Duration::from_secs(10);
+    let (known, there) = (
+        KnownUis::default(),
+        driver(b"HTTP/1.1 200 OK\r\n\r\n{}").await,
+    );
+    for _ in 0..2 {
+        let url = known.find(&there, "app-1", LIMIT).await;
+        assert_eq!(url, Some(format!("http://{there}")));
+    }
+    assert_eq!(known.find(&there, "app-2", LIMIT).await, None);
+}
+
 #[test]
 fn a_ui_address_requires_an_enabled_ui_a_host_and_a_valid_port() {
     for (enabled, host, port, expected) in [

@@ -6,6 +6,7 @@
 //! | `GET /ledger/operations/{id}` | the executions of one operation |
 //! | `GET /ledger/speakers` | the nodes that called for each session, in order |
 //! | `GET /pushed` | the state that Libra has pushed to its plug-in |
+//! | `GET /pushes-with-grants` | how often Libra has pushed a state that has any grant |
 //! | `GET /grant-answer` | takes Libra's answer to the setting `grant_request` |
 //! | `PATCH /settings` | changes the settings named in the body |
 //! | `POST /restart` | kills the driver |
@@ -40,6 +41,7 @@ pub async fn serve(stub: &StubSpark, listener: TcpListener) -> io::Result<()> {
         .route("/ledger/operations/{id}", get(operation))
         .route("/ledger/speakers", get(speakers))
         .route("/pushed", get(pushed))
+        .route("/pushes-with-grants", get(pushes_with_grants))
         .route("/grant-answer", get(grant_answer))
         .route("/settings", patch(settings))
         .route("/restart", post(restart))
@@ -68,6 +70,10 @@ async fn speakers(State(shared): State<Arc<Shared>>) -> Json<Vec<Turn>> {
 
 async fn pushed(State(shared): State<Arc<Shared>>) -> Json<Value> {
     Json(shared.with(|engine, _| engine.pushed_state().clone()))
+}
+
+async fn pushes_with_grants(State(shared): State<Arc<Shared>>) -> Json<u64> {
+    Json(shared.with(|engine, _| engine.pushes_with_grants()))
 }
 
 async fn grant_answer(State(shared): State<Arc<Shared>>) -> Json<Value> {

@@ -113,6 +113,14 @@ impl StubProcess {
         self.get("/pushed").await
     }
 
+    /// How often Libra has pushed a state that has any grant.
+    ///
+    /// # Errors
+    /// If the control port does not respond.
+    pub async fn pushes_with_grants(&self) -> Result<u64> {
+        self.get("/pushes-with-grants").await
+    }
+
     /// Takes Libra's answer to the setting `grant_request`; null if there is none yet.
     ///
     /// # Errors

@@ -405,7 +405,7 @@ impl Connect {
             .state()
             .filter(|_| checks_privileges || call.upstream.keeps_state)
         {
-            let pushed = client.push(&state).await;
+            let pushed = client.push_if_behind(&state).await;
             pushed.map_err(|error| {
                 Status::unavailable(format!(
                     "nothing was uploaded, because the session's Spark server is unavailable. Try again. Cause: {error}"

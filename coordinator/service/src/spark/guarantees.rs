@@ -70,7 +70,7 @@ impl ServerService {
 async fn ask(client: &Client) -> Result<Option<Vec<GuaranteeReport>>, SparkError> {
     if let Some(state) = client.state() {
         // An idle server has not heard of changed pools yet.
-        client.push(&state).await?;
+        client.push_if_behind(&state).await?;
     }
     let mut reports = client.guarantees().await?;
     if client

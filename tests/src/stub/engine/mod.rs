@@ -93,6 +93,8 @@ pub struct Engine {
     ledger: Ledger,
     /// What Libra has pushed to its plug-in; null = nothing.
     pushed_state: Value,
+    /// The number of pushes that had any grant.
+    pushes_with_grants: u64,
     /// The answer to the last request for a grant, until a test takes it.
     grant_answer: Value,
 }
@@ -117,6 +119,7 @@ impl Engine {
             effects: Vec::new(),
             ledger: Ledger::default(),
             pushed_state: Value::Null,
+            pushes_with_grants: 0,
             grant_answer: Value::Null,
         };
         engine.schedule_maintenance(0);

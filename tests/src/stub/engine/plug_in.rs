@@ -61,6 +61,8 @@ impl Engine {
             "open-session" if self.settings.keeps_state => Some(self.open_state(argument)),
             "session-changes" => self.state_changes(argument),
             "push-state" => {
+                self.pushes_with_grants +=
+                    u64::from(argument["privileges"]["grants"][0].is_object());
                 if self.is_behind(argument["revision"].as_str()?) {
                     self.pushed_state = argument.clone();
                 }
@@ -125,6 +127,12 @@ impl Engine {
     #[must_use]
     pub fn pushed_state(&self) -> &Value {
         &self.pushed_state
+    }
+
+    /// How often Libra has pushed a state that has any grant.
+    #[must_use]
+    pub fn pushes_with_grants(&self) -> u64 {
+        self.pushes_with_grants
     }
 }
 

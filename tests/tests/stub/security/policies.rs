@@ -425,3 +425,28 @@ async fn a_grant_uses_the_default_catalog_if_none_is_given() -> Result<()> {
     assert_eq!(objects, ["lake.hr.`Pay`", "spark_catalog.hr.pay"]);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_sessions_do_not_push_the_grants_again() -> Result<()> {
+    let stub = stub_with_authorization().await?;
+    let cluster = guarded_cluster(&stub)
+        .nodes(1)
+        .set("libra.session.mode", "ISOLATED")
+        .set("libra.authorization", "on")
+        .start()
+        .await?;
+    Admin::with_token(cluster.node(1)?, BOOTSTRAP)
+        .script("$ privileges grant CODE --to zoe")
+        .await?;
+    let root = Client::with_token(cluster.api(1)?, BOOTSTRAP);
+    let body = json!({"code": sql("rows=1").code});
+    for number in 0..5 {
+        let request = format!("POST sessions/s{number}/statements {body}");
+        let submitted = root.json(&request).await?;
+        until_statement(&root, &submitted, |it| it["state"] == "succeeded").await?;
+    }
+    // The first statement, the leader's poll and the check of the guarantees can all find the plug-in behind at once.
+    let pushes = stub.pushes_with_grants().await?;
+    ensure!((1..=3).contains(&pushes), "{pushes} pushes");
+    Ok(())
+}
