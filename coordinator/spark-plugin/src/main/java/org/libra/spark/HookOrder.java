@@ -55,6 +55,7 @@ import org.libra.spark.authorization.usercatalogs.RefuseSharedPlans;
 import org.libra.spark.authorization.usercatalogs.ReloadKeptTables;
 import org.libra.spark.authorization.views.GlobalTempViewsByUser;
 import org.libra.spark.authorization.views.MetricViews;
+import org.libra.spark.cache.iceberg.KeepIcebergMetadata;
 import org.libra.spark.cache.results.ResultCache;
 import org.libra.spark.cache.tables.InlineCurrentUser;
 import org.libra.spark.cache.tables.InvalidateCatalogFunctions;
@@ -161,6 +162,7 @@ final class HookOrder {
         beforeAnalysis("CatalogGate", CatalogGate::new),
         beforeAnalysis("StatementLookups", StatementLookups::beforeAnalysis),
         beforeAnalysis("EarlyCheck", EarlyCheck::new),
+        beforeAnalysis("KeepIcebergMetadata", KeepIcebergMetadata::installer),
         beforeAnalysis(
             "ManagedCheckpoints", it -> new ManagedCheckpoints(it, () -> Caller.current().name())),
         beforeAnalysis("CheckProcedurePrivileges", CheckProcedurePrivileges::new),
@@ -171,6 +173,7 @@ final class HookOrder {
         firstResolution("IcebergViews", IcebergViews::new),
         resolution("MetricViews", MetricViews::new),
         resolution("EarlyCheck", EarlyCheck::new),
+        afterAnalysis("KeepIcebergMetadata", KeepIcebergMetadata::installer),
         afterAnalysis("RecordSchemaOwner", session -> new RecordSchemaOwner()),
         afterAnalysis("FilterTableLists", FilterTableLists::new),
         checkAnalysis("ReloadKeptTables", ReloadKeptTables::noteLoads),

@@ -2,22 +2,35 @@ package org.libra.spark;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 import static org.libra.spark.CountedQuery.cached;
 import static org.libra.spark.CountedQuery.run;
 import static org.libra.spark.CountedQuery.sumOf;
 
+import example.remote.RemoteCalls;
+import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.CyclicBarrier;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.apache.commons.lang3.StringUtils;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.ValueSource;
 import org.libra.spark.RemoteWarehouse.Calls;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.NeedsLake;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.protocol.GrantMessages;
@@ -26,26 +39,46 @@ import scala.Option;
 /** The remote calls of queries and lists on Delta Lake and Iceberg. */
 @NeedsLake
 class LakeListingsTest {
+  @TempDir static Path root;
   private static RemoteWarehouse warehouse;
 
   @BeforeAll
-  static void start(@TempDir Path root) {
+  static void start() {
     Map<String, String> settings =
-        Map.of(
-            "spark.sql.extensions", "io.delta.sql.DeltaSparkSessionExtension",
-            "spark.sql.catalog.spark_catalog", "org.apache.spark.sql.delta.catalog.DeltaCatalog",
-            "spark.sql.catalog.ice", "org.apache.iceberg.spark.SparkCatalog",
-            "spark.sql.catalog.ice.type", "hadoop",
-            "spark.sql.catalog.ice.cache-enabled", "false",
-            "spark.sql.catalog.ice.warehouse", "webhdfs://store" + root + "/ice",
-            "spark.delta.logStore.webhdfs.impl", "io.delta.storage.LocalLogStore",
-            "spark.databricks.delta.snapshotPartitions", "1");
+        new HashMap<>(
+            Map.of(
+                "spark.sql.extensions", "io.delta.sql.DeltaSparkSessionExtension",
+                "spark.sql.catalog.spark_catalog",
+                    "org.apache.spark.sql.delta.catalog.DeltaCatalog",
+                "spark.sql.catalog.ice", "org.apache.iceberg.spark.SparkCatalog",
+                "spark.sql.catalog.ice.type", "hadoop",
+                "spark.sql.catalog.ice.cache-enabled", "false",
+                "spark.sql.catalog.ice.warehouse", "webhdfs://store" + root + "/ice",
+                "spark.delta.logStore.webhdfs.impl", "io.delta.storage.LocalLogStore",
+                "spark.databricks.delta.snapshotPartitions", "1"));
+    for (String type : List.of("hive", "jdbc")) {
+      String catalog = "spark.sql.catalog.in_" + type;
+      settings.put(catalog, "org.apache.iceberg.spark.SparkCatalog");
+      settings.put(catalog + ".type", type);
+      settings.put(catalog + ".cache-enabled", "false");
+      settings.put(catalog + ".warehouse", "webhdfs://store" + root + "/" + type);
+    }
+    settings.put("spark.sql.catalog.in_jdbc.uri", "jdbc:sqlite:" + root + "/catalog.db");
+    // The default schema has no views, and fails each look-up of one.
+    settings.put("spark.sql.catalog.in_jdbc.jdbc.schema-version", "V1");
+    // An embedded metastore has no tables for locks.
+    settings.put("spark.hadoop.iceberg.engine.hive.lock-enabled", "false");
     warehouse = new RemoteWarehouse(root, settings);
     for (String format : List.of("iceberg", "delta", "parquet")) {
       warehouse.plain.sql(
           "CREATE TABLE %s USING %s PARTITIONED BY (p) AS SELECT id, id AS p FROM range(3)"
               .formatted(format.equals("iceberg") ? "ice.db.t" : "of_" + format, format));
     }
+  }
+
+  @AfterEach
+  void stopObserving() {
+    RemoteCalls.observer = RemoteCalls.NO_OBSERVER;
   }
 
   @AfterAll
@@ -87,6 +120,82 @@ class LakeListingsTest {
     String sql = "SHOW TABLES IN ice.db";
     Calls own = Calls.of(() -> assertTrue(ann.run(sql).contains("db")));
     assertEquals(Calls.of(() -> warehouse.plain.sql(sql)), own);
+  }
+
+  @ParameterizedTest
+  @CsvSource({"ice, 5, 0", "in_hive, 0, 1", "in_jdbc, 0, 0"})
+  void aRepeatedQueryAsksOnceWhetherAnIcebergTableHasChanged(
+      String catalog, int fileCalls, int tableLoads) {
+    assumeTrue(RemoteWarehouse.HAS_HIVE);
+    String t = createIceberg(catalog, "repeated", 1);
+    warehouse.server.spark.grant(
+        new GrantMessages.Grant("SELECT", "TABLE", List.of(catalog, "lake", "repeated"), "cy"));
+    var cy = warehouse.server.client("cy");
+    run(cy, sumOf(t));
+    run(cy, sumOf(t));
+    AtomicInteger calls = new AtomicInteger();
+    CyclicBarrier together = new CyclicBarrier(Math.max(1, fileCalls));
+    RemoteCalls.observer =
+        (call, target) -> {
+          // Each scan reads the manifests, as in plain Spark.
+          if (target.matches(".*/metadata/(snap-.*|.*(json|gz|text))")
+              && calls.incrementAndGet() <= fileCalls) {
+            Errors.orThrow(() -> together.await(1, TimeUnit.MINUTES));
+          }
+        };
+    CountedQuery query = run(cy, sumOf(t, t));
+    assertEquals(
+        List.of("2", fileCalls, tableLoads),
+        List.of(query.value(), calls.get(), query.calls().count("catalog.get_table")),
+        query.toString());
+    assertTrue(warehouse.server.client("eve").sql(sumOf(t)).contains("LIBRA_PERMISSION_DENIED"));
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"ice", "in_hive", "in_jdbc"})
+  void aSessionSeesEachChangeOfAnIcebergTableAtOnce(String catalog) {
+    assumeTrue(RemoteWarehouse.HAS_HIVE);
+    var admin = warehouse.server.client("admin");
+    String t = createIceberg(catalog, "changed", 1);
+    run(admin, sumOf(t));
+    assertEquals("1", run(admin, sumOf(t)).value());
+    // In a Hadoop catalog, the new table has the same version, in a file of the same name.
+    warehouse.plain.sql("DROP TABLE " + t);
+    createIceberg(catalog, "changed", 2);
+    assertEquals("2", run(admin, sumOf(t)).value());
+    warehouse.plain.sql("INSERT INTO " + t + " VALUES (1)");
+    assertEquals("3", run(admin, sumOf(t)).value());
+    String script = "BEGIN %s; INSERT INTO %s VALUES (1); %1$s; END".formatted(sumOf(t), t);
+    assertEquals("4", run(admin, script).value());
+    warehouse.plain.sql("ALTER TABLE " + t + " RENAME COLUMN id TO other");
+    assertEquals("4", run(admin, sumOf("(SELECT other AS id FROM " + t + ")")).value());
+    warehouse.plain.sql("DROP TABLE " + t);
+    String error = admin.sql(sumOf(t));
+    assertTrue(error.contains("TABLE_OR_VIEW_NOT_FOUND"), error);
+  }
+
+  @Test
+  void aCommitToAHadoopCatalogIsSeenWithoutItsHintOrItsPredecessor() throws IOException {
+    var admin = warehouse.server.client("admin");
+    String t = createIceberg("ice", "gaps", 1);
+    Path metadata = root.resolve("ice/lake/gaps/metadata");
+    run(admin, sumOf(t));
+    run(admin, sumOf(t));
+    warehouse.plain.sql("INSERT INTO " + t + " VALUES (1)");
+    Files.writeString(metadata.resolve("version-hint.text"), "1");
+    assertEquals("2", run(admin, sumOf(t)).value());
+    warehouse.plain.sql("INSERT INTO " + t + " VALUES (1)");
+    warehouse.plain.sql("INSERT INTO " + t + " VALUES (1)");
+    Files.delete(metadata.resolve("v3.metadata.json"));
+    assertEquals("4", run(admin, sumOf(t)).value());
+  }
+
+  /** Creates a table with one row, as a program without the plug-in would. Returns its name. */
+  private static String createIceberg(String catalog, String name, int id) {
+    String table = catalog + ".lake." + name;
+    warehouse.plain.sql("CREATE SCHEMA IF NOT EXISTS " + catalog + ".lake");
+    warehouse.plain.sql("CREATE TABLE %s USING iceberg AS SELECT %d AS id".formatted(table, id));
+    return table;
   }
 
   /** {@link LakeResultCacheTest} has the other forms, and runs VACUUM. */

@@ -17,6 +17,7 @@ import java.security.PrivilegedAction;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.CyclicBarrier;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -61,7 +62,15 @@ class ListingsTest {
 
   @BeforeAll
   static void start() {
-    warehouse = new RemoteWarehouse(root.toPath(), Map.of("spark.sql.adaptive.enabled", "false"));
+    warehouse =
+        new RemoteWarehouse(
+            root.toPath(),
+            Map.of(
+                "spark.sql.adaptive.enabled",
+                "false",
+                // The default would contact a real server for the scheme webhdfs.
+                "spark.hadoop.spark.sql.streaming.checkpointFileManagerClass",
+                "org.apache.spark.sql.execution.streaming.checkpointing.FileSystemBasedCheckpointFileManager"));
     admin = warehouse.server.client("admin");
     warehouse.server.spark.grant("SELECT", "default", "bob");
   }
@@ -119,6 +128,72 @@ class ListingsTest {
     run(admin, "ALTER TABLE parts ADD PARTITION (p = 1) LOCATION '" + pathOf("hive") + "'");
     run(admin, sumOf("parts", "parts WHERE p = 1")).expect(4, 1);
     assertEquals(1, listingsOf(t, "INSERT INTO " + t + " VALUES (1)"));
+  }
+
+  @Test
+  void aRepeatedQueryLooksForTheLogOfAStreamWhileItAsksTheCatalog() {
+    assumeTrue(RemoteWarehouse.HAS_HIVE);
+    String t = partitioned(2);
+    Client bob = warehouse.server.client("bob");
+    run(bob, sumOf(t));
+    warehouse.plain.sql(sumOf(t)).collect();
+    Calls plain = Calls.of(() -> warehouse.plain.sql(sumOf(t)).collect());
+    CountDownLatch catalogIsAsked = new CountDownLatch(1);
+    AtomicInteger overlaps = new AtomicInteger();
+    RemoteCalls.observer =
+        (call, target) -> {
+          if (call.startsWith("catalog.get_table")) {
+            catalogIsAsked.countDown();
+          } else if (call.equals("file.status")
+              && Errors.orThrow(() -> catalogIsAsked.await(1, TimeUnit.MINUTES))
+              && Thread.currentThread().getName().equals("libra-remote-call")) {
+            overlaps.incrementAndGet();
+          }
+        };
+    Calls own = run(bob, sumOf(t)).expect(2, 2).calls();
+    assertEquals(List.of(1, 1), List.of(own.count("file.status"), overlaps.get()));
+    assertTrue(own.count("catalog.") <= plain.count("catalog."), own + " against " + plain);
+  }
+
+  @Test
+  void aSessionSeesEachChangeOfAPartitionedTableAtOnce() throws IOException {
+    String t = partitioned(1);
+    Client bob = warehouse.server.client("bob");
+    assertEquals("1", run(bob, sumOf(t)).value());
+    addFile(t + "/p=1/new");
+    warehouse.plain.sql("ALTER TABLE " + t + " ADD PARTITION (p = 1)");
+    assertEquals("2", run(bob, sumOf(t)).value());
+    warehouse.plain.sql("ALTER TABLE " + t + " ADD COLUMN added INT");
+    assertEquals("2", run(bob, sumOf(t + " WHERE added IS NULL")).value());
+    // A read's options must not reach later reads.
+    assertEquals(null, run(bob, sumOf(t + " WITH (nullValue = '1')")).value());
+    assertEquals("2", run(bob, sumOf(t)).value());
+    assertEquals(null, run(bob, sumOf(t + " WITH (nullValue = '1')")).value());
+    assertEquals("2", run(bob, sumOf(t)).value());
+    // A streaming query names its files in a log, and adds no partitions to the catalog.
+    addFile(t + "/p=2/streamed");
+    File log = new File(root, "warehouse/" + t + "/_spark_metadata/0");
+    log.getParentFile().mkdirs();
+    Files.writeString(
+        log.toPath(),
+        """
+        v1
+        {"path": "%s", "size": 2, "isDir": false, "modificationTime": 1,\
+         "blockReplication": 1, "blockSize": 2, "action": "add"}\
+        """
+            .formatted(pathOf(t + "/p=2/streamed")));
+    assertEquals("1", run(bob, sumOf(t)).value());
+  }
+
+  @Test
+  void manyDirectoriesAreListedInOneRound() {
+    List<Path> directories =
+        IntStream.range(0, 100).mapToObj(it -> pathOf("round/p=" + it)).toList();
+    IntStream.range(0, 100).forEach(it -> addFile("round/p=" + it + "/0"));
+    CyclicBarrier together = new CyclicBarrier(directories.size());
+    RemoteCalls.observer =
+        (call, target) -> Errors.orThrow(() -> together.await(1, TimeUnit.MINUTES));
+    assertEquals(directories.size(), lister(warehouse.plain).list(directories).size());
   }
 
   @Test

@@ -140,6 +140,18 @@ class UserCatalogRulesTest {
   }
 
   @Test
+  void eachQueryLoadsItsTableOnceAsItsUser() {
+    String sql = "SELECT string(id) FROM lake.hr.pay";
+    clientOfBob.sql(sql);
+    catalog.requests.clear();
+    assertHas("4711", clientOfBob.sql(sql));
+    var loads = catalog.requests.stream().filter(it -> it.path().endsWith("tables/pay"));
+    assertEquals(List.of("bob"), loads.map(RestCatalog.Request::user).toList());
+    refuse("bob GET .*tables/pay");
+    assertHas(BY_CATALOG, clientOfBob.sql(sql));
+  }
+
+  @Test
   void theCatalogDecidesAlsoForTheCreatorAndForAdministrators() {
     refuse("(alice|admin) .*/pay");
     assertEquals("[4711]", bob.run("TABLE lake.hr.pay"));

@@ -8,9 +8,13 @@ import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Collections;
 import java.util.List;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
 import org.apache.commons.lang3.function.FailableConsumer;
 import org.apache.commons.lang3.function.FailableFunction;
 import org.apache.hadoop.security.UserGroupInformation;
@@ -24,11 +28,14 @@ import org.apache.spark.sql.internal.SQLConf;
  * has no {@code RequestContext}, so it cannot plan a query.
  */
 public final class ParallelCalls {
-  /** The limit for one list of calls. It is below the default connection pool of s3a. */
+  /** The limit for one list of calls that may change something, or that go to a catalog. */
   public static final int MAX_IN_FLIGHT = 32;
 
+  /** The limit for one list of reading file calls. s3a has 500 connections by default. */
+  public static final int MAX_READS_IN_FLIGHT = 128;
+
   /** The limit for the driver. The caller works too, so it never waits for another user's calls. */
-  private static final Semaphore THREADS = new Semaphore(8 * MAX_IN_FLIGHT);
+  private static final Semaphore THREADS = new Semaphore(8 * MAX_READS_IN_FLIGHT);
 
   private ParallelCalls() {}
 
@@ -41,13 +48,21 @@ public final class ParallelCalls {
    */
   public static <T, R> List<R> map(Collection<T> inputs, FailableFunction<T, R, IOException> call)
       throws IOException {
+    return map(inputs, MAX_IN_FLIGHT, call);
+  }
+
+  private static <T, R> List<R> map(
+      Collection<T> inputs, int maxInFlight, FailableFunction<T, R, IOException> call)
+      throws IOException {
     List<T> all = List.copyOf(inputs);
     List<R> results = new ArrayList<>(Collections.nCopies(all.size(), null));
     AtomicInteger next = new AtomicInteger();
     AtomicReference<Throwable> failure = new AtomicReference<>();
     Thread caller = Thread.currentThread();
     runOnThreads(
-        Math.min(all.size(), MAX_IN_FLIGHT),
+        Math.min(all.size(), maxInFlight),
+        // On a fast file system, a few threads finish before all could be started.
+        () -> failure.get() == null && next.get() < all.size(),
         () -> {
           int index;
           while (failure.get() == null && (index = next.getAndIncrement()) < all.size()) {
@@ -70,15 +85,62 @@ public final class ParallelCalls {
   /** Like {@link #map}, for calls without a result. */
   public static <T> void forEach(Collection<T> inputs, FailableConsumer<T, IOException> call)
       throws IOException {
-    map(
-        inputs,
-        input -> {
-          call.accept(input);
-          return null;
-        });
+    map(inputs, MAX_IN_FLIGHT, withoutResult(call));
   }
 
-  private static void runOnThreads(int count, Runnable work) throws IOException {
+  /** Like {@link #forEach}, with the higher limit for calls that only read from a file system. */
+  public static <T> void readEach(Collection<T> inputs, FailableConsumer<T, IOException> call)
+      throws IOException {
+    map(inputs, MAX_READS_IN_FLIGHT, withoutResult(call));
+  }
+
+  /**
+   * Begins a call that changes nothing, and returns a function that waits for its result. If the
+   * driver has no thread left, that function makes the call. Nobody needs to call the function.
+   */
+  public static <R> Supplier<R> start(Supplier<R> call) {
+    FutureTask<R> task = new FutureTask<>(call::get);
+    Runnable work = Errors.orThrow(() -> asCaller(task));
+    if (THREADS.tryAcquire()) {
+      startThread(work);
+    }
+    return () -> {
+      // This does nothing if the task has begun.
+      task.run();
+      try {
+        return task.get();
+      } catch (ExecutionException failed) {
+        throw Errors.throwUnchecked(failed.getCause());
+      } catch (InterruptedException cancelled) {
+        throw Errors.throwUnchecked(cancelled);
+      }
+    };
+  }
+
+  private static <T> FailableFunction<T, Void, IOException> withoutResult(
+      FailableConsumer<T, IOException> call) {
+    return input -> {
+      call.accept(input);
+      return null;
+    };
+  }
+
+  private static void runOnThreads(int count, BooleanSupplier hasWork, Runnable work)
+      throws IOException {
+    Runnable workOfCaller = asCaller(work);
+    List<Thread> threads = new ArrayList<>();
+    try {
+      while (threads.size() + 1 < count && hasWork.getAsBoolean() && THREADS.tryAcquire()) {
+        threads.add(startThread(workOfCaller));
+      }
+      work.run();
+    } finally {
+      threads.forEach(Uninterruptibles::joinUninterruptibly);
+    }
+  }
+
+  /** Returns the work with this thread's Hadoop user and settings. */
+  private static Runnable asCaller(Runnable work) throws IOException {
     UserGroupInformation user = UserGroupInformation.getCurrentUser();
     SQLConf settings = SQLConf.get();
     PrivilegedAction<Void> withSettings =
@@ -89,18 +151,27 @@ public final class ParallelCalls {
                   work.run();
                   return null;
                 });
-    List<Thread> threads = new ArrayList<>();
+    return () -> user.doAs(withSettings);
+  }
+
+  /** The caller must have a permit of {@link #THREADS}, which the thread releases. */
+  private static Thread startThread(Runnable work) {
+    Runnable workAndRelease =
+        () -> {
+          try {
+            work.run();
+          } finally {
+            THREADS.release();
+          }
+        };
     try {
-      while (threads.size() + 1 < count && THREADS.tryAcquire()) {
-        Thread thread = new Thread(() -> user.doAs(withSettings), "libra-remote-call");
-        threads.add(thread);
-        thread.setDaemon(true);
-        thread.start();
-      }
-      work.run();
-    } finally {
-      threads.forEach(Uninterruptibles::joinUninterruptibly);
-      THREADS.release(threads.size());
+      Thread thread = new Thread(workAndRelease, "libra-remote-call");
+      thread.setDaemon(true);
+      thread.start();
+      return thread;
+    } catch (RuntimeException | Error notStarted) {
+      THREADS.release();
+      throw notStarted;
     }
   }
 }

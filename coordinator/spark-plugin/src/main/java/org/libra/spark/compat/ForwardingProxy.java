@@ -1,5 +1,6 @@
 package org.libra.spark.compat;
 
+import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
@@ -21,6 +22,13 @@ public final class ForwardingProxy {
 
   public interface OriginalCall {
     Object run() throws Throwable;
+  }
+
+  private record Forwarder(Object target, Handler handler) implements InvocationHandler {
+    @Override
+    public Object invoke(Object proxy, Method method, Object[] arguments) throws Throwable {
+      return handler.handle(method, arguments, () -> Reflection.invoke(method, target, arguments));
+    }
   }
 
   private ForwardingProxy() {}
@@ -45,9 +53,14 @@ public final class ForwardingProxy {
             // interfaces.
             target.getClass().getClassLoader(),
             interfaces.toArray(Class<?>[]::new),
-            (proxy, method, arguments) ->
-                handler.handle(
-                    method, arguments, () -> Reflection.invoke(method, target, arguments)));
+            new Forwarder(target, handler));
+  }
+
+  /** Returns the target of a proxy from {@link #create}. Returns any other object unchanged. */
+  public static Object unwrap(Object object) {
+    return isProxy(object) && Proxy.getInvocationHandler(object) instanceof Forwarder it
+        ? it.target()
+        : object;
   }
 
   /** Returns whether the object is a JDK dynamic proxy, such as one created by {@link #create}. */

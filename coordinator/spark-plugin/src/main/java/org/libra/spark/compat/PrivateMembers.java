@@ -7,6 +7,7 @@ import java.util.Map;
 import java.util.TreeMap;
 import java.util.WeakHashMap;
 import java.util.function.Predicate;
+import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
 import org.apache.spark.JobArtifactState;
@@ -40,7 +41,6 @@ import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
 import org.apache.spark.sql.internal.SharedState;
 import org.apache.spark.sql.types.DataType;
 import org.sparkproject.guava.cache.Cache;
-import org.sparkproject.guava.cache.CacheBuilder;
 import scala.Function0;
 import scala.Function1;
 import scala.Option;
@@ -132,12 +132,15 @@ public final class PrivateMembers {
   }
 
   /** Returns the names of the tables in a session's relation cache. */
-  @SuppressWarnings("unchecked")
   public static List<QualifiedTableName> cachedTableNames(SessionCatalog catalog) {
+    return List.copyOf(relationCacheOf(catalog).asMap().keySet());
+  }
+
+  /** Returns a session's relation cache, or the substitute that it has now. */
+  @SuppressWarnings("unchecked")
+  public static Cache<QualifiedTableName, ?> relationCacheOf(SessionCatalog catalog) {
     try {
-      Cache<QualifiedTableName, ?> tables =
-          (Cache<QualifiedTableName, ?>) relationCache().get(catalog);
-      return List.copyOf(tables.asMap().keySet());
+      return (Cache<QualifiedTableName, ?>) relationCache().get(catalog);
     } catch (ReflectiveOperationException error) {
       throw Reflection.unknownVersion(SessionCatalog.class, error);
     }
@@ -145,8 +148,11 @@ public final class PrivateMembers {
 
   /**
    * Switches a session's relation cache. Spark's setting for its size cannot change at run time.
+   *
+   * @param substitute creates the cache that Spark uses while its own is off
    */
-  public static synchronized void enableRelationCache(SessionCatalog catalog, boolean isEnabled) {
+  public static synchronized void enableRelationCache(
+      SessionCatalog catalog, boolean isEnabled, Supplier<Cache<?, ?>> substitute) {
     if (DISABLED_CACHES.containsKey(catalog) != isEnabled) {
       return;
     }
@@ -157,7 +163,7 @@ public final class PrivateMembers {
         DISABLED_CACHES.get(catalog).invalidateAll();
         relationCache().set(catalog, DISABLED_CACHES.remove(catalog));
       } else {
-        relationCache().set(catalog, CacheBuilder.newBuilder().maximumSize(0).build());
+        relationCache().set(catalog, substitute.get());
         present.invalidateAll();
         DISABLED_CACHES.put(catalog, present);
       }

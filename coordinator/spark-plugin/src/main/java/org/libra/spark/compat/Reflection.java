@@ -61,7 +61,7 @@ public final class Reflection {
 
   /** Creates an object of a class that the plug-in's own class loader may not see. */
   @SuppressWarnings("unchecked")
-  static <T> T construct(String name, Object... arguments) {
+  public static <T> T construct(String name, Object... arguments) {
     try {
       Class<?> type = Class.forName(name, true, Utils.getContextOrSparkClassLoader());
       return (T) ConstructorUtils.invokeConstructor(type, arguments);
@@ -71,7 +71,7 @@ public final class Reflection {
   }
 
   /** Calls a method. Its exceptions pass unchanged, also checked ones. */
-  static Object invoke(Method method, Object target, Object... arguments) {
+  public static Object invoke(Method method, Object target, Object... arguments) {
     try {
       return method.invoke(target, arguments);
     } catch (InvocationTargetException failed) {

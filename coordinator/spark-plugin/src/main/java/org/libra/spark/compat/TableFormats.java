@@ -264,11 +264,16 @@ public final class TableFormats {
             callGetterChain(view, "properties")));
   }
 
+  /** Returns the catalog behind Iceberg's catalog for Spark, or Iceberg's cache around it. */
+  public static Object icebergClientOf(CatalogPlugin catalog) {
+    return ForwardingProxy.unwrap(callGetterChain(catalog, "icebergCatalog"));
+  }
+
   /**
    * Returns the class of the catalog behind Iceberg's catalog for Spark, such as its REST client.
    */
   public static String icebergCatalogClass(CatalogPlugin catalog) {
-    Object inner = callGetterChain(catalog, "icebergCatalog");
+    Object inner = icebergClientOf(catalog);
     if (inner.getClass().getName().equals(ICEBERG + "CachingCatalog")) {
       inner = Reflection.read(inner, "catalog");
     }

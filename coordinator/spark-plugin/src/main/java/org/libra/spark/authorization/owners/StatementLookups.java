@@ -10,7 +10,9 @@ import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Function;
+import java.util.function.Supplier;
 import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.analysis.PlanWithUnresolvedIdentifier;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalogWithListener;
@@ -18,6 +20,7 @@ import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.Call;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.ParsedStatement;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SQLExecution;
 import org.libra.spark.authorization.RequestContext;
@@ -67,6 +70,12 @@ public final class StatementLookups {
   /** Whether the request has begun a change. Its commit or undo must reach the catalog. */
   private boolean hasEffects;
 
+  /** Whether the request has begun an analysis. */
+  private boolean hasAnalyzed;
+
+  /** Whether the request may change a table, even before its checks. */
+  private boolean mayChange;
+
   private StatementLookups(RequestContext request) {
     this.request = request;
   }
@@ -111,8 +120,40 @@ public final class StatementLookups {
       }
       // Spark runs a procedure during the analysis.
       lookups.hasEffects |= plan instanceof Call;
+      lookups.hasAnalyzed = true;
+      lookups.mayChange |= plan.exists(StatementLookups::mayBeCommand);
       return plan;
     };
+  }
+
+  private static boolean mayBeCommand(LogicalPlan unresolved) {
+    return unresolved instanceof Command
+        || unresolved instanceof ParsedStatement
+        || unresolved instanceof PlanWithUnresolvedIdentifier;
+  }
+
+  /** Records that the request is about to change a catalog, perhaps without a command. */
+  public static void expectChange() {
+    current().mayChange = true;
+  }
+
+  /**
+   * Returns what the query on this thread has loaded for a key, or loads it. The load is repeated
+   * each time if it fails, once the query runs, and in a request that may change a table: what a
+   * write loads must not be older than its lock.
+   */
+  public static Object onceInQuery(Object key, Supplier<Object> load) {
+    StatementLookups lookups = current();
+    if (!lookups.hasAnalyzed || lookups.isRunning || lookups.mayChange || lookups.hasEffects) {
+      return load.get();
+    }
+    Map<Object, Object> answers = lookups.answers;
+    Object answer = answers.get(key);
+    if (answer == null) {
+      answer = load.get();
+      answers.put(key, answer);
+    }
+    return answer;
   }
 
   /** Begins a new statement, if a plan has run since the last call. */

@@ -51,9 +51,9 @@ public final class DirectoryLister {
   private static final Logger LOG = LoggerFactory.getLogger(DirectoryLister.class);
 
   /** A job pays off only with several times more cores than threads, and many rounds of calls. */
-  private static final int MIN_CORES_FOR_JOB = 4 * ParallelCalls.MAX_IN_FLIGHT;
+  private static final int MIN_CORES_FOR_JOB = 4 * ParallelCalls.MAX_READS_IN_FLIGHT;
 
-  private static final int MIN_DIRECTORIES_FOR_JOB = 32 * ParallelCalls.MAX_IN_FLIGHT;
+  private static final int MIN_DIRECTORIES_FOR_JOB = 32 * ParallelCalls.MAX_READS_IN_FLIGHT;
 
   /** Spark copies all settings and options into Hadoop's configuration. Hadoop ignores these. */
   private static final Pattern NOT_FOR_HADOOP =
@@ -160,7 +160,7 @@ public final class DirectoryLister {
         return listWithSpark(roots);
       }
       boolean mayBeMissing = tree.isEmpty() || ignoresMissingFiles;
-      ParallelCalls.forEach(level, it -> tree.put(it, entriesOf(it, mayBeMissing)));
+      ParallelCalls.readEach(level, it -> tree.put(it, entriesOf(it, mayBeMissing)));
       level = level.stream().flatMap(it -> tree.get(it).directories().stream()).toList();
     }
     Map<Path, FileList> files = new HashMap<>();

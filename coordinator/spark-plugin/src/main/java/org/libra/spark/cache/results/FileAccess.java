@@ -112,7 +112,8 @@ final class FileAccess {
           throw new IOException(file + " is not readable");
         }
       }
-      ParallelCalls.forEach(remote, file -> file.getFileSystem(hadoop).access(file, FsAction.READ));
+      ParallelCalls.readEach(
+          remote, file -> file.getFileSystem(hadoop).access(file, FsAction.READ));
     } catch (IOException error) {
       throw new NotCacheable("Spark cannot read one of its files");
     } catch (RuntimeException | LinkageError error) {
@@ -128,7 +129,7 @@ final class FileAccess {
   private void sampleUnlistedFiles(Configuration hadoop) throws IOException {
     Map<Path, Path> left = new ConcurrentHashMap<>(unlisted);
     if (left.size() > MAX_FILES_WITHOUT_LISTING) {
-      ParallelCalls.forEach(
+      ParallelCalls.readEach(
           left.keySet().stream().map(Path::getParent).distinct().toList(),
           directory -> {
             for (FileStatus entry : directory.getFileSystem(hadoop).listStatus(directory)) {
@@ -146,7 +147,7 @@ final class FileAccess {
     Collection<Path> level = List.of(table);
     while (!level.isEmpty()) {
       Set<Path> next = ConcurrentHashMap.newKeySet();
-      ParallelCalls.forEach(
+      ParallelCalls.readEach(
           level,
           directory -> {
             for (FileStatus entry : fileSystem.listStatus(directory)) {

@@ -22,7 +22,7 @@ import org.libra.spark.write.files.TableSettings;
  *
  * <p>Spark caches the columns and files of each table that a session has read. Before analysis,
  * this rule evicts the statement's tables if they may have changed since they were cached. If the
- * cluster does not know all writers, the cache is off.
+ * cluster does not know all writers, {@link UnchangedRelations} replaces the cache.
  */
 public record InvalidateStaleTables(SparkSession session) implements PlanRule {
   /** The {@link System#nanoTime} at which the analysis of each statement began. */
@@ -32,7 +32,9 @@ public record InvalidateStaleTables(SparkSession session) implements PlanRule {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
     PrivateMembers.enableRelationCache(
-        session.sessionState().catalog(), TableSettings.cachesFileLists());
+        session.sessionState().catalog(),
+        TableSettings.cachesFileLists(),
+        () -> new UnchangedRelations(session));
     SharedOptions.forgetInView();
     Plans.allNodes(plan).forEach(this::look);
     QueryPlanningTracker.get().foreach(it -> BEGAN_AT.putIfAbsent(it, System.nanoTime()));
@@ -66,6 +68,9 @@ public record InvalidateStaleTables(SparkSession session) implements PlanRule {
   private void forgetIfOld(UnresolvedRelation relation) {
     SessionCatalog catalog = session.sessionState().catalog();
     String name = relation.multipartIdentifier().last();
+    if (PrivateMembers.relationCacheOf(catalog) instanceof UnchangedRelations unchanged) {
+      unchanged.prepare(name);
+    }
     for (QualifiedTableName key : PrivateMembers.cachedTableNames(catalog)) {
       if (key.name().equalsIgnoreCase(name)
           && catalog.getCachedTable(key) instanceof LogicalRelation known

@@ -130,12 +130,19 @@ public final class ReadsInAnalysis {
 
   /** Returns the tables with this directory that the analysis has loaded from the catalog. */
   private static List<UnresolvedCatalogRelation> tablesAt(Path root) {
+    return loadedTables().stream()
+        .filter(
+            it -> it.tableMeta().storage().locationUri().exists(uri -> new Path(uri).equals(root)))
+        .toList();
+  }
+
+  /** Returns the tables that this thread's analysis has loaded from Spark's own catalog. */
+  static List<UnresolvedCatalogRelation> loadedTables() {
     List<UnresolvedCatalogRelation> tables = new ArrayList<>();
     for (LogicalPlan plan :
         CollectionConverters.asJava(AnalysisContext.get().relationCache()).values()) {
       if (plan instanceof SubqueryAlias alias
-          && alias.child() instanceof UnresolvedCatalogRelation table
-          && table.tableMeta().storage().locationUri().exists(it -> new Path(it).equals(root))) {
+          && alias.child() instanceof UnresolvedCatalogRelation table) {
         tables.add(table);
       }
     }

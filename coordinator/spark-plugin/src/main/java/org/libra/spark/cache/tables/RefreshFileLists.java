@@ -424,7 +424,7 @@ public final class RefreshFileLists implements PlanRule {
     return null;
   }
 
-  private static LogicalPlan withList(LogicalRelation table, FileIndex list) {
+  static LogicalPlan withList(LogicalRelation table, FileIndex list) {
     HadoopFsRelation files = (HadoopFsRelation) table.relation();
     HadoopFsRelation relation =
         files.copy(

@@ -10,9 +10,11 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.CatalogTablePartition;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalogUtils;
+import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.expressions.And;
 import org.apache.spark.sql.catalyst.expressions.AttributeReference;
 import org.apache.spark.sql.catalyst.expressions.BoundReference;
@@ -173,9 +175,7 @@ public final class StatementFileIndex extends CatalogFileIndex {
     StructType columns = partitionSchema();
     List<PartitionPath> partitions = new ArrayList<>();
     for (CatalogTablePartition partition :
-        CollectionConverters.asJava(
-            ExternalCatalogUtils.listPartitionsByFilter(
-                settings, session.sessionState().catalog(), table(), filters))) {
+        CollectionConverters.asJava(askCatalog(filters, settings))) {
       Path path = new Path(partition.location());
       FileSystem fs = Errors.orThrow(() -> path.getFileSystem(hadoopConf()));
       partitions.add(
@@ -184,6 +184,19 @@ public final class StatementFileIndex extends CatalogFileIndex {
               path.makeQualified(fs.getUri(), fs.getWorkingDirectory())));
     }
     return partitions;
+  }
+
+  /** The session's catalog would first ask whether the schema and the table exist. */
+  private Seq<CatalogTablePartition> askCatalog(Seq<Expression> filters, SQLConf settings) {
+    SessionCatalog catalog = session.sessionState().catalog();
+    if (!settings.metastorePartitionPruning()) {
+      return ExternalCatalogUtils.listPartitionsByFilter(settings, catalog, table(), filters);
+    }
+    TableIdentifier name = catalog.qualifyIdentifier(table().identifier());
+    return catalog
+        .externalCatalog()
+        .listPartitionsByFilter(
+            name.database().get(), name.table(), filters, settings.sessionLocalTimeZone());
   }
 
   private ListingHook.Answer list(List<Path> roots) {

@@ -1,5 +1,6 @@
 package org.libra.spark.compat.iceberg;
 
+import java.util.List;
 import java.util.function.BiConsumer;
 import java.util.function.BiFunction;
 import java.util.function.Supplier;
@@ -8,12 +9,22 @@ import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.libra.spark.compat.Reflection;
 import org.libra.spark.compat.python.InterceptedMap;
 import scala.collection.mutable.HashMap;
+import scala.jdk.javaapi.CollectionConverters;
 
 /** Surrounds the look-ups of a session's catalogs. Spark has no hook for them. */
 public final class CatalogLoads {
   private static final String FIELD = "catalogs";
 
   private CatalogLoads() {}
+
+  /** Returns the catalogs that a session has used. Loads none. */
+  static List<CatalogPlugin> loadedIn(SparkSession session) {
+    Object manager = session.sessionState().catalogManager();
+    synchronized (manager) {
+      HashMap<String, CatalogPlugin> loaded = Reflection.read(manager, FIELD);
+      return List.copyOf(CollectionConverters.asJava(loaded).values());
+    }
+  }
 
   /**
    * Installs two functions, once for each session. Both may throw.

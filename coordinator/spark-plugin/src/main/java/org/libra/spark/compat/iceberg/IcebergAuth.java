@@ -15,6 +15,7 @@ import org.apache.spark.util.Utils;
 import org.codehaus.commons.compiler.CompileException;
 import org.codehaus.janino.SimpleCompiler;
 import org.libra.spark.compat.Reflection;
+import org.libra.spark.compat.TableFormats;
 import org.slf4j.LoggerFactory;
 
 /**
@@ -183,7 +184,7 @@ public final class IcebergAuth {
   /** Returns whether a loaded catalog is a REST catalog of Iceberg with the manager. */
   public static boolean isUsedBy(CatalogPlugin catalog) {
     try {
-      Object rest = Reflection.callGetterChain(catalog, "icebergCatalog");
+      Object rest = TableFormats.icebergClientOf(catalog);
       Object manager = Reflection.read(Reflection.read(rest, "sessionCatalog"), "authManager");
       return manager.getClass().getName().equals(MANAGER_CLASS);
     } catch (IllegalStateException otherKind) {

@@ -10,6 +10,7 @@ import org.apache.commons.lang3.exception.ExceptionUtils;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.compat.Reflection;
+import org.libra.spark.compat.TableFormats;
 
 /** Observes the requests of Iceberg's REST client, which has no hook for responses. */
 public final class RestRequests {
@@ -42,8 +43,7 @@ public final class RestRequests {
    * {@link TableFileIo}.
    */
   public static void observe(CatalogPlugin catalog, Observer observer) {
-    Object rest =
-        Reflection.read(Reflection.callGetterChain(catalog, "icebergCatalog"), "sessionCatalog");
+    Object rest = Reflection.read(TableFormats.icebergClientOf(catalog), "sessionCatalog");
     Object client = Reflection.read(rest, "client");
     // Two threads of a session can get here.
     if (ForwardingProxy.isProxy(client)) {
