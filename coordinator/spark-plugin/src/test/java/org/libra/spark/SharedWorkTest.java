@@ -23,7 +23,7 @@ import org.libra.spark.BusyServer.Statement;
 import org.libra.spark.scheduling.usage.ProfileCollector;
 
 /** No statement waits for one that waits for cores (I18). A task holds the unreserved core. */
-@Timeout(240)
+@Timeout(150)
 class SharedWorkTest {
   private static BusyServer spark;
 
@@ -102,9 +102,7 @@ class SharedWorkTest {
     cacheLazily("bait", 12, true);
     // Spark submits the shuffle of the first branch, and then begins to build the cache.
     Statement hostile =
-        spark.start(
-            "low",
-            "SELECT count(*) FROM range(0, 99, 1, 2) UNION ALL SELECT n FROM bait");
+        spark.start("low", "SELECT count(*) FROM range(0, 99, 1, 2) UNION ALL SELECT n FROM bait");
     BusyServer.await(() -> spark.stagesIn("low") == 2);
     spark.start("interactive", "SELECT * FROM bait").rows();
     BusyServer.await(() -> spark.reportOf(hostile).tasks() >= 2);
@@ -112,7 +110,7 @@ class SharedWorkTest {
   }
 
   @Test
-  void metadataNeedsNoCore() {
+  void metadataDoesNotWaitForLongTasks() {
     ConnectServer.Client client = spark.server.client("admin");
     for (String sql :
         List.of(
@@ -130,7 +128,7 @@ class SharedWorkTest {
               "root { %s }",
               "command { sql_command { input { %s } } }",
               "root { show_string { num_rows: 20 input { %s } } }")) {
-        assertSucceeds(client.execute(plan.formatted(relation)));
+        assertSucceeds(client, plan.formatted(relation));
       }
     }
     for (String call :
@@ -144,13 +142,15 @@ class SharedWorkTest {
             "get_table { table_name: 't' }",
             "table_exists { table_name: 't' }",
             "is_cached { table_name: 't' }")) {
-      assertSucceeds(client.execute("root { catalog { " + call + " } }"));
+      assertSucceeds(client, "root { catalog { " + call + " } }");
     }
+    assertTrue(client.execute("root { catalog { list_databases {} } }").contains("default"));
     // PySpark gets the rows of a command as local data, and sends them back for collect().
-    assertSucceeds(client.execute("root { local_relation { schema: 'name STRING' } }"));
+    assertSucceeds(client, "root { local_relation { schema: 'name STRING' } }");
   }
 
-  private static void assertSucceeds(String answer) {
-    assertFalse(answer.startsWith("ERROR"), answer);
+  private static void assertSucceeds(ConnectServer.Client client, String plan) {
+    String answer = client.execute(plan);
+    assertFalse(answer.startsWith("ERROR"), plan + ": " + answer);
   }
 }

@@ -3,22 +3,22 @@ package org.libra.spark.compat;
 import java.util.Map;
 import java.util.concurrent.Executor;
 import java.util.concurrent.ThreadFactory;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BiFunction;
 import org.apache.spark.SparkConf;
 import org.apache.spark.internal.config.ConfigEntry;
+import org.apache.spark.sql.connect.execution.ExecuteThreadRunner;
 import org.apache.spark.sql.execution.SubqueryBroadcastExec$;
 import org.apache.spark.sql.execution.SubqueryExec$;
 import org.apache.spark.sql.execution.adaptive.ResultQueryStageExec$;
 import org.apache.spark.sql.execution.exchange.BroadcastExchangeExec$;
 import org.apache.spark.sql.execution.exchange.ShuffleExchangeExec$;
+import org.apache.spark.sql.execution.streaming.runtime.QueryExecutionThread;
 import org.apache.spark.sql.internal.StaticSQLConf;
+import org.apache.spark.sql.pipelines.graph.FlowExecution$;
 import scala.concurrent.ExecutionContext;
 import scala.concurrent.impl.ExecutionContextImpl;
-import java.util.concurrent.ThreadPoolExecutor;
-import java.util.concurrent.atomic.AtomicLong;
-import org.apache.spark.sql.connect.execution.ExecuteThreadRunner;
-import org.apache.spark.sql.execution.streaming.runtime.QueryExecutionThread;
-import org.apache.spark.sql.pipelines.graph.FlowExecution$;
 
 /** Knows the threads on which Spark plans queries. */
 public final class SparkThreads {

@@ -6,9 +6,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.TreeSet;
-import java.util.function.Function;
 import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Function;
 import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.SchedulingMode;
 import org.apache.spark.scheduler.TaskSchedulerImpl;
@@ -174,7 +174,8 @@ public final class CoreScheduler {
    * Records which stages and operations are waiting for cores. Each is assumed to have waited since
    * the last check, which is accurate on average.
    */
-  private void recordWaits(List<TaskSetManager> stages, SharedWork.Waits shared, Duration sinceLastCheck) {
+  private void recordWaits(
+      List<TaskSetManager> stages, SharedWork.Waits shared, Duration sinceLastCheck) {
     Map<String, Integer> running = OperationTracker.runningTasks(context);
     List<String> holders =
         running.entrySet().stream()

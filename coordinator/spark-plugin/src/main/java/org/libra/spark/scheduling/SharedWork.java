@@ -97,7 +97,8 @@ public final class SharedWork {
   }
 
   private static void addWaiter(Waits waits, Requester waiter, Collection<Integer> stageIds) {
-    stageIds.forEach(id -> waits.waiters().computeIfAbsent(id, first -> new HashSet<>()).add(waiter));
+    stageIds.forEach(
+        id -> waits.waiters().computeIfAbsent(id, first -> new HashSet<>()).add(waiter));
   }
 
   private Map<Thread, Requester> statementsOfThreads() {

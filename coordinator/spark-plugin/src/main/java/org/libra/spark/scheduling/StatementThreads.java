@@ -62,10 +62,15 @@ final class StatementThreads implements Executor {
     }
   }
 
-  /** Spark's tasks are futures, which keep their errors for those who wait for them. */
   private void runLane(Key key, Task first) {
+    Thread thread = Thread.currentThread();
     for (Task task = first; task != null; task = nextOrLeave(key)) {
-      submissions.run(task.work(), task.body());
+      try {
+        submissions.run(task.work(), task.body());
+      } catch (RuntimeException | Error error) {
+        // The statement's other tasks must still run, as they would in Spark's pool.
+        thread.getUncaughtExceptionHandler().uncaughtException(thread, error);
+      }
       // The cancellation of one task must not interrupt the next.
       Thread.interrupted();
     }

@@ -13,6 +13,7 @@ import org.apache.spark.scheduler.DAGSchedulerEventProcessLoop;
 import org.apache.spark.scheduler.JobListener;
 import org.apache.spark.scheduler.JobSubmitted;
 import org.apache.spark.scheduler.MapStageSubmitted;
+import org.apache.spark.sql.execution.SQLExecutionRDD;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 
@@ -127,6 +128,9 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
     if (event instanceof JobSubmitted encoding && RowsOnDriver.computeIfEncoding(encoding)) {
       return;
     }
+    if (event instanceof JobSubmitted job && job.properties() != null && onlyCopiesLocalRows(job)) {
+      job.properties().setProperty(DriverContext.SMALL_JOB_PROPERTY, "true");
+    }
     boolean isRefused =
         (event instanceof JobSubmitted job
                 && !admits(job.jobId(), job.properties(), job.listener()))
@@ -136,6 +140,15 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
       observer.accept(event);
       queue.post(event);
     }
+  }
+
+  /**
+   * Returns whether a job only collects rows that the driver already has. Spark's catalog API, such
+   * as {@code listTables()}, gets the result of its SHOW command in this way.
+   */
+  private static boolean onlyCopiesLocalRows(JobSubmitted job) {
+    return job.finalRDD() instanceof SQLExecutionRDD rows
+        && rows.sqlRDD().scope().exists(scope -> scope.name().equals("LocalTableScan"));
   }
 
   /** Fails a job that may not start. A job that is not small first waits for its permit. */

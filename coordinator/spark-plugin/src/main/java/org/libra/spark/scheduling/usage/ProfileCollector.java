@@ -218,7 +218,8 @@ public final class ProfileCollector extends SparkListener {
     long startMs =
         System.currentTimeMillis() - Duration.ofNanos(System.nanoTime() - startNanos).toMillis();
     long beforeMs = (Long) stage.submissionTime().get() - startMs;
-    long waitMs = OperationTracker.lockWaitMs(operation) + OperationTracker.sharedWorkWaitMs(operation);
+    long waitMs =
+        OperationTracker.lockWaitMs(operation) + OperationTracker.sharedWorkWaitMs(operation);
     Operations.sharing(operation, PLANNING).attach(PLANNING, Math.max(0, beforeMs - waitMs));
   }
 
