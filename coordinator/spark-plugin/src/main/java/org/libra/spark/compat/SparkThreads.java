@@ -1,10 +1,15 @@
 package org.libra.spark.compat;
 
+import java.lang.management.ManagementFactory;
+import java.lang.management.ThreadInfo;
 import java.util.Map;
+import java.util.OptionalLong;
 import java.util.concurrent.Executor;
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.locks.AbstractOwnableSynchronizer;
+import java.util.concurrent.locks.LockSupport;
 import java.util.function.BiFunction;
 import org.apache.spark.SparkConf;
 import org.apache.spark.internal.config.ConfigEntry;
@@ -39,6 +44,28 @@ public final class SparkThreads {
   /** Returns whether this thread runs the batches of a streaming query. */
   public static boolean isOfStream(Thread thread) {
     return thread instanceof QueryExecutionThread;
+  }
+
+  /**
+   * Returns the id of the thread that holds the monitor or lock for which a thread waits. This
+   * reads no stack.
+   */
+  public static OptionalLong blockerOf(Thread thread) {
+    if (thread.getState() != Thread.State.BLOCKED
+        && !(LockSupport.getBlocker(thread) instanceof AbstractOwnableSynchronizer)) {
+      return OptionalLong.empty();
+    }
+    long id = idOf(thread);
+    ThreadInfo info = ManagementFactory.getThreadMXBean().getThreadInfo(id, 0);
+    return info == null || info.getLockOwnerId() < 0
+        ? OptionalLong.empty()
+        : OptionalLong.of(info.getLockOwnerId());
+  }
+
+  /** Returns the id by which {@link #blockerOf} names a thread. */
+  @SuppressWarnings("deprecation") // Java 17 has no threadId().
+  public static long idOf(Thread thread) {
+    return thread.getId();
   }
 
   /**

@@ -14,7 +14,6 @@ import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
-import org.libra.spark.compat.LockOwners;
 import org.libra.spark.compat.SparkThreads;
 import org.libra.spark.scheduling.Submissions.Work;
 import org.libra.spark.scheduling.usage.OperationTracker;
@@ -114,15 +113,15 @@ public final class SharedWork {
 
   private Map<Thread, Blockage> blockagesOf(Set<Thread> threads) {
     Map<Long, Thread> byId = new HashMap<>();
-    threads.forEach(it -> byId.put(LockOwners.idOf(it), it));
+    threads.forEach(it -> byId.put(SparkThreads.idOf(it), it));
     Map<Thread, Blockage> blockages = new HashMap<>();
     for (Thread thread : threads) {
-      Thread holder = byId.get(LockOwners.blockerOf(thread).orElse(-1));
+      Thread holder = byId.get(SparkThreads.blockerOf(thread).orElse(-1));
       if (holder != null) {
         Thread.State state = holder.getState();
         boolean awaitsWork =
             (state == Thread.State.WAITING || state == Thread.State.TIMED_WAITING)
-                && LockOwners.blockerOf(holder).isEmpty();
+                && SparkThreads.blockerOf(holder).isEmpty();
         blockages.put(
             thread, new Blockage(holder, awaitsWork ? submissions.newestOf(holder) : null));
       }
