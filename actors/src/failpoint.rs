@@ -12,6 +12,7 @@ pub const NAMES: &[&str] = &[
     "session-actor-panic",
     "pool-actor-panic",
     "queued",
+    "probed-not-committed",
     "committed-not-sent",
     "sent-not-answered",
     "streaming",

@@ -6,6 +6,7 @@
 //! - [`lease`]: node leases, and the detection of failed nodes.
 //! - [`handoff`]: moves a session to another node.
 //! - [`scheduler`]: assigns slots to waiting statements, by the rules of [`fair`].
+//! - [`probes`]: finds the small ones among the waiting statements.
 //! - [`reaper`]: enforces timeouts and retention.
 //! - [`spark`]: the Spark Connect client.
 //! - [`panic_exit`]: ends the process if a task panics that no actor supervises.
@@ -25,6 +26,7 @@ mod leader;
 pub mod lease;
 pub mod panic_exit;
 pub mod ports;
+pub mod probes;
 mod pump;
 pub mod reaper;
 mod registry_clock;

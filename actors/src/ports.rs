@@ -58,6 +58,15 @@ pub struct Retirable {
     pub sessions: Vec<SessionId>,
 }
 
+/// Whether a probe can help a statement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProbeNeed {
+    Now,
+    /// The statement is queued and has no verdict, but it would not start on an express slot now.
+    Later,
+    Never,
+}
+
 /// Next item of a [`ChangeFeed`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Feed {
@@ -116,6 +125,17 @@ pub trait RegistryPort: Send + Sync + 'static {
     /// The cache lookup that is sent to the plug-in with a query. `None` if the statement is not cacheable.
     fn cache_request(&self, _statement: &StatementRecord) -> Option<CacheRequest> {
         None
+    }
+
+    /// The queued statements of a session that its actor runs, and that have no verdict of a probe. Those that wait for
+    /// earlier statements are left out.
+    fn unprobed_statements(&self, _id: &SessionId) -> Vec<Arc<StatementRecord>> {
+        Vec::new()
+    }
+
+    /// Whether a probe in this Spark session can help the statement.
+    fn probe_need(&self, _job: JobId, _spark_session_id: &str) -> ProbeNeed {
+        ProbeNeed::Never
     }
 
     /// The stored result that the statement would get for this key, with the id of the statement that has stored it.

@@ -16,6 +16,7 @@ use uuid::Uuid;
 
 use crate::failpoint;
 use crate::ports::{Proposed, SessionView};
+use crate::pump::AbortOnDrop;
 use crate::spark::{SparkError, SparkErrorKind};
 use crate::statement::machine::Limits;
 use crate::statement::{Cleaned, Outcome, Runner, Watcher, spans};
@@ -105,6 +106,7 @@ fn reconcile(me: &Me, state: &mut State) {
         SessionState::Open => {
             adopt_incarnation(me, state, &view);
             run_statements(me, state, &view);
+            probe_statements(state);
         }
         SessionState::Closing => {
             adopt_incarnation(me, state, &view);
@@ -180,6 +182,7 @@ fn adopt_incarnation(me: &Me, state: &mut State, view: &SessionView) {
     };
     if state.incarnation.as_ref() != Some(committed) {
         state.incarnation = Some(committed.clone());
+        state.probes.clear();
         connection::pace_keep_alive(state, me);
         connection::find_ui(state, me);
     }
@@ -213,6 +216,22 @@ fn run_statements(me: &Me, state: &mut State, view: &SessionView) {
         }
     }
     clean_up(me, state, view);
+}
+
+/// Gives each queued statement without a verdict a task that probes it.
+fn probe_statements(state: &mut State) {
+    let unprobed = state.ports.registry.unprobed_statements(&state.id);
+    // The remaining tasks belong to statements that no longer wait, and end when they are dropped.
+    let mut earlier = std::mem::take(&mut state.probes);
+    for statement in unprobed {
+        let job = JobId(statement.job);
+        let task = earlier.remove(&job).or_else(|| {
+            let (spark, prober) = (state.spark()?, state.ports.prober.clone());
+            let probe = async move { prober.probe_sql(&spark, &statement).await };
+            Some(AbortOnDrop::new(state.tasks.spawn(probe)))
+        });
+        state.probes.extend(task.map(|task| (job, task)));
+    }
 }
 
 /// Stops operations in Spark whose statements have ended. Each operation holds a slot until none of its tasks runs any

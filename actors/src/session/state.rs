@@ -12,6 +12,7 @@ use tokio::task::AbortHandle;
 use tokio_util::task::TaskTracker;
 
 use crate::lease::Fence;
+use crate::pump::AbortOnDrop;
 use crate::spark::{Client, ClientOptions, ServerAddress, SparkSession};
 use crate::statement::Ports;
 use crate::statement::machine::Intents;
@@ -47,6 +48,8 @@ pub(crate) struct State {
     /// The current Spark session, as committed in the registry.
     pub(crate) incarnation: Option<Incarnation>,
     pub(crate) runners: BTreeMap<JobId, Running>,
+    /// The tasks that probe queued statements in the current Spark session.
+    pub(crate) probes: BTreeMap<JobId, AbortOnDrop>,
     /// Running statements that may already have been sent to Spark.
     pub(crate) sent: SentStatements,
     /// Running statements that Spark never received, because their Spark session was already gone.
@@ -99,6 +102,7 @@ impl State {
             reconcile_pending,
             incarnation: None,
             runners: BTreeMap::new(),
+            probes: BTreeMap::new(),
             sent: SentStatements::default(),
             never_sent: BTreeSet::new(),
             cleaning: BTreeSet::new(),

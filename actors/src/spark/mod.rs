@@ -30,6 +30,7 @@ mod options;
 mod plugin_calls;
 mod plugin_protocol;
 pub mod poison;
+mod probe;
 mod pushed_state;
 mod sender;
 mod session;
@@ -59,6 +60,8 @@ pub use plugin_calls::{
 };
 pub use plugin_protocol::{GrantAnswer, OperationName};
 pub use poison::Poisoned;
+pub use probe::ProbedPlan;
+pub(crate) use probe::Verdict;
 pub use pushed_state::{
     AUTHORIZATION_ON, CatalogIdentity, GrantMessage, OwnershipMessage, PolicyMessage, PoolSettings,
     PushedPool, PushedPrivileges, PushedRanger, PushedState, PushedUser, Revision, Sender,

@@ -743,6 +743,7 @@ mod tests {
         check::<OwnedObjects>("owned");
         check::<Cores>("cores");
         check::<OperationName>("operation-key");
+        check::<super::super::probe::ProbeRequest>("probe");
         check::<FileExchange>("file-exchange");
         check::<WantedPart>("wanted-part");
         check::<PoolSettings>("pool-settings");
@@ -816,6 +817,7 @@ mod tests {
             Call::OpenSession(&read("session-open")),
             Call::SessionChanges(&read("session-changes-request")),
             Call::ExchangeFile(&read("file-exchange")),
+            Call::Probe(&read("probe")),
         ]
         .map(|call| json!(call)["call"].take());
         assert_eq!(json!(names), example("calls"));

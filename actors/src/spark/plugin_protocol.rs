@@ -15,12 +15,13 @@ use libra_proto::types::{
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use tonic::Request;
+use tonic::{Request, Status};
 
 use super::client::{Client, Rpc, user_context};
 use super::error::{SparkError, SparkErrorKind};
 use super::files::FileExchange;
-use super::pushed_state::{GrantMessage, PolicyMessage, PoolSettings, PushedState};
+use super::probe::ProbeRequest;
+use super::pushed_state::{GrantMessage, PolicyMessage, PoolSettings, PushedState, Sender};
 use super::session_messages::{ChangesRequest, Open};
 
 /// Id of the Spark session for calls that are about the server. All nodes use the same id, so that these calls leave
@@ -75,14 +76,21 @@ pub(super) enum Call<'a> {
     OpenSession(&'a Open),
     SessionChanges(&'a ChangesRequest),
     ExchangeFile(&'a FileExchange),
+    Probe(&'a ProbeRequest),
 }
 
 impl Call<'_> {
+    /// The protocol version that the call needs.
+    fn version(&self) -> u32 {
+        self.feature()
+            .map_or(PREVIOUS_PLUGIN_PROTOCOL, |_| PLUGIN_PROTOCOL)
+    }
+
     /// The feature to which the call belongs, if a plug-in of the previous protocol lacks it.
     fn feature(&self) -> Option<PluginFeature> {
         match self {
             Self::ErrorCauses(_) => Some(PluginFeature::CauseMessages),
-            Self::AllowLongWork(_) => Some(PluginFeature::ExpressSlots),
+            Self::AllowLongWork(_) | Self::Probe(_) => Some(PluginFeature::ExpressSlots),
             Self::BindPolicy(_) => Some(PluginFeature::ApplySetup),
             Self::StatementLog(_) => Some(PluginFeature::StatementLog),
             Self::PushSettings(_) => Some(PluginFeature::PoolSettings),
@@ -138,19 +146,39 @@ impl Client {
         call: Call<'_>,
         limit: Duration,
     ) -> Result<Option<T>, SparkError> {
-        let feature = call.feature();
-        let version = feature.map_or(PREVIOUS_PLUGIN_PROTOCOL, |_| PLUGIN_PROTOCOL);
-        match (self.call_in_version(call, version, limit).await, feature) {
-            (Err(error), Some(feature)) if is_from_previous_plugin(&error) => {
-                let message = format!(
-                    "{} has the plug-in of the previous Libra release, which lacks {}. An operator must upgrade it",
-                    self.address().name(),
-                    feature.name()
-                );
-                Err(SparkError::local(SparkErrorKind::Unimplemented, &message))
-            }
-            (result, _) => result,
-        }
+        let answer = self.call_in_version(&call, call.version(), limit).await;
+        answer.map_err(|error| self.with_missing_feature(&call, error))
+    }
+
+    /// Like [`Client::call_plugin`], with these headers and those of the sender's statements. So the plug-in gets the
+    /// current state and the settings of the pool first, if it lacks them.
+    pub(super) async fn call_plugin_as<T: DeserializeOwned>(
+        &self,
+        sender: Sender<'_>,
+        headers: HeaderMap,
+        call: Call<'_>,
+        limit: Duration,
+    ) -> Result<Option<T>, SparkError> {
+        let send = |mut required: HeaderMap| {
+            required.extend(headers.clone());
+            self.send_to_plugin(&call, call.version(), required, limit)
+        };
+        let answer = self.start_statement(sender, send).await;
+        self.read_result(answer)
+            .map_err(|error| self.with_missing_feature(&call, error))
+    }
+
+    /// Names the call's feature in the error of a plug-in that lacks it.
+    fn with_missing_feature(&self, call: &Call<'_>, error: SparkError) -> SparkError {
+        let Some(feature) = call.feature().filter(|_| is_from_previous_plugin(&error)) else {
+            return error;
+        };
+        let message = format!(
+            "{} has the plug-in of the previous Libra release, which lacks {}. An operator must upgrade it",
+            self.address().name(),
+            feature.name()
+        );
+        SparkError::local(SparkErrorKind::Unimplemented, &message)
     }
 
     /// Whether the server has a plug-in of [`PREVIOUS_PLUGIN_PROTOCOL`].
@@ -158,7 +186,7 @@ impl Client {
     /// # Errors
     /// When the server does not tell within `limit`.
     pub async fn has_previous_plugin(&self, limit: Duration) -> Result<bool, SparkError> {
-        let answer = self.call_in_version::<String>(Call::SparkVersion, PLUGIN_PROTOCOL, limit);
+        let answer = self.call_in_version::<String>(&Call::SparkVersion, PLUGIN_PROTOCOL, limit);
         match answer.await {
             Err(error) if is_from_previous_plugin(&error) => Ok(true),
             other => other.map(|_| false),
@@ -167,10 +195,22 @@ impl Client {
 
     async fn call_in_version<T: DeserializeOwned>(
         &self,
-        call: Call<'_>,
+        call: &Call<'_>,
         version: u32,
         limit: Duration,
     ) -> Result<Option<T>, SparkError> {
+        let answer = self.send_to_plugin(call, version, self.call_headers(), limit);
+        self.read_result(answer.await)
+    }
+
+    /// Returns the result as JSON.
+    async fn send_to_plugin(
+        &self,
+        call: &Call<'_>,
+        version: u32,
+        headers: HeaderMap,
+        limit: Duration,
+    ) -> Result<Option<String>, Status> {
         let pairs = vec![KeyValue {
             key: CALL_KEY.to_owned(),
             value: Some(json!(call).to_string()),
@@ -184,31 +224,28 @@ impl Client {
             }),
             ..ConfigRequest::default()
         };
-        let result = self.send_to_plugin(message, version, limit).await?;
+        let send = |mut rpc: Rpc, mut request: Request<ConfigRequest>| {
+            let metadata: &mut HeaderMap = request.metadata_mut().as_mut();
+            metadata.insert(CALL_HEADER, version.into());
+            metadata.extend(headers.clone());
+            async move { rpc.config(request).await }
+        };
+        let response = self.unary("Config", limit, message, send).await?;
+        let result = response.pairs.into_iter().find(|it| it.key == RESULT_KEY);
+        Ok(result.and_then(|it| it.value))
+    }
+
+    fn read_result<T: DeserializeOwned>(
+        &self,
+        answer: Result<Option<String>, Status>,
+    ) -> Result<Option<T>, SparkError> {
+        let result = answer
+            .map_err(|status| SparkError::of(&self.at_server("a call to the plug-in"), &status))?;
         let result = result.map(|json| serde_json::from_str(&json)).transpose();
         result.map_err(|error| {
             let what = self.at_server("an answer of the plug-in");
             SparkError::unreadable(&format!("{what}: {error}"))
         })
-    }
-
-    async fn send_to_plugin(
-        &self,
-        message: ConfigRequest,
-        version: u32,
-        limit: Duration,
-    ) -> Result<Option<String>, SparkError> {
-        let send = |mut rpc: Rpc, mut request: Request<ConfigRequest>| async move {
-            let headers: &mut HeaderMap = request.metadata_mut().as_mut();
-            headers.insert(CALL_HEADER, version.into());
-            headers.extend(self.call_headers());
-            rpc.config(request).await
-        };
-        let response = self.unary("Config", limit, message, send).await;
-        let response = response
-            .map_err(|status| SparkError::of(&self.at_server("a call to the plug-in"), &status))?;
-        let result = response.pairs.into_iter().find(|it| it.key == RESULT_KEY);
-        Ok(result.and_then(|it| it.value))
     }
 }
 

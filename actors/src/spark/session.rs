@@ -288,7 +288,7 @@ impl SparkSession {
         &self.incarnation.spark_user_id
     }
 
-    pub(super) fn session_id(&self) -> String {
+    pub(crate) fn session_id(&self) -> String {
         self.incarnation.spark_session_id.clone()
     }
 
@@ -298,7 +298,7 @@ impl SparkSession {
             && server_side_session_id == self.incarnation.server_side_session_id
     }
 
-    pub(super) fn client(&self) -> &Client {
+    pub(crate) fn client(&self) -> &Client {
         &self.client
     }
 

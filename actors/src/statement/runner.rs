@@ -20,6 +20,7 @@ use crate::ports::{
     AppendOutcome, ProgressReporter, RegistryPort, ReplicationOptions, ResultPart, ResultStorePort,
     ResultWriter, StoreError,
 };
+use crate::probes::Prober;
 use crate::registry_clock::RegistryClock;
 use crate::spark::{
     Body, Jobs, Poisoned, Response, ResponseStream, SparkError, SparkErrorKind, SparkSession,
@@ -45,6 +46,7 @@ pub(crate) struct Ports {
     pub(crate) live: Arc<dyn ProgressReporter>,
     pub(crate) lease: Lease,
     pub(crate) clock: Arc<RegistryClock>,
+    pub(crate) prober: Prober,
 }
 
 /// How a runner has ended.

@@ -15,6 +15,7 @@ use crate::leader::LeaderHandle;
 use crate::lease::{self, DetectorHandle, Lease};
 use crate::panic_exit::spawn_task;
 use crate::ports::RegistryPort;
+use crate::probes::Prober;
 use crate::pump::AbortOnDrop;
 use crate::reaper::reap;
 use crate::registry_clock::RegistryClock;
@@ -79,6 +80,7 @@ impl Actor for Root {
         let options = arguments.options;
         let ports = Ports {
             clock: Arc::new(RegistryClock::new(Arc::clone(&options.registry))),
+            prober: Prober::new(Arc::clone(&options.registry)),
             lease: arguments.lease,
             registry: options.registry,
             results: options.results,

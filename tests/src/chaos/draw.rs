@@ -10,6 +10,7 @@ use crate::dice::Dice;
 /// maximum of passes before the kill, which is small for points that are rarely passed.
 pub const FAIL_POINTS: &[(&str, u64)] = &[
     ("queued", 25),
+    ("probed-not-committed", 5),
     ("committed-not-sent", 20),
     ("sent-not-answered", 20),
     ("streaming", 120),

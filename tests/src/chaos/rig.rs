@@ -24,8 +24,8 @@ const PROBED_PER_NODE: u64 = 2;
 const MAX_SESSIONS: usize = 40;
 /// Default number of slots.
 const DEFAULT_SLOTS: usize = 24;
-/// Fewer slots than clients, so that statements are queued at each crash.
-const FAIL_POINT_SLOTS: usize = 5;
+/// Fewer slots than clients, so that statements are queued and probed at each crash.
+const CRASH_SLOTS: usize = 5;
 /// Number of slots when pools are tested: few enough to keep them all busy.
 const POOL_TEST_SLOTS: usize = 10;
 /// Pools of the example in the guide, each with its share of [`POOL_TEST_SLOTS`].
@@ -70,7 +70,7 @@ impl Rig {
         let slots = match options.slots {
             _ if pools => POOL_TEST_SLOTS,
             Some(slots) => usize::try_from(slots)?,
-            None if fault == Fault::FailPoints => FAIL_POINT_SLOTS,
+            None if matches!(fault, Fault::FailPoints | Fault::SparkKill) => CRASH_SLOTS,
             None => DEFAULT_SLOTS,
         };
         let mut ground = Ground::new(fault, options, place)?;

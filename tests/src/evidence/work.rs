@@ -173,11 +173,11 @@ fn writing(marker: Marker, dice: &mut Dice) -> (String, ExpectedEnd) {
 fn on_stub(kind: Kind, marker: Marker, dice: &mut Dice) -> (String, ExpectedEnd) {
     let Shape(count, payload, batch) = shape(kind);
     let does = match kind {
-        Kind::Short => "",
-        Kind::Rows => " delay_ms=20",
+        Kind::Short => " probe=small probe_ms=50",
+        Kind::Rows => " probe=small delay_ms=20",
         Kind::Big => " batch_delay_ms=15",
-        Kind::Slow => " delay_ms=1200",
-        Kind::Failing => " delay_ms=30 error=DIVIDE_BY_ZERO",
+        Kind::Slow => " probe_ms=300 delay_ms=1200",
+        Kind::Failing => " probe=small delay_ms=30 error=DIVIDE_BY_ZERO",
         Kind::Cancelled => " delay_ms=30000",
         Kind::Writing => return writing(marker, dice),
     };

@@ -5,6 +5,7 @@
 //! | `GET /ledger` | every execution |
 //! | `GET /ledger/operations/{id}` | the executions of one operation |
 //! | `GET /ledger/speakers` | the nodes that called for each session, in order |
+//! | `GET /ledger/probes` | every probe |
 //! | `GET /pushed` | the state that Libra has pushed to its plug-in |
 //! | `GET /pushes-with-grants` | how often Libra has pushed a state that has any grant |
 //! | `GET /grant-answer` | takes Libra's answer to the setting `grant_request` |
@@ -22,7 +23,7 @@ use axum::{Json, Router};
 use serde_json::{Map, Value, json};
 use tokio::net::TcpListener;
 
-use super::engine::Execution;
+use super::engine::{Execution, Probe};
 use super::net::Mode;
 use super::server::StubSpark;
 use super::shared::Shared;
@@ -40,6 +41,7 @@ pub async fn serve(stub: &StubSpark, listener: TcpListener) -> io::Result<()> {
         .route("/ledger", get(ledger))
         .route("/ledger/operations/{id}", get(operation))
         .route("/ledger/speakers", get(speakers))
+        .route("/ledger/probes", get(probes))
         .route("/pushed", get(pushed))
         .route("/pushes-with-grants", get(pushes_with_grants))
         .route("/grant-answer", get(grant_answer))
@@ -66,6 +68,10 @@ async fn operation(
 
 async fn speakers(State(shared): State<Arc<Shared>>) -> Json<Vec<Turn>> {
     Json(shared.speakers.turns())
+}
+
+async fn probes(State(shared): State<Arc<Shared>>) -> Json<Vec<Probe>> {
+    Json(shared.with(|engine, now| engine.ledger(now).probes().to_vec()))
 }
 
 async fn pushed(State(shared): State<Arc<Shared>>) -> Json<Value> {

@@ -60,7 +60,7 @@ pub(super) fn execute(request: spark::ExecutePlanRequest) -> Execute {
 }
 
 /// The SQL text of a plan. `None` for other plans and commands.
-fn code(plan: spark::Plan) -> Option<String> {
+pub(super) fn code(plan: spark::Plan) -> Option<String> {
     match plan.op_type? {
         plan::OpType::Root(root) => code_of(root),
         plan::OpType::Command(command) => match command.command_type? {

@@ -12,10 +12,11 @@ use libra_proto::spark::{
     AnalyzePlanRequest, AnalyzePlanResponse, CloneSessionRequest, CloneSessionResponse,
     ConfigRequest, ConfigResponse, ExecutePlanRequest, ExecutePlanResponse,
     FetchErrorDetailsRequest, FetchErrorDetailsResponse, GetStatusRequest, GetStatusResponse,
-    InterruptRequest, InterruptResponse, ReattachExecuteRequest, ReleaseExecuteRequest,
+    InterruptRequest, InterruptResponse, KeyValue, ReattachExecuteRequest, ReleaseExecuteRequest,
     ReleaseExecuteResponse, ReleaseSessionRequest, ReleaseSessionResponse, analyze_plan_response,
     get_status_response,
 };
+use serde_json::Value;
 use tokio::sync::watch;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Request, Response, Status};
@@ -34,6 +35,9 @@ const CANCEL_JOBS_HEADER: &str = "libra-cancel-jobs";
 const CALL_HEADER: &str = "libra-call";
 /// Header with the state that a statement relies on.
 const REVISION_HEADER: &str = "libra-revision";
+/// Headers with the user and the pool of a statement.
+const USER_HEADER: &str = "libra-user";
+const POOL_HEADER: &str = "libra-pool";
 /// Header that lets Spark get the tokens of a user.
 const TICKET_HEADER: &str = "libra-ticket";
 /// Trailer of a refusal because Libra's plug-in has an older state.
@@ -128,6 +132,25 @@ impl Service {
             message,
             trailers,
         ))
+    }
+
+    /// Answers a probe after the time that it takes. `None` without the plug-in.
+    async fn answer_probe(
+        &self,
+        argument: &Value,
+        headers: &MetadataMap,
+    ) -> Result<Option<Vec<KeyValue>>, Status> {
+        self.check_revision(headers)?;
+        let header = |name: &str| headers.get(name).and_then(|it| it.to_str().ok());
+        let [user, pool] = [USER_HEADER, POOL_HEADER].map(|it| header(it).unwrap_or_default());
+        let answer = self
+            .shared
+            .with(|engine, now| engine.probe(now, (user, pool), argument, convert::code));
+        let Some((verdict, delay_ms)) = answer else {
+            return Ok(None);
+        };
+        tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+        Ok(Some(plug_in_result(&verdict.into())))
     }
 
     /// Fails if the SparkContext has stopped. Spark then cannot even report a proper error.
@@ -289,6 +312,15 @@ impl SparkConnectService for Service {
             });
             if name == "push-state" && is_new && first_push_ms > 0 {
                 tokio::time::sleep(Duration::from_millis(first_push_ms)).await;
+            }
+            if name == "probe"
+                && let Some(call) = plug_in_call(&operation)
+                && let Some(pairs) = self.answer_probe(&call["argument"], &headers).await?
+            {
+                return Ok(Response::new(ConfigResponse {
+                    pairs,
+                    ..ConfigResponse::default()
+                }));
             }
             let mut pairs = self
                 .shared

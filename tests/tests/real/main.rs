@@ -25,6 +25,7 @@ mod plugin_version;
 mod pool_settings;
 mod pools;
 mod privileges;
+mod probes;
 mod profile;
 mod proto_descriptors;
 mod reservations;

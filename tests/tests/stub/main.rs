@@ -13,6 +13,7 @@ mod lineage;
 mod livy;
 mod nginx;
 mod pools;
+mod probes;
 mod readers;
 mod recovery;
 mod releases;

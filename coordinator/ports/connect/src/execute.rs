@@ -30,6 +30,7 @@ use super::operations::{
     starts_stream,
 };
 use super::plan::{Execution, Kind};
+use super::probes::probe_if_queued;
 use super::recorded::is_unknown_to_spark;
 use super::request::Method;
 use super::status::{self, malformed};
@@ -288,7 +289,7 @@ impl Connect {
         let operations = self.operations.clone();
         let (caller, upstream) = (call.caller.clone(), Arc::clone(&call.upstream));
         let query = call.query.clone();
-        let is_execution = call.method == Method::ExecutePlan;
+        let (method, access) = (call.method, call.privileges.clone());
         let begun = tokio::spawn(async move {
             let record = upstream
                 .services
@@ -296,7 +297,7 @@ impl Connect {
                 .begin_operation(&caller, operation)
                 .await?;
             // Spark would run the plan although the statement has ended, or the plan's end would end the statement.
-            if is_execution && is_unknown_to_spark(&record) {
+            if method == Method::ExecutePlan && is_unknown_to_spark(&record) {
                 let (id, allowed) = (&record.operation_id, "a new random UUID");
                 return Err(ServiceError::invalid("operation_id", id, allowed));
             }
@@ -305,6 +306,8 @@ impl Connect {
                 let (job, upstream) = (JobId(record.job), Arc::clone(&upstream));
                 operations.queries.keep(job, query, upstream);
             }
+            let (prober, sender) = (&operations.prober, (&upstream, access));
+            probe_if_queued(prober, sender, &record, (method, &plan));
             let stream = is_open.then(|| operations.open_stream(&record, upstream, Some(plan)));
             Ok::<_, ServiceError>((record, stream))
         });

@@ -21,6 +21,7 @@ mod moved;
 mod operations;
 mod plan;
 mod plan_names;
+mod probes;
 mod queries;
 mod query_text;
 mod reads;

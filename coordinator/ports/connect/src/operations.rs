@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use libra_actors::ports::ProgressReporter as _;
+use libra_actors::probes::Prober;
 use libra_actors::spark::{OperationState, SparkError, unknown_changes};
 use libra_actors::statement::{end_of_cancelled, end_of_failed};
 use libra_proto::registry::{StatementError, StatementRecord, StatementState, Written};
@@ -42,6 +43,7 @@ pub(super) struct Operations {
     live: LiveStatuses,
     connected: Mutex<HashMap<JobId, ConnectedOperation>>,
     pub(super) queries: Queries,
+    pub(super) prober: Prober,
     pub(super) error_details: ErrorDetails,
     /// Number of [`SentBeforeCommit`] permits in use.
     sent_before_commit: AtomicUsize,
@@ -82,6 +84,7 @@ pub(super) type Plan = Vec<Bytes>;
 impl Operations {
     pub(super) fn new(services: Services, live: LiveStatuses) -> Self {
         Self {
+            prober: services.operations.new_prober(),
             services,
             live,
             connected: Mutex::default(),

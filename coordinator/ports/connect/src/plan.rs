@@ -8,6 +8,9 @@
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
+use bytes::Bytes;
+use libra_actors::probes::may_be_small;
+use libra_actors::spark::ProbedPlan;
 use libra_proto::registry::Forwarded;
 use libra_proto::sql::may_change_session;
 
@@ -50,6 +53,7 @@ const SQL: u32 = 10;
 // Field numbers in the protobuf message `Command`.
 /// `WriteOperation`, `WriteOperationV2` and `MergeIntoTableCommand`.
 const WRITES: [u32; 3] = [2, 4, 16];
+const CREATE_VIEW: u32 = 3;
 const SQL_COMMAND: u32 = 5;
 const WRITE_STREAM: u32 = 6;
 const STREAMING_QUERY: u32 = 7;
@@ -138,6 +142,33 @@ impl Execution {
             ..Self::default()
         }
     }
+}
+
+/// Returns the plan of an ExecutePlan or AnalyzePlan request, if the request can be a small query or a metadata statement.
+pub(super) fn probed_plan(message: &[u8], is_analyze_request: bool) -> Option<ProbedPlan> {
+    let (plan, is_analysis) = if is_analyze_request {
+        let (number, analysis) = only(message, |number| ANALYSES.contains(&number))?;
+        let is_analysis = match number {
+            // Schema, tree string, is local, is streaming.
+            4 | 6..=8 => true,
+            // Explain and input files also optimize the plan.
+            5 | 9 => false,
+            _ => return None,
+        };
+        (only_bytes(analysis.bytes()?, 1)?, is_analysis)
+    } else {
+        (only_bytes(message, PLAN)?, false)
+    };
+    let (number, operation) = operation(plan)?;
+    let steps = match (number, only(&operation, |_| number == COMMAND)) {
+        (ROOT, _) => Steps::default().then(&operation),
+        (COMMAND, Some((SQL_COMMAND | CREATE_VIEW, _))) => of_command(&operation)?.0,
+        _ => return None,
+    };
+    steps.sql.is_none_or(may_be_small).then(|| ProbedPlan {
+        plan: Bytes::copy_from_slice(plan),
+        is_analysis,
+    })
 }
 
 /// Returns the type of a plan, [`ROOT`] or [`COMMAND`], and its relation or command.

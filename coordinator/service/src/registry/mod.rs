@@ -11,11 +11,13 @@ use std::time::Duration;
 
 use crate::clock::{self, CommandClock};
 use async_trait::async_trait;
-use libra_actors::ports::{ChangeFeed, Feed, Proposed, RegistryPort, Retirable, SessionView};
+use libra_actors::ports::{
+    ChangeFeed, Feed, ProbeNeed, Proposed, RegistryPort, Retirable, SessionView,
+};
 use libra_config::cluster_settings::{RegistrySettings, SettingsSource};
 use libra_proto::registry::{
-    Applied, Command, ContentRecord, NodeRecord, PoolRecord, ResultManifest, Settings,
-    StatementRecord, applied, command,
+    Applied, Command, ContentRecord, NodeRecord, PoolRecord, ProbeVerdict, ResultManifest,
+    Settings, StatementRecord, StatementState, applied, command,
 };
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::{
@@ -201,6 +203,11 @@ impl RaftRegistry {
     }
 }
 
+fn is_unprobed(statement: &StatementRecord) -> bool {
+    statement.state() == StatementState::Queued
+        && statement.probe_verdict() == ProbeVerdict::Unspecified
+}
+
 #[async_trait]
 impl RegistryPort for RaftRegistry {
     async fn propose(&self, kind: command::Kind) -> Proposed {
@@ -263,6 +270,30 @@ impl RegistryPort for RaftRegistry {
 
     fn cache_request(&self, statement: &StatementRecord) -> Option<CacheRequest> {
         self.view(|registry| registry.cache_request(statement))
+    }
+
+    fn unprobed_statements(&self, id: &SessionId) -> Vec<Arc<StatementRecord>> {
+        self.view(|registry| {
+            let own = registry.active_of(id).filter(|it| it.forwarded.is_none());
+            let unprobed = own.filter(|it| is_unprobed(it) && !it.waits_for_earlier);
+            unprobed.cloned().collect()
+        })
+    }
+
+    fn probe_need(&self, job: JobId, spark_session_id: &str) -> ProbeNeed {
+        self.view(|registry| {
+            let is_in_session = |statement: &StatementRecord| {
+                let id = statement.session_id.parse().ok();
+                let session = id.and_then(|id| registry.session(&id));
+                session.is_some_and(|it| it.spark_session_id == spark_session_id)
+            };
+            let statement = registry.statement(job);
+            match statement.filter(|it| is_unprobed(it) && is_in_session(it)) {
+                Some(statement) if registry.is_worth_probing(statement) => ProbeNeed::Now,
+                Some(_) => ProbeNeed::Later,
+                None => ProbeNeed::Never,
+            }
+        })
     }
 
     fn uploaded_file(&self, user: &str, name: &str) -> Option<ContentRecord> {

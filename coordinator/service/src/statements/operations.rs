@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use libra_actors::probes::Prober;
 use libra_proto::registry::{
     Attend, CancelStatements, Finish, Forwarded, NoteSessionState, RejectionCode, SessionRecord,
     SessionStateChange, StatementError, StatementRecord, StatementSource, StatementState,
@@ -173,6 +174,11 @@ impl OperationService {
             self.record_client(JobId(statement.job), false).await;
         }
         Ok(Arc::new(statement))
+    }
+
+    /// Returns a new prober, for the operations that wait for a slot.
+    pub fn new_prober(&self) -> Prober {
+        Prober::new(Arc::new(self.core.registry.clone()))
     }
 
     /// Waits until an operation has left the queue, and returns its statement.

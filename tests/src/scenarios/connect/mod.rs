@@ -69,7 +69,9 @@ impl Scenario for Connect {
             .await?;
         let cluster = Cluster::on(&spark.address())
             // One more is reserved for `interactive`.
-            .set("libra.scheduler.slots", SLOTS + 1);
+            .set("libra.scheduler.slots", SLOTS + 1)
+            // Small cells must wait too, so that a fault can hit them in the queue.
+            .set("libra.scheduler.express-slots", 0);
         let mut cluster = cluster.start().await?;
         let ports = (1..=3).map(|id| Ok(cluster.node(id)?.connect()));
         let ports: Vec<u16> = ports.collect::<Result<_>>()?;

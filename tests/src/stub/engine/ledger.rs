@@ -51,10 +51,24 @@ pub struct Execution {
     pub written: Option<Written>,
 }
 
+/// One probe of a waiting statement. Nothing runs for it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Probe {
+    /// The user in the call's header. Empty if there is none.
+    pub user: String,
+    /// The pool in the call's header.
+    pub pool: String,
+    /// The statement.
+    pub code: String,
+    /// Arrival time, in ms.
+    pub at_ms: Millis,
+}
+
 /// All executions since the engine was created, including those before driver restarts.
 #[derive(Debug, Default)]
 pub struct Ledger {
     executions: Vec<Execution>,
+    probes: Vec<Probe>,
     by_operation: BTreeMap<String, Vec<usize>>,
     by_code: BTreeMap<Arc<str>, usize>,
 }
@@ -64,6 +78,16 @@ impl Ledger {
     #[must_use]
     pub fn executions(&self) -> &[Execution] {
         &self.executions
+    }
+
+    /// All probes, in order of their arrival.
+    #[must_use]
+    pub fn probes(&self) -> &[Probe] {
+        &self.probes
+    }
+
+    pub(super) fn add_probe(&mut self, probe: Probe) {
+        self.probes.push(probe);
     }
 
     /// The executions of one operation. More than one means that the statement ran twice.

@@ -31,7 +31,9 @@ pub(crate) async fn browse(file: &str, function: &str, given: Value) -> Result<(
 /// As [`browse`], with one node that runs one statement at a time.
 async fn browse_with_one_slot(file: &str, function: &str) -> Result<()> {
     let spark = SharedSpark::find()?;
-    let node = Libra::on(&spark.address).set("libra.scheduler.slots", 1);
+    let node = Libra::on(&spark.address)
+        .set("libra.scheduler.slots", 1)
+        .set("libra.scheduler.express-slots", 0);
     let node = node.start().await?;
     browse(file, function, json!({ "nodes": [node.api.base()] })).await
 }

@@ -34,6 +34,7 @@ async fn long_real_every_console_page_passes_the_accessibility_checks() -> Resul
     let node = with_local_drivers(Libra::on(&spark.address()).with_logins())?
         .set("libra.authorization", "on")
         .set("libra.scheduler.slots", 2)
+        .set("libra.scheduler.express-slots", 0)
         .set("libra.batches.master", "local[1]")
         .start()
         .await?;

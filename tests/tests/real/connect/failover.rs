@@ -96,7 +96,9 @@ async fn real_a_download_continues_after_its_coordinator_is_killed() -> Result<(
 #[tokio::test]
 async fn real_a_queued_query_runs_after_its_coordinator_is_killed() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let builder = Cluster::on(&spark.address).set("libra.scheduler.slots", 1);
+    let builder = Cluster::on(&spark.address)
+        .set("libra.scheduler.slots", 1)
+        .set("libra.scheduler.express-slots", 0);
     let (mut cluster, mut notebook) = start_with_notebook(builder).await?;
     let slot = occupy_slot(cluster.api(2)?).await?;
     let marker = Marker::new();

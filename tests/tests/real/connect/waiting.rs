@@ -21,6 +21,7 @@ async fn real_a_query_can_be_cancelled_while_it_waits_for_a_slot() -> Result<()>
     let spark = SharedSpark::find()?;
     let libra = Libra::on(&spark.address)
         .set("libra.scheduler.slots", 1)
+        .set("libra.scheduler.express-slots", 0)
         .start()
         .await?;
     let api = &libra.api;
@@ -59,6 +60,7 @@ async fn real_a_client_waits_when_the_queue_is_full() -> Result<()> {
     let spark = SharedSpark::find()?;
     let libra = Libra::on(&spark.address)
         .set("libra.scheduler.slots", 1)
+        .set("libra.scheduler.express-slots", 0)
         .set("libra.scheduler.max-queued", 1)
         .start()
         .await?;

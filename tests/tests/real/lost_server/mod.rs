@@ -41,7 +41,9 @@ async fn kill_servers(moves: usize, outages: &[Duration], form: &str) -> Result<
         spark.conf(stream_time, "1s").start()
     };
     let (mut used, mut other) = try_join(spark(), spark()).await?;
-    let node = Libra::on(&used.address()).set("libra.scheduler.slots", 5);
+    let node = Libra::on(&used.address())
+        .set("libra.scheduler.slots", 5)
+        .set("libra.scheduler.express-slots", 0);
     let node = node.start().await?;
 
     let mut command = pyspark()?;

@@ -13,7 +13,9 @@ const SILENCE_SECONDS: &str = "300";
 async fn long_real_clients_do_not_time_out_during_a_ten_minute_wait() -> Result<()> {
     let spark = SparkServer::builder().cores(CORES).with_plugin();
     let spark = spark.start().await?;
-    let node = Libra::on(&spark.address()).set("libra.scheduler.slots", CORES);
+    let node = Libra::on(&spark.address())
+        .set("libra.scheduler.slots", CORES)
+        .set("libra.scheduler.express-slots", 0);
     let node = node.start().await?;
     let arguments = [
         &format!("127.0.0.1:{}", node.thrift()),

@@ -83,7 +83,7 @@ async fn kill_spark_servers(world: &World, until: Instant) -> Result<()> {
     Ok(())
 }
 
-async fn crash_nodes(world: &World, until: Instant) -> Result<()> {
+pub(crate) async fn crash_nodes(world: &World, until: Instant) -> Result<()> {
     while Instant::now() < until {
         sleep(world.moment(MAX_CRASH_PAUSE)).await;
         let id = world.one_of(&NODES);
@@ -165,7 +165,7 @@ fn succeeds(record: &StatementRecord) -> Result<bool> {
 }
 
 /// Submits a statement to one node after the other until one accepts it, and waits for its end.
-async fn run(world: &World, session: &str, code: &str) -> Result<Arc<StatementRecord>> {
+pub(crate) async fn run(world: &World, session: &str, code: &str) -> Result<Arc<StatementRecord>> {
     // The answer of a node that crashes is lost. The key lets the next one find the statement.
     let key = format!("{session} {:?}", Instant::now());
     let accepted = || async {

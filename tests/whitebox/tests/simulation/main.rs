@@ -12,6 +12,7 @@ mod leaders;
 mod lost_spark;
 mod net;
 mod node;
+mod probes;
 mod progress;
 mod safeties;
 mod scenarios;
@@ -49,6 +50,11 @@ scripts! {
     server_groups::a_spare_server_frees_capacity_for_another_group,
     server_groups::a_group_scales_up_from_zero_only_for_a_statement,
     server_groups::server_groups_scale_within_their_limits_under_random_load_and_faults,
+}
+
+scripts! {
+    probes::SETUP;
+    probes::small_queries_pass_the_queue_under_random_faults,
 }
 
 scripts! {
@@ -109,6 +115,10 @@ fn long_statements_run_once_under_random_faults_and_crash_reports() -> Result<()
 
 #[test]
 fn long_invariants_hold_while_spark_servers_crash_and_scale() -> Result<()> {
+    play_seeds(
+        "small_queries_pass_the_queue_under_random_faults",
+        LONG_SEEDS,
+    )?;
     play_seeds(
         "sessions_keep_their_state_when_spark_servers_die",
         LONG_SEEDS,

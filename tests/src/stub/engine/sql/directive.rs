@@ -16,20 +16,31 @@ struct Directive {
     batch_delay_ms: Millis,
     error: Option<String>,
     hang: bool,
+    verdict: Option<&'static str>,
+    probe_ms: Millis,
 }
 
 const ALLOWED: &str = "rows=N, row_bytes=N, batch_rows=N, writes=N, plan_ms=N, delay_ms=N, \
-                       answer_ms=N, batch_delay_ms=N, error=CLASS, hang";
+                       answer_ms=N, batch_delay_ms=N, error=CLASS, hang, probe=small, probe=unknown, probe_ms=N";
 
 /// The script of a statement that begins with a directive. `None` for other statements.
 pub(super) fn script(sql: &str) -> Option<Script> {
-    let body = sql.trim_start().strip_prefix("/*")?.trim_start();
-    let body = body.strip_prefix("stub:")?;
-    let body = &body[..body.find("*/")?];
-    Some(match parse(body) {
+    Some(match parse(body(sql)?) {
         Ok(directive) => directive.script(),
         Err(error) => Script::refused(error),
     })
+}
+
+/// The verdict of a statement's probe, and the time that the probe takes. Without a directive, no statement is small.
+pub(in crate::stub::engine) fn probe(sql: &str) -> (&'static str, Millis) {
+    let directive = body(sql).and_then(|it| parse(it).ok()).unwrap_or_default();
+    (directive.verdict.unwrap_or("not-small"), directive.probe_ms)
+}
+
+fn body(sql: &str) -> Option<&str> {
+    let body = sql.trim_start().strip_prefix("/*")?.trim_start();
+    let body = body.strip_prefix("stub:")?;
+    Some(&body[..body.find("*/")?])
 }
 
 fn parse(body: &str) -> Result<Directive, SparkError> {
@@ -58,6 +69,9 @@ impl Directive {
             "delay_ms" => self.delay_ms = number(word, value)?,
             "batch_delay_ms" => self.batch_delay_ms = number(word, value)?,
             "error" => self.error = Some(value.into()),
+            "probe" if value == "small" => self.verdict = Some("small"),
+            "probe" if value == "unknown" => self.verdict = Some("unknown"),
+            "probe_ms" => self.probe_ms = number(word, value)?,
             "hang" => self.hang = true,
             _ => return Err(bad(word)),
         }

@@ -14,6 +14,7 @@ mod text;
 
 use std::sync::Arc;
 
+pub(super) use directive::probe;
 pub use select::ReadTable;
 
 use super::{Script, SparkError};

@@ -129,10 +129,22 @@ final class ConnectInterceptor implements ServerInterceptor {
       return new ServerCall.Listener<Q>() {};
     }
     forgetJobProperties();
-    if (headers.containsKey(Protocol.PLUGIN_CALL_HEADER)) {
-      String version = headers.get(Protocol.PLUGIN_CALL_HEADER);
+    boolean isForPlugin = headers.containsKey(Protocol.PLUGIN_CALL_HEADER);
+    // Of the calls to the plug-in, only a probe has a revision. It needs all that a statement needs.
+    String revision = headers.get(Protocol.MIN_REVISION_HEADER);
+    if ((!isForPlugin || revision != null) && LibraExtensions.failCallUnlessProven(call)) {
+      return new ServerCall.Listener<Q>() {};
+    }
+    if (revision != null && isOutdated(revision)) {
+      Metadata trailers = new Metadata();
+      trailers.put(Protocol.OUTDATED_REVISION_TRAILER, "1");
+      call.close(
+          Status.FAILED_PRECONDITION.withDescription("this server lacks " + revision), trailers);
+      return new ServerCall.Listener<Q>() {};
+    }
+    if (isForPlugin) {
       return new SimpleForwardingServerCallListener<Q>(
-          CoordinatorCallHandler.createListener(call, version)) {
+          CoordinatorCallHandler.createListener(call, headers)) {
         @Override
         public void onHalfClose() {
           RequestContext context = new RequestContext(Caller.ANONYMOUS, null, emptyProperties());
@@ -140,17 +152,6 @@ final class ConnectInterceptor implements ServerInterceptor {
           context.serve(super::onHalfClose);
         }
       };
-    }
-    if (LibraExtensions.failCallUnlessProven(call)) {
-      return new ServerCall.Listener<Q>() {};
-    }
-    String revision = headers.get(Protocol.MIN_REVISION_HEADER);
-    if (revision != null && isOutdated(revision)) {
-      Metadata trailers = new Metadata();
-      trailers.put(Protocol.OUTDATED_REVISION_TRAILER, "1");
-      call.close(
-          Status.FAILED_PRECONDITION.withDescription("this server lacks " + revision), trailers);
-      return new ServerCall.Listener<Q>() {};
     }
     String pool = headers.get(Protocol.POOL_HEADER);
     String user = headers.get(Protocol.USER_HEADER);

@@ -82,6 +82,7 @@ import org.libra.spark.session.settings.KeepLockedSettings;
 import org.libra.spark.smallqueries.DeltaLogs;
 import org.libra.spark.smallqueries.ReadSmallDeltaLogs;
 import org.libra.spark.smallqueries.SmallQueries;
+import org.libra.spark.smallqueries.probes.ProbeGuard;
 import org.libra.spark.write.files.IgnoreCommitProtocolSetting;
 import org.libra.spark.write.formats.IcebergCommits;
 import org.libra.spark.write.load.UploadedFiles;
@@ -154,9 +155,11 @@ final class HookOrder {
         parser("PolicyStatements", PolicyStatements::wrapParser),
         parser("JdbcMetadata", JdbcMetadata::wrapParser),
         parser("MetricViews", (parser, session) -> MetricViews.wrapParser(parser)),
+        parser("ProbeGuard", ProbeGuard::wrapParser),
         parser("CheckVariables", CheckVariables::wrapParser),
         parser("CatalogGate", CatalogGate::wrapParser),
         beforeAnalysis("RequireLiveCaller", RequireLiveCaller::new),
+        beforeAnalysis("ProbeGuard", ProbeGuard::new),
         beforeAnalysis("StreamLog", it -> observer(plan -> StreamLog.beforeAnalysis(plan, it))),
         beforeAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
         beforeAnalysis("CatalogGate", CatalogGate::new),
@@ -172,6 +175,7 @@ final class HookOrder {
             session -> observer(RegisterCancellableWrites::beforeAnalysis)),
         firstResolution("IcebergViews", IcebergViews::new),
         resolution("MetricViews", MetricViews::new),
+        resolution("ProbeGuard", ProbeGuard::new),
         resolution("EarlyCheck", EarlyCheck::new),
         afterAnalysis("KeepIcebergMetadata", KeepIcebergMetadata::installer),
         afterAnalysis("RecordSchemaOwner", session -> new RecordSchemaOwner()),

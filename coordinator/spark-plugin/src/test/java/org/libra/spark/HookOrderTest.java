@@ -45,6 +45,8 @@ class HookOrderTest {
           BEFORE_ANALYSIS | StreamLog | CatalogGate EarlyCheck ManagedCheckpoints
           # These rules can analyze other plans with the stored settings of a view.
           BEFORE_ANALYSIS | SinglePassAnalyzer | EarlyCheck ManagedCheckpoints InvalidateStaleTables
+          # A probe ends before a check can load a catalog that connects to a database.
+          BEFORE_ANALYSIS | ProbeGuard | CatalogGate EarlyCheck
           # No table is looked up without a privilege.
           BEFORE_ANALYSIS | EarlyCheck | ManagedCheckpoints CheckProcedurePrivileges CheckTableFormatPrivileges InvalidateStaleTables RefreshCachedSnapshots
           # A file gets the present types of its table, and only for a user who may write it.

@@ -134,6 +134,17 @@ public enum CatalogAdapter {
     return of(catalog, SparkSession.active());
   }
 
+  /** Returns the adapter that a session's settings give a catalog. Runs no code of the catalog. */
+  public static CatalogAdapter withoutLoading(String catalog, SparkSession session) {
+    String key = SPARK_SETTINGS + catalog;
+    String type = session.conf().get(key + ".type", "hive").toLowerCase(Locale.ROOT);
+    return choose(
+        catalog,
+        session.conf().get(key, "builtin"),
+        () -> session.conf().get(key + ".catalog-impl", type),
+        SparkEnv.get().conf());
+  }
+
   /** Returns the adapters of the catalogs in a server's settings, by name. Connects to none. */
   public static SortedMap<String, CatalogAdapter> configured(SparkConf server) {
     SortedMap<String, CatalogAdapter> all = new TreeMap<>(Map.of(Catalogs.SESSION_CATALOG, HIVE));

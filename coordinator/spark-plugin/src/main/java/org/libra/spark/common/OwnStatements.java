@@ -1,9 +1,11 @@
 package org.libra.spark.common;
 
+import java.util.List;
 import java.util.function.Predicate;
 import org.apache.spark.sql.catalyst.parser.ParseException;
 import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.NoopCommand;
 import org.libra.spark.compat.ForwardingProxy;
 
 /** Adds statements of the plug-in to Spark's SQL. */
@@ -26,13 +28,27 @@ public final class OwnStatements {
           }
           SqlTokens sql = new SqlTokens((String) arguments[0]);
           try {
-            return isOwn.test(sql) ? planner.plan(sql) : other.run();
+            if (!isOwn.test(sql)) {
+              return other.run();
+            }
+            boolean isProbe = DriverContext.localProperty(DriverContext.PROBE_PROPERTY) != null;
+            return isProbe ? standIn(sql) : planner.plan(sql);
           } catch (ParseException | RuntimeException error) {
             throw error;
           } catch (Exception error) {
             return failing(error);
           }
         });
+  }
+
+  /**
+   * Returns what a probe gets, because a planner may do the statement's work. For SHOW that is a
+   * metadata statement, and otherwise a command that no probe accepts.
+   */
+  private static LogicalPlan standIn(SqlTokens sql) {
+    return sql.hasWords(0, "SHOW")
+        ? new NoopCommand("SHOW", Plans.seq(List.of()))
+        : failing(new IllegalStateException("the plan of a probe must not run"));
   }
 
   /**

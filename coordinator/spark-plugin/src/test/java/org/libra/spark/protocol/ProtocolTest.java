@@ -69,6 +69,7 @@ class ProtocolTest {
           entry("pool-settings", SessionMessages.SettingsOfPool.class),
           entry("file-exchange", Transfers.Exchange.class),
           entry("wanted-part", Transfers.Wanted.class),
+          entry("probe", ProbeMessages.Request.class),
           entry("listing", Listing.class),
           entry("state", PoolsAndPrivilegesUpdate.class));
 

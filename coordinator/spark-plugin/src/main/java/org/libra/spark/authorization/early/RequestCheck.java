@@ -44,10 +44,7 @@ public final class RequestCheck {
   public static boolean failCallIfDenied(
       ServerCall<?, ?> call, Object request, Operation operation, Caller caller) {
     Grants grants = Grants.current();
-    if (!grants.requiresPrivilegeCheck(caller)
-        || (caller.isAdmin() && !caller.hasReadOnlyToken())
-        || (request instanceof ExecutePlanRequest it
-            && ConnectPlanInspector.isPlainSql(it.getPlan()))) {
+    if (!needsCheck(request, caller, grants)) {
       return false;
     }
     // The statement's record gets the missing privileges.
@@ -66,6 +63,21 @@ public final class RequestCheck {
     } finally {
       DriverContext.setLocalProperty(DriverContext.OPERATION_ID_PROPERTY, null);
     }
+  }
+
+  /** Returns whether {@link #failCallIfDenied} would fail the request. Records nothing. */
+  public static boolean isDenied(Object request, Caller caller) {
+    Grants grants = Grants.current();
+    return needsCheck(request, caller, grants)
+        && grants.isEnforcedFor(caller)
+        && !needs(request, caller).stream().allMatch(grants::allows);
+  }
+
+  private static boolean needsCheck(Object request, Caller caller, Grants grants) {
+    return grants.requiresPrivilegeCheck(caller)
+        && (!caller.isAdmin() || caller.hasReadOnlyToken())
+        && !(request instanceof ExecutePlanRequest it
+            && ConnectPlanInspector.isPlainSql(it.getPlan()));
   }
 
   /** Returns the privileges that a request needs. It may leave out those that the caller has. */

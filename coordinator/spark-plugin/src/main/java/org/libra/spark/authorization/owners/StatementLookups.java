@@ -13,6 +13,7 @@ import java.util.function.Function;
 import java.util.function.Supplier;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.PlanWithUnresolvedIdentifier;
+import org.apache.spark.sql.catalyst.catalog.CatalogFunction;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalogWithListener;
@@ -29,11 +30,13 @@ import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.commands.CommandEffects;
 import org.libra.spark.catalog.commands.CommandTable;
+import org.libra.spark.catalog.sources.Source;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.ParallelCalls;
 import org.libra.spark.common.PlanRule;
+import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.SparkThreads;
 
@@ -279,7 +282,22 @@ public final class StatementLookups {
               ? known
               : super.getTable(schema, table);
       answers.put(name, record);
+      // To load a table of another source, Spark connects to its database or runs its code.
+      if (JobGate.isProbe()
+          && record.provider().exists(it -> !Source.readsOnlyFiles(it, SparkSession.active()))) {
+        JobGate.refuseProbe();
+      }
       return record;
+    }
+
+    @Override
+    public CatalogFunction getFunction(String schema, String name) {
+      CatalogFunction function = super.getFunction(schema, name);
+      // Unless the function is written in SQL, Spark loads its jars and its class next.
+      if (!function.isUserDefinedFunction()) {
+        JobGate.refuseProbe();
+      }
+      return function;
     }
   }
 }

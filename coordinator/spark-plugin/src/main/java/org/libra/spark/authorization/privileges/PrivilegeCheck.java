@@ -30,6 +30,7 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.UserCode;
+import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.scheduling.usage.OperationTracker;
 import org.libra.spark.session.settings.Environment;
@@ -278,7 +279,7 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
   private static void report(List<RequiredPrivilege> missing) {
     OperationTracker.recordMissingPrivileges(missing);
     for (RequiredPrivilege need : missing) {
-      if (need.object().kind() == Securable.Kind.ACTION) {
+      if (need.object().kind() == Securable.Kind.ACTION && !JobGate.isProbe()) {
         NOT_GRANTABLE.put(need.caller().name() + " may not " + need.describeDeniedAction(), true);
       }
     }

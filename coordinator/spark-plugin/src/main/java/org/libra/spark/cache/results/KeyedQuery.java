@@ -98,10 +98,8 @@ final class KeyedQuery {
     if (session != null || !text.equals(parsedText)) {
       return parsed;
     }
-    session = parsedIn;
-    reader = Caller.current();
-    registry = LockRegistries.OF_PROCESS.current();
-    if (!Boolean.parseBoolean(session.conf().get(SWITCH_KEY, "true").strip())) {
+    bindTo(parsedIn);
+    if (!isSwitchedOn()) {
       return refuse(SWITCH_KEY + " is not true", parsed);
     }
     Set<String> extensions = UnknownExtensions.of(session.sparkContext().conf());
@@ -117,6 +115,34 @@ final class KeyedQuery {
     } catch (Exception error) {
       failure = error;
       return parsed;
+    }
+  }
+
+  private void bindTo(SparkSession ofQuery) {
+    session = ofQuery;
+    reader = Caller.current();
+    registry = LockRegistries.OF_PROCESS.current();
+  }
+
+  private boolean isSwitchedOn() {
+    return Boolean.parseBoolean(session.conf().get(SWITCH_KEY, "true").strip());
+  }
+
+  /** Returns whether the key of a query is one of the stored keys of the request. */
+  boolean hasStoredResult(QueryExecution query) {
+    bindTo(query.sparkSession());
+    if (!request.maySkip() || request.storedKeys().isEmpty() || !isSwitchedOn()) {
+      return false;
+    }
+    try {
+      if (!session.sharedState().cacheManager().isEmpty()) {
+        refuseCachedRows(query.withCachedData());
+      }
+      ResultKey own = keyOf(query.normalized(), DriverContext.operationStartNanos());
+      return request.storedKeys().stream().anyMatch(it -> it.startsWith(own.prefix()))
+          && request.storedKeys().contains(orRefuse(() -> own.whole(query::optimizedPlan)));
+    } catch (NotCacheable refusal) {
+      return false;
     }
   }
 

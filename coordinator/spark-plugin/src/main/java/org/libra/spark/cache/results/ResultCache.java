@@ -16,6 +16,7 @@ import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.QueryExecution;
 import org.apache.spark.sql.execution.command.ResetCommand;
 import org.apache.spark.sql.execution.command.SetCommand;
 import org.libra.spark.common.DriverContext;
@@ -86,6 +87,14 @@ public final class ResultCache {
     } else if (message instanceof ReleaseSessionRequest release) {
       queriesIn(release.getSessionId()).forEach(query -> query.attach(QUERY, null));
     }
+  }
+
+  /**
+   * Returns whether the cache would answer a query now. It changes nothing, so no other query waits
+   * for this one. The plan is optimized only if an equal plan has a stored result.
+   */
+  public static boolean hasResult(CacheMessages.Request request, QueryExecution query) {
+    return new KeyedQuery(request, "", "", "").hasStoredResult(query);
   }
 
   /** Returns the report of an operation's query, or null if there is none. */

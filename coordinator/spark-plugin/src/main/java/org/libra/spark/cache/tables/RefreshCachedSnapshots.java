@@ -17,6 +17,7 @@ import org.apache.spark.sql.execution.datasources.v2.V2TableRefreshUtil;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
+import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.compat.PrivateMembers;
 
 /**
@@ -78,6 +79,8 @@ public record RefreshCachedSnapshots(SparkSession session, boolean isAnalyzed) i
   }
 
   private void cacheAgain(DataSourceV2Relation table, CacheManager cache) {
+    // A probe must not change the cache that all sessions share.
+    JobGate.refuseProbe();
     List<String> name = Catalogs.fullName(table.catalog().get(), table.identifier().get());
     synchronized (RefreshStaleCacheEntries.REBUILD) {
       cache.recacheTableOrView(session, Plans.seq(name), false);

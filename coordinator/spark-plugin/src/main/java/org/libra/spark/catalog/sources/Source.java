@@ -65,6 +65,17 @@ public record Source(String name, SourceAdapter adapter) {
         List.of(format, jars.getURLs().length), key -> lookUp(format, jars));
   }
 
+  /** Returns whether a name certainly means a file format, Delta Lake or Iceberg. */
+  public static boolean readsOnlyFiles(String format, SparkSession session) {
+    SourceAdapter adapter = named(format, session).adapter();
+    boolean hasFiles =
+        adapter == SourceAdapter.FILES
+            || adapter == SourceAdapter.DELTA
+            || adapter == SourceAdapter.ICEBERG;
+    // A source in Python can take the name of a format whose jar is not installed.
+    return hasFiles && !session.sessionState().dataSourceManager().dataSourceExists(format);
+  }
+
   private static Source lookUp(String format, ClassLoader jars) {
     // With an active session, Spark would start Python to look for an unknown name.
     Option<SparkSession> active = SparkSession.getActiveSession();

@@ -100,6 +100,19 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
     }
   }
 
+  /** Returns whether this thread works for the probe of a waiting statement. */
+  public static boolean isProbe() {
+    return DriverContext.localProperty(DriverContext.PROBE_PROPERTY) != null
+        && requestWithoutStatement() != Operation.NONE;
+  }
+
+  /** Throws if this thread works for a probe, whose statement then does not count as small. */
+  public static void refuseProbe() {
+    if (isProbe()) {
+      requireStatement();
+    }
+  }
+
   private static Operation requestOf(UnaryOperator<String> properties) {
     String id = properties.apply(DriverContext.UNNAMED_OPERATION_PROPERTY);
     return id == null ? Operation.NONE : Operations.find(Operation.Key.unnamed(id));

@@ -25,22 +25,19 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
   private static final Logger LOG = LoggerFactory.getLogger(CoordinatorCallHandler.class);
 
   private final ServerCall<Q, A> call;
-  private final String version;
+  private final Metadata headers;
   private Q request;
 
-  private CoordinatorCallHandler(ServerCall<Q, A> call, String version) {
+  private CoordinatorCallHandler(ServerCall<Q, A> call, Metadata headers) {
     this.call = call;
-    this.version = version;
+    this.headers = headers;
   }
 
-  /**
-   * Returns the listener that answers the call. {@code version} is the protocol version that the
-   * call needs.
-   */
+  /** Returns the listener that answers the call. */
   public static <Q, A> ServerCall.Listener<Q> createListener(
-      ServerCall<Q, A> call, String version) {
+      ServerCall<Q, A> call, Metadata headers) {
     call.request(1);
-    return new CoordinatorCallHandler<>(call, version);
+    return new CoordinatorCallHandler<>(call, headers);
   }
 
   @Override
@@ -51,6 +48,7 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
   @Override
   @SuppressWarnings("unchecked")
   public void onHalfClose() {
+    String version = headers.get(Protocol.PLUGIN_CALL_HEADER);
     try {
       if (!isKnown(version)) {
         // Coordinators of the next release recognize this plug-in by the words up to the comma.
@@ -80,13 +78,13 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
         .anyMatch(known -> String.valueOf(known).equals(version));
   }
 
-  private static ConfigResponse answer(ConfigRequest request) throws Exception {
+  private ConfigResponse answer(ConfigRequest request) throws Exception {
     ConfigRequest.GetWithDefault get = request.getOperation().getGetWithDefault();
     if (get.getPairsCount() != 1 || !get.getPairs(0).getKey().equals(Protocol.CALL_KEY)) {
       throw new IllegalArgumentException("expected GetWithDefault of " + Protocol.CALL_KEY);
     }
     Object result =
-        CoordinatorCalls.dispatch(Json.read(get.getPairs(0).getValue(), CallRequest.class));
+        CoordinatorCalls.dispatch(Json.read(get.getPairs(0).getValue(), CallRequest.class), headers);
     return ConfigResponse.newBuilder()
         .addPairs(KeyValue.newBuilder().setKey(Protocol.RESULT_KEY).setValue(Json.write(result)))
         .build();

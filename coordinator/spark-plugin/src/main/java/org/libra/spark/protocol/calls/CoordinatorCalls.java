@@ -24,6 +24,7 @@ import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
 import org.libra.spark.protocol.OperationsReport;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
+import org.libra.spark.protocol.ProbeMessages;
 import org.libra.spark.protocol.SessionMessages.ChangesRequest;
 import org.libra.spark.protocol.SessionMessages.RestoreRequest;
 import org.libra.spark.protocol.SessionMessages.SettingsOfPool;
@@ -34,15 +35,19 @@ import org.libra.spark.scheduling.usage.ProfileCollector;
 import org.libra.spark.session.CatalogId;
 import org.libra.spark.session.SessionStates;
 import org.libra.spark.session.settings.PoolSettings;
+import org.libra.spark.smallqueries.probes.Probes;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.formats.LostCommits;
 import org.libra.spark.write.load.Transfers;
 import org.libra.spark.write.locks.registry.LockRegistries;
 import org.libra.spark.write.locks.registry.ProcessId;
+import org.sparkproject.connect.grpc.Metadata;
 
 /** The calls that coordinators can make. {@code proto/plugin/README.md} describes each one. */
 public final class CoordinatorCalls {
-  private static final Map<String, Handler<JsonNode>> HANDLERS =
+  private static final Probes PROBES = new Probes();
+
+  private static final Map<String, HandlerWithHeaders> HANDLERS =
       Map.ofEntries(
           call("spark-version", SparkVersion::runtimeVersion),
           call("catalog-id", () -> CatalogId.of(context())),
@@ -88,10 +93,15 @@ public final class CoordinatorCalls {
               RestoreRequest.class,
               request ->
                   SessionStates.restoreAndTrack(request, () -> ResultCache.environment(context()))),
-          call("session-changes", ChangesRequest.class, SessionStates::changes));
+          call("session-changes", ChangesRequest.class, SessionStates::changes),
+          Map.entry("probe", CoordinatorCalls::probe));
 
   private interface Handler<T> {
     Object handle(T argument) throws Exception;
+  }
+
+  private interface HandlerWithHeaders {
+    Object handle(JsonNode argument, Metadata headers) throws Exception;
   }
 
   private CoordinatorCalls() {}
@@ -101,21 +111,25 @@ public final class CoordinatorCalls {
   }
 
   /** Runs a call, and returns its result, which may be null. */
-  static Object dispatch(CallRequest request) throws Exception {
-    Handler<JsonNode> handler = HANDLERS.get(request.call());
+  static Object dispatch(CallRequest request, Metadata headers) throws Exception {
+    HandlerWithHeaders handler = HANDLERS.get(request.call());
     if (handler == null) {
       throw new IllegalArgumentException("unknown call: " + request.call());
     }
-    return handler.handle(request.argument());
+    return handler.handle(request.argument(), headers);
   }
 
-  private static Map.Entry<String, Handler<JsonNode>> call(String name, Callable<?> handler) {
-    return Map.entry(name, argument -> handler.call());
+  private static Map.Entry<String, HandlerWithHeaders> call(String name, Callable<?> handler) {
+    return Map.entry(name, (argument, headers) -> handler.call());
   }
 
-  private static <T> Map.Entry<String, Handler<JsonNode>> call(
+  private static <T> Map.Entry<String, HandlerWithHeaders> call(
       String name, Class<T> type, Handler<T> handler) {
-    return Map.entry(name, argument -> handler.handle(Json.read(argument, type)));
+    return Map.entry(name, (argument, headers) -> handler.handle(Json.read(argument, type)));
+  }
+
+  private static ProbeMessages.Verdict probe(JsonNode argument, Metadata headers) throws Exception {
+    return PROBES.answer(Json.read(argument, ProbeMessages.Request.class), headers);
   }
 
   private static ProcessReport exchangeLocks(RegistryResponse answer) throws InterruptedException {

@@ -29,6 +29,7 @@ import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.operations.Attachment;
+import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
 import org.libra.spark.common.operations.StatementPath;
@@ -256,7 +257,7 @@ public final class OperationTracker extends SparkListener {
   public static synchronized void recordMissingPrivileges(List<RequiredPrivilege> needs) {
     List<RequiredPrivilege> grantable =
         needs.stream().filter(RequiredPrivilege::isGrantable).toList();
-    if (grantable.isEmpty() || Grants.current().mode == Grants.Mode.OFF) {
+    if (grantable.isEmpty() || Grants.current().mode == Grants.Mode.OFF || JobGate.isProbe()) {
       return;
     }
     grantable.forEach(need -> MISSING.put(need, true));

@@ -48,11 +48,26 @@ public record PoolSettingsCall(ServerCall<?, ?> call, Metadata headers) {
       return true;
     }
     if (!PoolSettings.areUnused()) {
-      sessionOf(message)
-          .filter(it -> SettingLayers.of(it).use(settings))
-          .ifPresent(it -> onChange.accept(it.sessionId()));
+      sessionOf(message).ifPresent(it -> use(settings, it, onChange));
     }
     return false;
+  }
+
+  /** Like {@link #applyOrFail}. Returns false if this server lacks the settings. */
+  public static boolean applyTo(
+      SessionHolder session, Metadata headers, Consumer<String> onChange) {
+    String id = headers.get(Protocol.POOL_SETTINGS_HEADER);
+    PoolSettings settings = id == null ? null : PoolSettings.withId(id);
+    if (settings != null && !PoolSettings.areUnused()) {
+      use(settings, session, onChange);
+    }
+    return id == null || settings != null;
+  }
+
+  private static void use(PoolSettings settings, SessionHolder session, Consumer<String> onChange) {
+    if (SettingLayers.of(session).use(settings)) {
+      onChange.accept(session.sessionId());
+    }
   }
 
   /**
