@@ -62,7 +62,7 @@ pub struct Retirable {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProbeNeed {
     Now,
-    /// The statement is queued and has no verdict, but it would not start on an express slot now.
+    /// The statement waits and has no verdict, but it would not start on an express slot now.
     Later,
     Never,
 }
@@ -127,7 +127,7 @@ pub trait RegistryPort: Send + Sync + 'static {
         None
     }
 
-    /// The queued statements of a session that its actor runs, and that have no verdict of a probe. Those that wait for
+    /// The waiting statements of a session that its actor runs, and that have no verdict of a probe. Those that wait for
     /// earlier statements are left out.
     fn unprobed_statements(&self, _id: &SessionId) -> Vec<Arc<StatementRecord>> {
         Vec::new()

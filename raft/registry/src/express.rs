@@ -151,9 +151,15 @@ impl Registry {
         }
     }
 
+    /// Whether a statement waits, and has no verdict. One that waits to run again has lost its verdict with its server.
+    pub fn lacks_probe_verdict(statement: &StatementRecord) -> bool {
+        (statement.state() == StatementState::Queued || statement.waits_again)
+            && statement.probe_verdict() == ProbeVerdict::Unspecified
+    }
+
     /// Whether a probe could let the statement pass the queue: it has no verdict, and waits only for a slot.
     pub fn is_worth_probing(&self, statement: &StatementRecord) -> bool {
-        lacks_verdict(statement)
+        Self::lacks_probe_verdict(statement)
             && self.is_eligible(statement)
             && self.lacks_only_slots(&statement.server, &statement.pool)
     }
@@ -167,7 +173,7 @@ impl Registry {
         queues
             .flat_map(|(_, usage)| &usage.eligible)
             .filter_map(|job| Some(self.statement(*job)?.as_ref()))
-            .filter(|it| lacks_verdict(it))
+            .filter(|it| Self::lacks_probe_verdict(it))
     }
 
     fn lacks_only_slots(&self, server: &str, pool: &str) -> bool {
@@ -185,11 +191,6 @@ impl Registry {
                     || it.probe_verdict() == ProbeVerdict::GaveUp)
         })
     }
-}
-
-fn lacks_verdict(statement: &StatementRecord) -> bool {
-    statement.state() == StatementState::Queued
-        && statement.probe_verdict() == ProbeVerdict::Unspecified
 }
 
 /// Frees the express slot of a statement that waits, or will run again. `keeps_server`: whether the same Spark process

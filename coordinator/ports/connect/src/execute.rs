@@ -30,7 +30,7 @@ use super::operations::{
     starts_stream,
 };
 use super::plan::{Execution, Kind};
-use super::probes::probe_if_queued;
+use super::probes::probe_if_waiting;
 use super::recorded::is_unknown_to_spark;
 use super::request::Method;
 use super::status::{self, malformed};
@@ -307,7 +307,7 @@ impl Connect {
                 operations.queries.keep(job, query, upstream);
             }
             let (prober, sender) = (&operations.prober, (&upstream, access));
-            probe_if_queued(prober, sender, &record, (method, &plan));
+            probe_if_waiting(prober, sender, &record, (method, &plan));
             let stream = is_open.then(|| operations.open_stream(&record, upstream, Some(plan)));
             Ok::<_, ServiceError>((record, stream))
         });

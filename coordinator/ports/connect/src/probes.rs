@@ -13,15 +13,16 @@ use super::upstreams::Upstream;
 /// A longer request is not probed. It would cost much to send it twice.
 const MAX_PROBED_BYTES: usize = 2 << 20;
 
-/// Starts the probe of a statement if that is queued. `request` has the parts of the message that Spark would get.
-pub(super) fn probe_if_queued(
+/// Starts the probe of a statement if that waits for a slot. `request` has the parts of the message that Spark would get.
+pub(super) fn probe_if_waiting(
     prober: &Prober,
     (upstream, access): (&Arc<Upstream>, StatementAccess),
     statement: &Arc<StatementRecord>,
     (method, request): (Method, &[Bytes]),
 ) {
     let bytes: usize = request.iter().map(Bytes::len).sum();
-    if statement.state() != StatementState::Queued || bytes > MAX_PROBED_BYTES {
+    let waits = statement.state() == StatementState::Queued || statement.waits_again;
+    if !waits || bytes > MAX_PROBED_BYTES {
         return;
     }
     let (prober, upstream) = (prober.clone(), Arc::clone(upstream));

@@ -16,8 +16,8 @@ use libra_actors::ports::{
 };
 use libra_config::cluster_settings::{RegistrySettings, SettingsSource};
 use libra_proto::registry::{
-    Applied, Command, ContentRecord, NodeRecord, PoolRecord, ProbeVerdict, ResultManifest,
-    Settings, StatementRecord, StatementState, applied, command,
+    Applied, Command, ContentRecord, NodeRecord, PoolRecord, ResultManifest,
+    Settings, StatementRecord, applied, command,
 };
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::{
@@ -203,11 +203,6 @@ impl RaftRegistry {
     }
 }
 
-fn is_unprobed(statement: &StatementRecord) -> bool {
-    statement.state() == StatementState::Queued
-        && statement.probe_verdict() == ProbeVerdict::Unspecified
-}
-
 #[async_trait]
 impl RegistryPort for RaftRegistry {
     async fn propose(&self, kind: command::Kind) -> Proposed {
@@ -275,7 +270,7 @@ impl RegistryPort for RaftRegistry {
     fn unprobed_statements(&self, id: &SessionId) -> Vec<Arc<StatementRecord>> {
         self.view(|registry| {
             let own = registry.active_of(id).filter(|it| it.forwarded.is_none());
-            let unprobed = own.filter(|it| is_unprobed(it) && !it.waits_for_earlier);
+            let unprobed = own.filter(|it| Registry::lacks_probe_verdict(it) && !it.waits_for_earlier);
             unprobed.cloned().collect()
         })
     }
@@ -288,7 +283,7 @@ impl RegistryPort for RaftRegistry {
                 session.is_some_and(|it| it.spark_session_id == spark_session_id)
             };
             let statement = registry.statement(job);
-            match statement.filter(|it| is_unprobed(it) && is_in_session(it)) {
+            match statement.filter(|it| Registry::lacks_probe_verdict(it) && is_in_session(it)) {
                 Some(statement) if registry.is_worth_probing(statement) => ProbeNeed::Now,
                 Some(_) => ProbeNeed::Later,
                 None => ProbeNeed::Never,

@@ -7,6 +7,7 @@ use libra_proto::types::JobId;
 
 use super::{Outcome, Step, done};
 use crate::records::holds_slot;
+use crate::state::Registry;
 
 impl Step<'_> {
     pub(super) fn note_probe(&mut self, command: &NoteProbe) -> Outcome {
@@ -15,8 +16,7 @@ impl Step<'_> {
         let id = statement.session_id.clone();
         let incarnation = self.session(&id)?.incarnation.as_ref();
         if self.registry.express_slots() == 0
-            || statement.state() != StatementState::Queued
-            || statement.probe_verdict() != ProbeVerdict::Unspecified
+            || !Registry::lacks_probe_verdict(statement)
             || incarnation.is_none_or(|it| it.spark_session_id != command.spark_session_id)
         {
             return Ok(done(false));
