@@ -31,6 +31,7 @@ mod plugin_calls;
 mod plugin_protocol;
 pub mod poison;
 mod probe;
+mod probe_request;
 mod pushed_state;
 mod sender;
 mod session;

@@ -743,7 +743,7 @@ mod tests {
         check::<OwnedObjects>("owned");
         check::<Cores>("cores");
         check::<OperationName>("operation-key");
-        check::<super::super::probe::ProbeRequest>("probe");
+        check::<super::super::probe_request::ProbeRequest>("probe");
         check::<FileExchange>("file-exchange");
         check::<WantedPart>("wanted-part");
         check::<PoolSettings>("pool-settings");

@@ -20,7 +20,7 @@ use tonic::{Request, Status};
 use super::client::{Client, Rpc, user_context};
 use super::error::{SparkError, SparkErrorKind};
 use super::files::FileExchange;
-use super::probe::ProbeRequest;
+use super::probe_request::ProbeRequest;
 use super::pushed_state::{GrantMessage, PolicyMessage, PoolSettings, PushedState, Sender};
 use super::session_messages::{ChangesRequest, Open};
 

@@ -9,10 +9,11 @@ use http::HeaderValue;
 use libra_proto::spark::{Plan, Relation, Sql, plan, relation};
 use libra_proto::types::CacheRequest;
 use prost::Message as _;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::error::SparkError;
 use super::plugin_protocol::Call;
+use super::probe_request::ProbeRequest;
 use super::pushed_state::Sender;
 use super::session::{POOL_HEADER, SparkSession};
 
@@ -43,18 +44,6 @@ impl ProbedPlan {
             is_analysis: false,
         }
     }
-}
-
-/// The argument of the call.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct ProbeRequest {
-    user: String,
-    session: String,
-    /// In Base64.
-    plan: String,
-    is_analysis: bool,
-    cache: Option<CacheRequest>,
 }
 
 /// The result of the call.

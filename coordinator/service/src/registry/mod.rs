@@ -16,8 +16,8 @@ use libra_actors::ports::{
 };
 use libra_config::cluster_settings::{RegistrySettings, SettingsSource};
 use libra_proto::registry::{
-    Applied, Command, ContentRecord, NodeRecord, PoolRecord, ResultManifest,
-    Settings, StatementRecord, applied, command,
+    Applied, Command, ContentRecord, NodeRecord, PoolRecord, ResultManifest, Settings,
+    StatementRecord, applied, command,
 };
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::{
@@ -270,7 +270,8 @@ impl RegistryPort for RaftRegistry {
     fn unprobed_statements(&self, id: &SessionId) -> Vec<Arc<StatementRecord>> {
         self.view(|registry| {
             let own = registry.active_of(id).filter(|it| it.forwarded.is_none());
-            let unprobed = own.filter(|it| Registry::lacks_probe_verdict(it) && !it.waits_for_earlier);
+            let unprobed =
+                own.filter(|it| Registry::lacks_probe_verdict(it) && !it.waits_for_earlier);
             unprobed.cloned().collect()
         })
     }

@@ -130,7 +130,8 @@ final class ConnectInterceptor implements ServerInterceptor {
     }
     forgetJobProperties();
     boolean isForPlugin = headers.containsKey(Protocol.PLUGIN_CALL_HEADER);
-    // Of the calls to the plug-in, only a probe has a revision. It needs all that a statement needs.
+    // Of the calls to the plug-in, only a probe has a revision. It needs all that a statement
+    // needs.
     String revision = headers.get(Protocol.MIN_REVISION_HEADER);
     if ((!isForPlugin || revision != null) && LibraExtensions.failCallUnlessProven(call)) {
       return new ServerCall.Listener<Q>() {};

@@ -23,6 +23,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 import org.libra.spark.protocol.calls.CoordinatorCalls;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
 import org.libra.spark.scheduling.diagnostics.StatementLog;
+import org.libra.spark.smallqueries.probes.ProbeMessages;
 import org.libra.spark.write.load.Transfers;
 
 /**

@@ -84,7 +84,8 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
       throw new IllegalArgumentException("expected GetWithDefault of " + Protocol.CALL_KEY);
     }
     Object result =
-        CoordinatorCalls.dispatch(Json.read(get.getPairs(0).getValue(), CallRequest.class), headers);
+        CoordinatorCalls.dispatch(
+            Json.read(get.getPairs(0).getValue(), CallRequest.class), headers);
     return ConfigResponse.newBuilder()
         .addPairs(KeyValue.newBuilder().setKey(Protocol.RESULT_KEY).setValue(Json.write(result)))
         .build();

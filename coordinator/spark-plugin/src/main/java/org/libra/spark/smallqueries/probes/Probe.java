@@ -38,11 +38,11 @@ import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
 import org.libra.spark.compat.connect.ConnectOperations;
-import org.libra.spark.protocol.ProbeMessages.Request;
-import org.libra.spark.protocol.ProbeMessages.Verdict;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.session.settings.PoolSettingsCall;
 import org.libra.spark.smallqueries.SmallQueries;
+import org.libra.spark.smallqueries.probes.ProbeMessages.Request;
+import org.libra.spark.smallqueries.probes.ProbeMessages.Verdict;
 import org.libra.spark.write.locks.registry.LockRegistries;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -150,7 +150,7 @@ final class Probe {
       return true;
     }
     LogicalPlan parsed =
- new SparkConnectPlanner(holder, Option.empty()).transformRelation(probed.relation());
+        new SparkConnectPlanner(holder, Option.empty()).transformRelation(probed.relation());
     SparkSession session = holder.session();
     if (probed.shownRows().isPresent()) {
       Literal rows = new Literal(probed.shownRows().getAsInt(), DataTypes.IntegerType);
@@ -164,7 +164,8 @@ final class Probe {
     }
     if (parsed instanceof DescribeQueryCommand describe) {
       analyze(describe.plan(), session);
-    } else if (parsed instanceof CreateViewCommand view && view.viewType() != PersistedView$.MODULE$) {
+    } else if (parsed instanceof CreateViewCommand view
+        && view.viewType() != PersistedView$.MODULE$) {
       analyze(view.plan(), session);
     } else if (probed.isOnlyAnalyzed()) {
       analyze(parsed, session);

@@ -7,9 +7,9 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicLong;
-import org.libra.spark.protocol.ProbeMessages.Request;
-import org.libra.spark.protocol.ProbeMessages.Verdict;
 import org.libra.spark.protocol.Protocol;
+import org.libra.spark.smallqueries.probes.ProbeMessages.Request;
+import org.libra.spark.smallqueries.probes.ProbeMessages.Verdict;
 import org.libra.spark.smallqueries.probes.ProbeTurns.Turn;
 import org.sparkproject.connect.grpc.Metadata;
 

@@ -1,6 +1,8 @@
-package org.libra.spark.protocol;
+package org.libra.spark.smallqueries.probes;
 
 import com.fasterxml.jackson.annotation.JsonProperty;
+import org.libra.spark.protocol.CacheMessages;
+import org.libra.spark.protocol.MayBeAbsent;
 
 /** The messages with which a coordinator asks whether a waiting statement is small. */
 public final class ProbeMessages {
