@@ -130,6 +130,7 @@ class ProbesTest {
         "CREATE TABLE t USING parquet AS SELECT id, id % 2 AS k FROM range(0, 10, 1, 1)",
         "CREATE VIEW v AS SELECT * FROM t",
         "CREATE FUNCTION twice(n LONG) RETURNS LONG RETURN 2 * n",
+        "CREATE FUNCTION numbers(n LONG) RETURNS TABLE (id LONG) RETURN SELECT id FROM t WHERE id < n",
         "CREATE FUNCTION stored AS '" + Code.class.getName() + "'",
         "CREATE VIEW reflecting AS SELECT reflect('java.lang.Thread', 'yield') AS nothing",
         "CREATE TABLE remote USING `" + RemoteSource.class.getName() + "`");

@@ -40,6 +40,7 @@ final class AnalyzedPlanCheck {
           "Range",
           "ResolvedHint",
           "ResolvedInlineTable",
+          "SQLFunctionNode",
           "Sort",
           "SubqueryAlias",
           "Tail",
