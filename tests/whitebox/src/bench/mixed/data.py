@@ -92,10 +92,11 @@ def small_query(table="orders"):
 
 
 def query_that_looks_small():
-    """Joins 10,000 rows to 50 million. Its shape changes, so that Libra cannot learn that it is not small."""
+    """Joins 100,000 rows to 50 million. Its shape changes, so that Libra cannot learn that it is not small."""
     number = next(_serial_numbers)
-    terms = " + ".join(["a.age", "b.age"][number >> bit & 1] for bit in range(10))
-    return f"SELECT max({terms} + {number}) FROM customers a JOIN customers b ON a.id % 2 = b.id % 2"
+    terms = " + ".join(["o.items", "c.age"][number >> bit & 1] for bit in range(10))
+    # Spark notices a cancellation only between batches of `orders`, so each row has few matches.
+    return f"SELECT max({terms} + {number}) FROM orders o JOIN customers c ON o.id % 20 = c.id % 20"
 
 
 def _hashes(repeats):

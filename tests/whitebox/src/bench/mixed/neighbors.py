@@ -170,8 +170,13 @@ def first_task():
 def flood_with(name, next_query):
     """A third user floods the server until A's statements have ended. They are more than the slots."""
     data.create_tables(libra())
-    client, flooder, owner, stop = libra().rest("b"), libra().api("flooder"), libra().api("a"), Event()
-    count, tasks = 12, max(1, OPEN_CORES // 2)
+    owner, victim, flooder = (libra().api(user) for user in ("a", "b", "flooder"))
+    count, tasks, stop, answers = 12, max(1, OPEN_CORES // 2), Event(), []
+
+    def client(sql):
+        answers.append(victim.run(sql))
+        return victim.rows_of(answers[-1])
+
     warm_up(client, count=scaled(10))
     idle, flooded = [time_small_query(client) for _ in range(scaled(10))], []
 
@@ -199,6 +204,9 @@ def flood_with(name, next_query):
             it.result()
     rows(name, "idle", idle)
     rows(name, "under load", flooded)
+    answers = [victim.current(it) for it in answers[-len(flooded) :]]
+    rows(f"{name}, in the queue", "under load", [it["queueTimeMs"] / 1000 for it in answers])
+    rows(f"{name}, waiting for a core", "under load", [it.get("usage", {}).get("coreWaitSeconds", 0) for it in answers])
     delay = max(flooded) - median(idle)
     figure(f"{name}, the longest delay of B's {len(flooded)} queries ({delay:.3f} s)", delay / BUDGET_SECONDS, "budgets", at_most=3)
     figure(f"{name}, A's statements that have not ended after {seconds:.0f} s", len(statements), at_most=0)
