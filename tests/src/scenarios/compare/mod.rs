@@ -217,7 +217,7 @@ impl Servers {
             (SETTINGS.iter()).fold(server, |spark, (key, value)| spark.conf(key, value))
         };
         let with_plugin = || {
-            // As in the image and in `libra dev`.
+            // Operators can turn this on, and it changes the plans that the plug-in gets.
             let server = server().conf("spark.sql.optimizer.singleTaskExecution.enabled", "true");
             match jar {
                 Some(jar) => server.with_plugin_jar(jar).start(),

@@ -208,6 +208,13 @@ class LakeSmallQueriesTest {
     assertEquals(List.of(3), partitionsOfState(table, 0));
   }
 
+  @ParameterizedTest
+  @ValueSource(strings = {"d", "mapped"})
+  void theFirstQueryOfATableHasOnlySmallJobs(String table) throws IOException {
+    assertEquals(
+        "[0]", assertSmall(admin, "SELECT min(id + 0) FROM " + nameOf(copyOf(table))).rows());
+  }
+
   @Test
   void aReadAfterAWriteHasTheNewRowsAndNoOrdinaryJob() throws IOException {
     String table = nameOf(copyOf("d"));

@@ -41,6 +41,13 @@ public final class TableFormats {
   static final String DELTA = "org.apache.spark.sql.delta.";
   static final String ICEBERG = "org.apache.iceberg.";
 
+  /** The outer classes of the functions and aggregates that {@link #isDeltaFileCounter} knows. */
+  private static final List<String> DELTA_FILE_COUNTERS =
+      List.of(
+          DELTA + "stats.DataSkippingReaderBase$",
+          DELTA + "stats.DeletedRecordCountsHistogramUtils$",
+          DELTA + "stats.FileSizeHistogramUtils$");
+
   private TableFormats() {}
 
   public static boolean isDeltaObject(Object object) {
@@ -153,9 +160,9 @@ public final class TableFormats {
 
   /** Returns whether this is a function with which Delta counts files and adds up their sizes. */
   public static boolean isDeltaFileCounter(Expression expression) {
-    return expression instanceof ScalaUDF call
-        ? call.function().getClass().getName().startsWith(DELTA + "stats.DataSkippingReaderBase$")
-        : isDeltaObject(expression) && expression.getClass().getName().endsWith("HistogramAgg");
+    Object code = expression instanceof ScalaUDF call ? call.function() : expression;
+    String name = code.getClass().getName();
+    return DELTA_FILE_COUNTERS.stream().anyMatch(name::startsWith);
   }
 
   /**
