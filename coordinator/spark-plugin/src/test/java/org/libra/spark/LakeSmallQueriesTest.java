@@ -168,6 +168,34 @@ class LakeSmallQueriesTest {
   }
 
   @Test
+  void aPartitionValueThatIsTooLargeForTheDriverDoesNotHideItsFiles() {
+    admin.run("CREATE TABLE wide USING delta PARTITIONED BY (p) AS SELECT 7 id, repeat('x', 99) p");
+    String query =
+        "SELECT id FROM wide WHERE"
+            + " length(try_to_binary(regexp_replace(p, 'a+b+c+d*', ''), 'utf-8')) = 99";
+    assertEquals("[7]", server.collect(admin, query).rows());
+  }
+
+  @Test
+  void aReadSeesARestoredOrReplacedTable() {
+    String query = "SELECT sum(id) FROM %s WHERE id > 0";
+    for (String table : List.of("again", "ice.s.again")) {
+      String format = table.equals("again") ? "delta" : "iceberg";
+      for (int id = 1; id <= 2; id++) {
+        plain.run(
+            "DROP TABLE IF EXISTS " + table,
+            "CREATE TABLE %s USING %s AS SELECT %d id".formatted(table, format, id));
+        assertEquals("[" + id + "]", assertSmall(admin, query.formatted(table)).rows());
+      }
+    }
+    plain.run("INSERT INTO again VALUES (5)");
+    assertEquals("[7]", assertSmall(admin, query.formatted("again")).rows());
+    plain.run("RESTORE again VERSION AS OF 0");
+    assertEquals("[2]", server.collect(admin, query.formatted("again")).rows());
+    assertEquals("[7]", server.collect(admin, query.formatted("again VERSION AS OF 1")).rows());
+  }
+
+  @Test
   void aMetadataTableTakesTheNormalPath() {
     Run run = server.collect(admin, "SELECT count(*) > 0 FROM ice.s.i.files");
     assertEquals("[true]", run.rows());

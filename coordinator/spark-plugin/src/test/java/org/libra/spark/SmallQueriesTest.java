@@ -8,6 +8,7 @@ import static org.libra.spark.SmallQueryServer.SWITCH_KEY;
 
 import java.io.IOException;
 import java.net.URI;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.PrivilegedAction;
 import java.util.List;
@@ -287,6 +288,8 @@ class SmallQueriesTest {
       textBlock =
           """
           values is too large | SELECT length(replace(big, big, name)) FROM (SELECT repeat(repeat(name, 1000), 10) big, name FROM sales WHERE id = 1)
+          values is too large | SELECT length(try_to_binary(regexp_replace(repeat(name, 300), 'a+b+c+d*', ''), 'utf-8')) FROM sales WHERE id = 1
+          too much memory     | SELECT /*+ BROADCAST(b) */ max(length(text) + a.id) FROM range(1) a, (SELECT repeat(repeat(string(id + 100), 1000), 100) text FROM range(150)) b
           result is too large | SELECT repeat(string(id), 1000) FROM range(3000)
           met an error        | SELECT 1 / (shop - 3) FROM shops
           met an error        | SELECT (SELECT shop FROM shops)
@@ -406,6 +409,53 @@ class SmallQueriesTest {
     } finally {
       server.connect.spark.removePolicies();
     }
+  }
+
+  @Test
+  void aValueThatIsTooLargeForARowFilterDoesNotHideItsRow() {
+    admin.run("CREATE TABLE texts USING parquet AS SELECT repeat('ab', 300) text");
+    server.connect.spark.grant("SELECT", "default.texts", "bob");
+    server.connect.spark.addPolicy("default.texts", "", "text LIKE '%a%b%a%b%'");
+    try {
+      Run run = server.collect(server.connect.spark.session("bob"), "SELECT count(*) FROM texts");
+      assertEquals("[1]", run.rows());
+      assertTrue(run.path().hasGivenUp(), run.toString());
+    } finally {
+      server.connect.spark.removePolicies();
+    }
+  }
+
+  @Test
+  void aCacheEntryThatAQueryRenewsGetsTheNormalPlan() throws IOException {
+    admin.run("CREATE TABLE renewed USING csv AS SELECT 'first' text", "CACHE TABLE renewed");
+    Files.writeString(warehouse.resolve("renewed/outside.csv"), "second\n");
+    Run run = server.sendSql(server.connect.client("admin"), "SELECT * FROM renewed");
+    assertTrue(run.rows().contains("first") && run.rows().contains("second"), run.toString());
+    assertEquals(0, run.smallJobs());
+    assertEquals("[2]", server.collect(plain, "SELECT count(*) FROM renewed").rows());
+  }
+
+  @Test
+  void eachCopyOfTheSubqueryOfNotInCounts() {
+    String sql = "SELECT shop FROM shops";
+    for (int depth = 1; depth <= 10; depth++) {
+      sql = "SELECT shop FROM shops WHERE shop NOT IN (" + sql + ")";
+      if (depth == 2) {
+        assertTrue(decide(admin, sql).isSmall());
+      }
+    }
+    assertEquals("The query has too many operators.", decide(admin, sql).reason());
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"soon", "0s"})
+  void theProfileNamesAnInvalidBudget(String budget) {
+    server.context.conf().set(BUDGET_KEY, budget);
+    Run run = server.collect(admin, "SELECT 1");
+    assertEquals("[1]", run.rows());
+    assertEquals(
+        BUDGET_KEY + " is " + budget + "; allowed: a positive time such as 1s.",
+        run.path().reason());
   }
 
   @Test

@@ -8,6 +8,7 @@ import org.apache.spark.sql.connect.service.ExecuteHolder;
 import org.apache.spark.sql.connect.service.ExecuteStatus;
 import org.apache.spark.sql.execution.QueryExecution;
 import org.apache.spark.sql.execution.SQLExecution;
+import org.libra.spark.cache.tables.RefreshStaleCacheEntries;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Plans;
 import org.libra.spark.common.operations.Attachment;
@@ -39,9 +40,13 @@ final class CollectedQueries {
   private boolean hasAnnouncedRoot;
   private volatile boolean hasCommand;
 
-  /** Returns the queries of this thread's statement; null if the thread works for none. */
+  /**
+   * Returns the queries of this thread's statement; null if the thread works for none. The plan of
+   * a cache entry that the statement renews can have the same columns, but serves all sessions.
+   */
   static CollectedQueries ofThread() {
     if (DriverContext.clientOperationId().isEmpty()
+        || RefreshStaleCacheEntries.isRebuilding()
         || DriverContext.localProperty(DriverContext.ANALYSIS_PROPERTY) != null
         || DriverContext.localProperty(DriverContext.SMALL_JOB_PROPERTY) != null) {
       return null;

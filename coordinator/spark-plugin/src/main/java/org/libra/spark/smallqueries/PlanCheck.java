@@ -104,6 +104,10 @@ final class PlanCheck {
       }
     }
     CollectionConverters.asJava(node.children()).forEach(it -> checkOperator(it, leaves, found));
+    if (SmallPlanner.readsRightSideTwice(node)) {
+      // So each level of a nested NOT IN doubles the plan.
+      checkOperator(node.children().last(), leaves, found);
+    }
   }
 
   /** The name of a node can have that of a table, which the user may not know. */

@@ -33,6 +33,7 @@ import org.libra.spark.compat.TableFormats;
 import org.libra.spark.smallqueries.expressions.BoundedExpressions;
 import org.libra.spark.smallqueries.expressions.DriverCost;
 import org.libra.spark.smallqueries.expressions.NotSmall;
+import org.libra.spark.smallqueries.expressions.SizeCheck;
 import org.libra.spark.smallqueries.task.SmallJob;
 
 /**
@@ -63,7 +64,7 @@ public record ReadSmallDeltaLogs(SparkSession session) implements PlanRule {
       return mayTakeSmallPath(plan)
           ? rowsOf(plan).map(rows -> withRows(plan, rows)).orElse(plan)
           : plan;
-    } catch (Exception error) {
+    } catch (Exception | SizeCheck.TooLarge error) {
       // The normal run reports any other error.
       SmallJob.throwIfCancellation(error);
       return plan;

@@ -7,6 +7,7 @@ import org.apache.spark.sql.execution.command.SetCommand;
 import org.libra.spark.common.Comet;
 import org.libra.spark.common.Errors;
 import org.libra.spark.smallqueries.expressions.NotSmall;
+import org.libra.spark.smallqueries.task.SmallJob;
 
 /** Reads and validates the settings of the small path. */
 final class Settings {
@@ -26,6 +27,7 @@ final class Settings {
         && Boolean.parseBoolean(get(session, "spark.comet.enabled", "true"))) {
       throw new NotSmall("The session uses Comet.");
     }
+    SmallJob.objectionToBudget(session.sparkContext().conf()).ifPresent(NotSmall::raise);
   }
 
   /** Returns the limit on the input of a query. Throws {@link NotSmall} if it is no size. */

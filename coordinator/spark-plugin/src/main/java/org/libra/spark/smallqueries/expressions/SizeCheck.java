@@ -20,6 +20,18 @@ import scala.collection.immutable.Seq;
 public final class SizeCheck extends TaskExpression implements Consumer<Object> {
   private static final long serialVersionUID = 1;
 
+  /**
+   * Carries the {@link GiveUp} through the expressions above the check. It is no {@code Exception},
+   * because {@code try_to_binary} and the expressions of policies turn each of those into NULL.
+   */
+  public static final class TooLarge extends Error {
+    private static final long serialVersionUID = 1;
+
+    private TooLarge() {
+      super(new GiveUp(GiveUp.Reason.LARGE_VALUE));
+    }
+  }
+
   private final Expression child;
   private final Integer maxBytes;
   private final DataType type;
@@ -64,7 +76,7 @@ public final class SizeCheck extends TaskExpression implements Consumer<Object> 
   @Override
   public void accept(Object value) {
     if (ValueSizes.of(value, type) > maxBytes) {
-      throw new GiveUp(GiveUp.Reason.LARGE_VALUE);
+      throw new TooLarge();
     }
   }
 

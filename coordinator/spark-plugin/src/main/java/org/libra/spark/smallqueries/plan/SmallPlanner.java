@@ -88,6 +88,11 @@ public final class SmallPlanner {
         || condition instanceof BloomFilterMightContain;
   }
 
+  /** Returns whether an operator is the join of a NOT IN, whose subquery the small path copies. */
+  public static boolean readsRightSideTwice(SparkPlan normal) {
+    return normal instanceof BroadcastHashJoinExec join && join.isNullAwareAntiJoin();
+  }
+
   /** Returns the prepared plan of an inner query, for {@link SmallQueryExec#collect}. */
   public SparkPlan prepare(SparkPlan normal) {
     return QueryExecution$.MODULE$.prepareExecutedPlan(session, rewrite(normal));
@@ -210,8 +215,8 @@ public final class SmallPlanner {
     SparkPlan left = ((SparkPlan) join).children().head();
     SparkPlan right = ((SparkPlan) join).children().last();
     Option<Expression> condition = checkedForEachPair(join.condition());
-    if (join instanceof BroadcastHashJoinExec notIn && notIn.isNullAwareAntiJoin()) {
-      return nullAwareAntiJoin(notIn, left, right);
+    if (readsRightSideTwice((SparkPlan) join)) {
+      return nullAwareAntiJoin(join, left, right);
     } else if (join instanceof SortMergeJoinExec merge) {
       return CaseClass.copy(merge, "condition", condition)
           .mapChildren(it -> onePartition(it, Mode.KEEP));
@@ -263,7 +268,7 @@ public final class SmallPlanner {
    * NOT IN drops a row if it equals a value of the subquery, or if one of the two is null. For the
    * second test, one value of the subquery is enough: a null if there is one.
    */
-  private SparkPlan nullAwareAntiJoin(BroadcastHashJoinExec join, SparkPlan left, SparkPlan right) {
+  private SparkPlan nullAwareAntiJoin(BaseJoinExec join, SparkPlan left, SparkPlan right) {
     SparkPlan unequal =
         new ShuffledHashJoinExec(
             join.leftKeys(),

@@ -10,6 +10,7 @@ import java.util.Optional;
 import java.util.Properties;
 import java.util.concurrent.atomic.AtomicReference;
 import org.apache.spark.NarrowDependency;
+import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkEnv;
 import org.apache.spark.SparkThrowable;
@@ -52,6 +53,20 @@ public final class SmallJob {
   }
 
   private SmallJob() {}
+
+  /** Returns a sentence if the server's setting of the budget is invalid. */
+  public static Optional<String> objectionToBudget(SparkConf server) {
+    try {
+      if (Budget.ofServer(server).processorNanos() > 0) {
+        return Optional.empty();
+      }
+    } catch (NumberFormatException notATime) {
+      LOG.debug("the budget is no time", notATime);
+    }
+    return Optional.of(
+        "%s is %s; allowed: a positive time such as 1s."
+            .formatted(Budget.KEY, server.get(Budget.KEY)));
+  }
 
   /**
    * Returns the rows of all partitions; empty if the job has given up or failed. Throws only if the
