@@ -18,7 +18,7 @@ pub use crate::results::cleaner::run as result_cleaner;
 pub use crate::results::repair::run as result_repair;
 pub use crate::setup::unresolved::run as unresolved_policies;
 pub use crate::spark::scaling::run as scaling;
-pub use crate::statements::give_ups::run as give_ups;
+pub use crate::statements::express_slots::run as express_slots;
 pub use crate::statements::read_limits::run as read_limits;
 pub use crate::statements::usage_recorder::run as usage;
 pub use crate::writes::lock_requests::run as locks;

@@ -94,7 +94,10 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
         tasks::write_recovery(registry(), service(), client),
     );
     tasks.spawn("read-limits", tasks::read_limits(registry(), service()));
-    tasks.spawn("give-ups", tasks::give_ups(registry(), service(), client));
+    tasks.spawn(
+        "express-slots",
+        tasks::express_slots(registry(), service(), client),
+    );
     tasks.spawn("usage", tasks::usage(registry(), service()));
     tasks.spawn("profiles", service().keep_profiles(client));
     tasks.spawn("statement-logs", service().keep_logs(client));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use libra_proto::registry::{
-    ExpressSlot, ProbeVerdict, SchedulingMode, StatementRecord, StatementState,
+    ExpressSlot, ProbeVerdict, SchedulingMode, ServerState, StatementRecord, StatementState,
 };
 use libra_proto::types::{ExpressClaim, ExpressDemand, JobId};
 
@@ -11,6 +11,9 @@ use super::indexes::{PoolUsage, ServerUsage};
 use super::pool_limits::RECENT_ENDS;
 use super::records::holds_slot;
 use super::state::Registry;
+
+/// While another server of its group has a free slot, a first statement waits this long for its session to move there.
+const MOVE_WITHIN_MS: u64 = 5_000;
 
 impl Registry {
     /// Number of express slots that each server has.
@@ -35,6 +38,44 @@ impl Registry {
 
     /// Like [`Self::express_usage`], with the candidates if an express slot is free.
     pub(super) fn express_demand(&self, server: &str) -> ExpressDemand {
+        self.express_demand_at(server, self.clock_ms())
+    }
+
+    /// The first statements that may take an express slot at `now_ms`, because their sessions have not moved to a server
+    /// with a free slot. No change of the registry tells the scheduler of that.
+    pub fn overdue_first_statements(&self, now_ms: u64) -> Vec<JobId> {
+        let mut overdue = Vec::new();
+        for server in self.servers_in_use() {
+            let demand = self.express_demand_at(server, now_ms);
+            let admitted = demand.candidates.iter().filter(|it| demand.admits(it));
+            let long = admitted.filter(|it| it.slot == ExpressSlot::Long);
+            overdue.extend(long.map(|it| it.job).filter(|job| {
+                self.statement(*job)
+                    .is_some_and(|it| !it.is_express() && self.has_waited(it.job, now_ms))
+            }));
+        }
+        overdue
+    }
+
+    fn has_waited(&self, job: u64, now_ms: u64) -> bool {
+        let statement = self.statement(JobId(job));
+        statement.is_some_and(|it| it.submitted_at_ms + MOVE_WITHIN_MS <= now_ms)
+    }
+
+    /// Whether another server of the server's group could start a statement of the pool at once.
+    fn has_free_neighbor(&self, server: &str, pool: &str) -> bool {
+        self.shared_server(server).is_some_and(|own| {
+            self.servers().any(|other| {
+                other.group() == own.group()
+                    && !other.is_exclusive()
+                    && (other.is_fixed() || other.state() == ServerState::Ready)
+                    && !self.is_being_emptied(other)
+                    && self.free_slots(&other.id, pool) > 0
+            })
+        })
+    }
+
+    fn express_demand_at(&self, server: &str, now_ms: u64) -> ExpressDemand {
         let mut demand = self.express_usage(server);
         let found = self.index.servers.get(server);
         let Some(found) = found.filter(|_| demand.has_free_slot()) else {
@@ -56,7 +97,10 @@ impl Registry {
                 continue;
             }
             if serves_first_statements {
-                let first = self.first_statements(found, pool, usage, &demand);
+                let mut first = self.first_statements(found, pool, usage, &demand);
+                if !first.is_empty() && self.has_free_neighbor(server, pool) {
+                    first.retain(|job| self.has_waited(job.0, now_ms));
+                }
                 wanted.extend(first.into_iter().map(|job| (job, ExpressSlot::Long)));
             }
             // If a first statement is known to be small, it needs none of the slots for long ones.

@@ -291,5 +291,12 @@ async fn check_all_slots(api: &Api, session: &str, slots: usize, dialect: Dialec
         api.cancel(session, job).await?;
     }
     all_run?;
-    all_ended(api).await
+    all_ended(api).await?;
+    until("all express slots to be free", SLOTS_WITHIN, || async {
+        let metrics = api.get("/actuator/prometheus").await?.text();
+        let mut lines = metrics.lines();
+        let taken = lines.find(|it| it.starts_with("libra_scheduler_express_slots_taken{"));
+        Ok(taken.is_some_and(|it| it.ends_with(" 0")))
+    })
+    .await
 }

@@ -213,6 +213,22 @@ fn detects_more_concurrent_executions_than_slots() {
 }
 
 #[test]
+fn detects_too_many_executions_on_express_slots() {
+    for (text, allowed) in [("probe=small gives_up", 2), ("probe=small", 6)] {
+        let mut run = Run::well();
+        let ordinary = vec![lasting("a", 0, None); 2];
+        let express = vec![lasting(text, 0, None); allowed];
+        run.evidence
+            .executions
+            .0
+            .extend([ordinary, express].concat());
+        assert_eq!(run.classes(), []);
+        run.evidence.executions.0.push(lasting(text, 0, None));
+        assert_eq!(run.classes(), [Class::Slots]);
+    }
+}
+
+#[test]
 fn detects_a_leaked_slot() {
     let mut run = Run::well();
     run.evidence.slots_whole = Some(Ok(()));

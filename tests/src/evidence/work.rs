@@ -176,6 +176,7 @@ fn on_stub(kind: Kind, marker: Marker, dice: &mut Dice) -> (String, ExpectedEnd)
         Kind::Short => " probe=small probe_ms=50",
         Kind::Rows => " probe=small delay_ms=20",
         Kind::Big => " batch_delay_ms=15",
+        Kind::Slow if dice.once_in(3) => " probe=small gives_up delay_ms=1200",
         Kind::Slow => " probe_ms=300 delay_ms=1200",
         Kind::Failing => " probe=small delay_ms=30 error=DIVIDE_BY_ZERO",
         Kind::Cancelled => " delay_ms=30000",

@@ -20,7 +20,10 @@ pub(super) fn caller(
     }
 }
 
-pub(super) fn execute(request: spark::ExecutePlanRequest) -> Execute {
+pub(super) fn execute(
+    request: spark::ExecutePlanRequest,
+    is_limited_to_small_work: bool,
+) -> Execute {
     use execute_plan_request::request_option::RequestOption;
     let reattachable = request.request_options.iter().any(|option| {
         matches!(&option.request_option, Some(RequestOption::ReattachOptions(o)) if o.reattachable)
@@ -56,6 +59,7 @@ pub(super) fn execute(request: spark::ExecutePlanRequest) -> Execute {
         reattachable,
         chunk_bytes,
         tags: request.tags,
+        is_limited_to_small_work,
     }
 }
 

@@ -40,6 +40,8 @@ const USER_HEADER: &str = "libra-user";
 const POOL_HEADER: &str = "libra-pool";
 /// Header that lets Spark get the tokens of a user.
 const TICKET_HEADER: &str = "libra-ticket";
+/// Header of a statement that has passed the queue as a small one.
+const SMALL_WORK_HEADER: &str = "libra-small-work-only";
 /// Trailer of a refusal because Libra's plug-in has an older state.
 const BEHIND_TRAILER: &str = "libra-behind";
 
@@ -213,10 +215,11 @@ impl SparkConnectService for Service {
     ) -> Result<Response<ResponseStream>, Status> {
         self.check_revision(request.metadata())?;
         self.record_ticket("ExecutePlan", request.metadata());
+        let is_small = request.metadata().contains_key(SMALL_WORK_HEADER);
         let request = request.into_inner();
         let session_id = request.session_id.clone();
         self.record_caller("ExecutePlan", &session_id, request.client_type.as_deref());
-        let execute = convert::execute(request);
+        let execute = convert::execute(request, is_small);
         let shared = self.process().map(|it| (self.shared.clone(), it));
         self.attach(Method::ExecutePlan, session_id, move |engine, now| {
             let write = shared.map(|it| (it, execute.caller.clone(), execute.code.clone()));

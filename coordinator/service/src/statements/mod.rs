@@ -2,7 +2,7 @@
 
 pub(crate) mod agents;
 pub(crate) mod dbt;
-pub(crate) mod give_ups;
+pub(crate) mod express_slots;
 pub(crate) mod history;
 pub(crate) mod log;
 pub(crate) mod operations;

@@ -4,9 +4,10 @@ use libra_proto::registry::ExpressSlot::{Long, Small, Suspended, Unspecified as 
 use libra_proto::registry::StatementState::{Queued, Running, Succeeded};
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
-use libra_proto::types::SECOND_LEVEL;
+use libra_proto::types::{JobId, SECOND_LEVEL};
 
 use super::bench::*;
+use super::fixed_servers::seed;
 
 /// Two slots and the default number of express slots. `holders` run the jobs 1 and 2.
 fn full_server(holders: [&str; 2]) -> Bench {
@@ -148,6 +149,22 @@ fn the_first_statement_of_a_user_starts_only_beside_a_user_with_more_than_half_o
     // The last express slot is for small statements.
     bench.done(probed(jobs[5], true));
     assert_eq!(place(&bench, jobs[5]), (Running, Small));
+}
+
+#[test]
+fn a_first_statement_lets_its_session_move_to_a_free_server_first() {
+    let mut bench = full_server(["ann"; 2]);
+    bench.done(seed(&[SERVER, "sc://spare:15002"].map(ServerRecord::fixed)));
+    let job = send(&mut bench, "bob", "default");
+    bench.now += 4_999;
+    assert_eq!(bench.registry.overdue_first_statements(bench.now), []);
+    assert!(bench.jobs(start_express(&[job])).is_empty());
+    bench.now += 1;
+    assert_eq!(
+        bench.registry.overdue_first_statements(bench.now),
+        [JobId(job)]
+    );
+    assert_eq!(bench.jobs(start_express(&[job])), [job]);
 }
 
 #[test]

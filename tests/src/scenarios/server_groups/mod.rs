@@ -66,6 +66,8 @@ impl Scenario for ServerGroups {
         let cluster = spark
             .configure_cluster(builder)
             .set("libra.session.mode", "SHARED")
+            // The users' queries are small, and must still wait for a slot or a server.
+            .set("libra.scheduler.express-slots", 0)
             .set("spark.server-groups.default.sharing", "per-user")
             .with_logins()
             .set("libra.authorization", if self.lake { "on" } else { "off" })

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::long_work::GIVES_UP;
 use super::operation::{Operation, Request};
 use super::sql;
 use super::{
@@ -27,6 +28,8 @@ pub struct Execute {
     pub chunk_bytes: Option<u64>,
     /// Tags for `Interrupt`.
     pub tags: Vec<String>,
+    /// Whether Libra has sent the statement as a small one.
+    pub is_limited_to_small_work: bool,
 }
 
 /// A stream that was attached.
@@ -105,6 +108,7 @@ impl Engine {
         let made = Request {
             session: key.clone(),
             id: id.clone(),
+            needs_permit: request.is_limited_to_small_work && request.code.contains(GIVES_UP),
             plan: request.code,
             source_info: request.source_info,
             script,

@@ -54,7 +54,7 @@ impl Engine {
         let Some(operation) = self.operations.get_mut(&no) else {
             return;
         };
-        if operation.ended.is_some() {
+        if operation.ended.is_some() || operation.request.needs_permit {
             return;
         }
         operation.execution = Some(self.ledger.begin(Execution {

@@ -15,6 +15,7 @@ mod error;
 mod execute;
 mod ledger;
 mod lifecycle;
+mod long_work;
 mod maintenance;
 mod operation;
 mod plug_in;

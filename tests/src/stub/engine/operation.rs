@@ -37,6 +37,8 @@ pub(super) struct Request {
     pub(super) reattachable: bool,
     pub(super) chunk_bytes: Option<u64>,
     pub(super) tags: Vec<String>,
+    /// The operation does not start before Libra allows long work.
+    pub(super) needs_permit: bool,
 }
 
 #[derive(Debug)]
@@ -80,7 +82,7 @@ impl Operation {
     /// Produces all responses that are due by `now`. With `progress`, a progress report follows the
     /// schema.
     pub(super) fn catch_up(&mut self, now: Millis, progress: bool) {
-        if self.ended.is_some() {
+        if self.ended.is_some() || self.request.needs_permit {
             return;
         }
         let script = self.request.script.clone();
@@ -149,7 +151,8 @@ impl Operation {
             true => more.then(|| script.batch_at(self.batches)),
             false => script.schema_at().filter(|_| self.ended.is_none()),
         };
-        Some(self.started.saturating_add(after?))
+        let after = after.filter(|_| !self.request.needs_permit)?;
+        Some(self.started.saturating_add(after))
     }
 
     /// Time when a command commits. `None` for queries.
@@ -164,7 +167,7 @@ impl Operation {
             .request
             .script
             .end_at()
-            .filter(|_| self.ended.is_none())?;
+            .filter(|_| self.ended.is_none() && !self.request.needs_permit)?;
         Some(self.started.saturating_add(after))
     }
 

@@ -37,14 +37,14 @@ impl Engine {
             return Vec::new();
         };
         let call = plug_in_call(request).filter(|_| self.settings.plug_in);
-        match call.and_then(|call| self.result_of(&call)) {
+        match call.and_then(|call| self.result_of(now, &call)) {
             Some(result) => plug_in_result(&result),
             None => pairs.clone(),
         }
     }
 
     /// `None` for the calls that the stub does not imitate with its settings.
-    fn result_of(&mut self, call: &Value) -> Option<Value> {
+    fn result_of(&mut self, now: Millis, call: &Value) -> Option<Value> {
         let argument = &call["argument"];
         match call["call"].as_str()? {
             "spark-version" => Some(json!("stub")),
@@ -53,6 +53,7 @@ impl Engine {
             }
             "push-settings" => Some(json!({})),
             "running-tasks" => Some(json!(self.running_tasks())),
+            "allow-long-work" => Some(self.allow_long_work(now, argument)),
             "operations" => self.settings.operations.clone(),
             "profile" => Some(self.plans_of(argument.as_str()?)),
             "statement-log" if self.has_run(argument["operation"].as_str()?) => {

@@ -24,6 +24,7 @@ fn caller() -> Caller {
 
 fn request(id: &str, sql: &str) -> Execute {
     Execute {
+        is_limited_to_small_work: false,
         caller: caller(),
         operation_id: Some(id.into()),
         code: sql.into(),

@@ -86,6 +86,8 @@ async fn a_cancelled_statement_is_reported_as_a_blocker_until_it_frees_its_slot(
     stub.configure(json!({"ignores_interrupts": true})).await?;
     let cluster = three_nodes(&stub)
         .set("libra.scheduler.slots", 1)
+        // Otherwise Bob's first statement would not wait.
+        .set("libra.scheduler.express-slots", 0)
         .start()
         .await?;
     let runaway = cluster.any()?.submit("default", &of("ann", "hang")).await?;

@@ -7,6 +7,7 @@
 mod cancels;
 mod deadlines;
 mod faults;
+mod give_ups;
 mod guarded_writes;
 mod leaders;
 mod lost_spark;
@@ -60,6 +61,11 @@ scripts! {
 scripts! {
     progress::SETUP;
     progress::statements_end_in_sessions_of_each_state_if_their_server_stays_dead,
+}
+
+scripts! {
+    give_ups::SETUP;
+    give_ups::statements_that_give_up_wait_for_a_slot_across_faults,
 }
 
 scripts! {
@@ -125,6 +131,14 @@ fn long_invariants_hold_while_spark_servers_crash_and_scale() -> Result<()> {
     )?;
     play_seeds(
         "server_groups_scale_within_their_limits_under_random_load_and_faults",
+        LONG_SEEDS,
+    )
+}
+
+#[test]
+fn long_statements_that_give_up_survive_random_faults() -> Result<()> {
+    play_seeds(
+        "statements_that_give_up_wait_for_a_slot_across_faults",
         LONG_SEEDS,
     )
 }

@@ -1,5 +1,6 @@
 //! Statements with a directive for the stub: `/* stub: rows=… delay_ms=… error=… */`.
 
+use super::super::long_work::GIVES_UP;
 use super::super::{Ending, Millis, Script, SparkError};
 use crate::stub::rows::{Column, Content, Table};
 
@@ -21,7 +22,8 @@ struct Directive {
 }
 
 const ALLOWED: &str = "rows=N, row_bytes=N, batch_rows=N, writes=N, plan_ms=N, delay_ms=N, \
-                       answer_ms=N, batch_delay_ms=N, error=CLASS, hang, probe=small, probe=unknown, probe_ms=N";
+                       answer_ms=N, batch_delay_ms=N, error=CLASS, hang, probe=small, probe=unknown, probe_ms=N, \
+                       gives_up";
 
 /// The script of a statement that begins with a directive. `None` for other statements.
 pub(super) fn script(sql: &str) -> Option<Script> {
@@ -73,6 +75,7 @@ impl Directive {
             "probe" if value == "unknown" => self.verdict = Some("unknown"),
             "probe_ms" => self.probe_ms = number(word, value)?,
             "hang" => self.hang = true,
+            GIVES_UP => {}
             _ => return Err(bad(word)),
         }
         Ok(())

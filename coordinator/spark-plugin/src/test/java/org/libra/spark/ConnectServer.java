@@ -176,12 +176,20 @@ final class ConnectServer implements AutoCloseable {
 
   /** Makes a coordinator's call that has no argument. */
   String call(String name) {
+    return call(Map.of("call", name));
+  }
+
+  String call(String name, Object argument) {
+    return call(Map.of("call", name, "argument", argument));
+  }
+
+  private String call(Map<String, Object> request) {
     Metadata headers = new Metadata();
     headers.put(Protocol.PLUGIN_CALL_HEADER, String.valueOf(Protocol.VERSION));
     return client(headers)
         .config(
             "get_with_default { pairs { key: '%s' value: '%s' } }"
-                .formatted(Protocol.CALL_KEY, Json.write(Map.of("call", name))));
+                .formatted(Protocol.CALL_KEY, Json.write(request)));
   }
 
   Client client(String user) {

@@ -1,6 +1,7 @@
 package org.libra.spark;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.libra.spark.AnalysisRequests.pivotOf;
@@ -28,6 +29,7 @@ import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
+import org.libra.spark.protocol.CallRequest.OperationKey;
 import org.libra.spark.protocol.Protocol;
 
 /** A request that is no statement starts no job, and succeeds when it comes again as one. */
@@ -60,6 +62,55 @@ class JobGateTest {
     assertTrue(requests.analyzeAtSecondTry(PIVOT).contains("v1"));
     // The session has kept the plan.
     assertTrue(requests.withoutJobs.analyze(PIVOT).contains("v1"));
+  }
+
+  @Test
+  void aStatementThatOnlyLookedSmallStartsNoJobBeforeItIsAllowed() throws Exception {
+    requests.takeJobs();
+    OperationKey key = newOperation();
+    CompletableFuture<String> answer = sendAsSmallAndAwaitGiveUp(key);
+    OperationKey ofAnotherSession = new OperationKey(UUID.randomUUID().toString(), key.operation());
+    assertTrue(allowLongWork(ofAnotherSession).contains(key.operation()));
+    assertEquals(Set.of(), requests.takeJobs());
+
+    assertFalse(allowLongWork(key).contains(key.operation()));
+    assertTrue(answer.get(2, TimeUnit.MINUTES).contains("long work"));
+    assertEquals(Set.of(key.operation()), requests.takeJobs());
+  }
+
+  @Test
+  void aStatementThatWaitsForItsPermitCanBeCancelled() throws Exception {
+    requests.takeJobs();
+    OperationKey key = newOperation();
+    CompletableFuture<String> answer = sendAsSmallAndAwaitGiveUp(key);
+    interrupt(key.operation());
+    String error = answer.get(2, TimeUnit.MINUTES);
+    assertTrue(error.contains("OPERATION_CANCELED"), error);
+    assertEquals(Set.of(), requests.takeJobs());
+  }
+
+  private static OperationKey newOperation() {
+    return new OperationKey(requests.client.session(), UUID.randomUUID().toString());
+  }
+
+  private static String allowLongWork(OperationKey... allowed) {
+    return succeeded(requests.server.call("allow-long-work", allowed));
+  }
+
+  private static CompletableFuture<String> sendAsSmallAndAwaitGiveUp(OperationKey key)
+      throws InterruptedException {
+    ConnectServer.Client small = requests.with(Protocol.SMALL_WORK_HEADER, "1");
+    String query = "SELECT reflect('java.lang.String', 'valueOf', 'long work') FROM range(2)";
+    CompletableFuture<String> answer =
+        CompletableFuture.supplyAsync(
+            () ->
+                small.execute(
+                    "operation_id: '" + key.operation() + "'", "root { " + sql(query) + " }"));
+    while (!allowLongWork().contains(key.operation())) {
+      assertFalse(answer.isDone(), () -> "it has not waited: " + answer.join());
+      Thread.sleep(50);
+    }
+    return answer;
   }
 
   @Test

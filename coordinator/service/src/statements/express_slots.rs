@@ -1,5 +1,6 @@
 //! Finds the small statements on express slots that turn out to be long, while this node is the leader. The registry
-//! decides whether such a statement goes on at once, and this task tells the plug-in when it may.
+//! decides whether such a statement goes on at once, and this task tells the plug-in when it may. It also starts the first
+//! statements whose sessions have not moved to a server with a free slot.
 //!
 //! **Invariant:** each call repeats all permissions that the registry has given. So a lost call, a late operation and a
 //! new leader need no special case.
@@ -11,7 +12,7 @@ use libra_actors::LeaderRounds;
 use libra_actors::panic_exit::spawn_task;
 use libra_actors::ports::RegistryPort as _;
 use libra_actors::spark::{Client, ClientOptions, OperationName};
-use libra_proto::registry::{ExpressSlot, NoteGiveUp, StatementRecord, command};
+use libra_proto::registry::{ExpressSlot, NoteGiveUp, StartStatements, StatementRecord, command};
 use libra_raft::registry::Registry;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -26,6 +27,8 @@ const REPEAT_AFTER: Duration = Duration::from_secs(1);
 /// A statement that has not ended by then counts as long, whatever it waits for: a catalog, a listing, or its client.
 /// If it is small after all, it still ends without a delay.
 const OVERDUE_AFTER: Duration = Duration::from_secs(3);
+/// Time between two searches for overdue first statements.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the connection to a server is kept after its last small statement.
 const KEPT_FOR: Duration = Duration::from_secs(60);
 
@@ -50,6 +53,8 @@ struct Leader {
     servers: BTreeMap<String, Server>,
     /// When this leader first saw each small statement. The clock of the registry could jump.
     seen_at: BTreeMap<u64, Instant>,
+    /// When this leader last searched for overdue first statements.
+    searched_at: Option<Instant>,
 }
 
 /// Records give-ups, and passes on permissions. Never returns.
@@ -93,6 +98,27 @@ pub async fn run(registry: RaftRegistry, service: BackgroundService, options: Cl
         for (job, name) in overdue {
             record_give_up(&registry, job, name).await;
         }
+        if leader
+            .searched_at
+            .is_none_or(|it| it.elapsed() >= SEARCH_INTERVAL)
+        {
+            leader.searched_at = Some(now);
+            start_overdue_first_statements(&registry, service.now_ms()).await;
+        }
+    }
+}
+
+async fn start_overdue_first_statements(registry: &RaftRegistry, now_ms: u64) {
+    let jobs = registry.view(|it| it.overdue_first_statements(now_ms));
+    if !jobs.is_empty() {
+        let start = StartStatements {
+            jobs: Vec::new(),
+            express_jobs: jobs.iter().map(|job| job.0).collect(),
+        };
+        // The next search repeats a command that was not committed.
+        let _ = registry
+            .propose(command::Kind::StartStatements(start))
+            .await;
     }
 }
 
