@@ -25,8 +25,8 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// Time between two calls that only repeat permissions.
 const REPEAT_AFTER: Duration = Duration::from_secs(1);
 /// A statement that has not ended by then counts as long, whatever it waits for: a catalog, a listing, or its client.
-/// If it is small after all, it still ends without a delay.
-const OVERDUE_AFTER: Duration = Duration::from_secs(3);
+/// If it is small after all, it still ends without a delay. The plug-in's own limit for the small path is 5 s.
+const OVERDUE_AFTER: Duration = Duration::from_secs(6);
 /// Time between two searches for overdue first statements.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the connection to a server is kept after its last small statement.

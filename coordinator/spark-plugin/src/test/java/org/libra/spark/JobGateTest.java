@@ -25,6 +25,7 @@ import org.apache.spark.connect.proto.SparkConnectServiceGrpc;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.DisabledIfEnvironmentVariable;
 import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -37,6 +38,9 @@ class JobGateTest {
   private static final String PIVOT = schemaOf(pivotOf("SELECT 'v' || id AS k FROM range(2)"));
   private static final String ENDLESS =
       "SELECT reflect('java.lang.Thread', 'sleep', 600000L) AS k FROM range(1)";
+
+  private static final String NOT_SMALL =
+      sql("SELECT reflect('java.lang.String', 'valueOf', 'long work') FROM range(2)");
 
   private static AnalysisRequests requests;
   private static Path file;
@@ -68,7 +72,7 @@ class JobGateTest {
   void aStatementThatOnlyLookedSmallStartsNoJobBeforeItIsAllowed() throws Exception {
     requests.takeJobs();
     OperationKey key = newOperation();
-    CompletableFuture<String> answer = sendAsSmallAndAwaitGiveUp(key);
+    CompletableFuture<String> answer = sendAsSmallAndAwaitGiveUp(key, NOT_SMALL);
     OperationKey ofAnotherSession = new OperationKey(UUID.randomUUID().toString(), key.operation());
     assertTrue(allowLongWork(ofAnotherSession).contains(key.operation()));
     assertEquals(Set.of(), requests.takeJobs());
@@ -82,11 +86,32 @@ class JobGateTest {
   void aStatementThatWaitsForItsPermitCanBeCancelled() throws Exception {
     requests.takeJobs();
     OperationKey key = newOperation();
-    CompletableFuture<String> answer = sendAsSmallAndAwaitGiveUp(key);
+    CompletableFuture<String> answer = sendAsSmallAndAwaitGiveUp(key, NOT_SMALL);
     interrupt(key.operation());
     String error = answer.get(2, TimeUnit.MINUTES);
     assertTrue(error.contains("OPERATION_CANCELED"), error);
     assertEquals(Set.of(), requests.takeJobs());
+  }
+
+  @Test
+  @DisabledIfEnvironmentVariable(named = "LIBRA_TEST_TIER", matches = "short")
+  void aShownQueryWaitsForItsPermitLongerThanAJobThatMayHoldALock() throws Exception {
+    OperationKey shown = newOperation();
+    String show = "show_string { input { " + NOT_SMALL + " } num_rows: 2 }";
+    CompletableFuture<String> waiting = sendAsSmallAndAwaitGiveUp(shown, show);
+    // The job of a pivot's analysis goes on without a permit, and then its query waits.
+    OperationKey pivot = newOperation();
+    requests.takeJobs();
+    CompletableFuture<String> pivoted =
+        sendAsSmallAndAwaitGiveUp(
+            pivot, pivotOf("SELECT reflect('java.lang.String', 'valueOf', 'v') k FROM range(2)"));
+    assertEquals(pivot.operation(), requests.jobs.poll(2, TimeUnit.MINUTES));
+    assertFalse(requests.takeJobs().contains(shown.operation()));
+    assertFalse(waiting.isDone() || pivoted.isDone());
+
+    allowLongWork(shown, pivot);
+    assertTrue(waiting.get(2, TimeUnit.MINUTES).contains("long work"));
+    succeeded(pivoted.get(2, TimeUnit.MINUTES));
   }
 
   private static OperationKey newOperation() {
@@ -97,15 +122,14 @@ class JobGateTest {
     return succeeded(requests.server.call("allow-long-work", allowed));
   }
 
-  private static CompletableFuture<String> sendAsSmallAndAwaitGiveUp(OperationKey key)
-      throws InterruptedException {
+  private static CompletableFuture<String> sendAsSmallAndAwaitGiveUp(
+      OperationKey key, String relation) throws InterruptedException {
     ConnectServer.Client small = requests.with(Protocol.SMALL_WORK_HEADER, "1");
-    String query = "SELECT reflect('java.lang.String', 'valueOf', 'long work') FROM range(2)";
     CompletableFuture<String> answer =
         CompletableFuture.supplyAsync(
             () ->
                 small.execute(
-                    "operation_id: '" + key.operation() + "'", "root { " + sql(query) + " }"));
+                    "operation_id: '" + key.operation() + "'", "root { " + relation + " }"));
     while (!allowLongWork().contains(key.operation())) {
       assertFalse(answer.isDone(), () -> "it has not waited: " + answer.join());
       Thread.sleep(50);

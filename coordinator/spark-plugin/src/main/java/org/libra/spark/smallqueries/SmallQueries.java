@@ -5,6 +5,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.function.Supplier;
 import org.apache.spark.sql.catalyst.InternalRow;
+import org.apache.spark.sql.catalyst.expressions.ToPrettyString;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.ReturnAnswer;
 import org.apache.spark.sql.classic.SparkSession;
@@ -17,6 +18,7 @@ import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.SparkStrategy;
 import org.libra.spark.authorization.Caller;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Plans;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
@@ -232,11 +234,23 @@ public final class SmallQueries {
     }
 
     private void leave(boolean hasGivenUp, String reason) {
-      if (receiver == Receiver.CLIENT) {
+      if (receiver == Receiver.CLIENT || (isShown() && !queries.hasCommand())) {
         StatementPath.leave(statement, hasGivenUp, reason);
       } else {
         record(new Outcome(false, hasGivenUp, reason));
       }
+    }
+
+    /** Unlike the actions of a library, that of {@code show()} runs under no lock. */
+    private boolean isShown() {
+      QueryExecution action = DriverContext.execution();
+      return action != null
+          && action
+              .analyzed()
+              .exists(
+                  node ->
+                      node.expressions()
+                          .exists(column -> column.exists(ToPrettyString.class::isInstance)));
     }
 
     private void record(Outcome outcome) {

@@ -40,7 +40,7 @@ public final class StatementPath {
    * {@link LongWorkPermit}.
    *
    * <p>A query that Spark or a library runs during the planning of a statement does not come here,
-   * because its thread can hold a lock. Nor does the query of a {@code show()} or of a script.
+   * because its thread can hold a lock. Nor does a query of a script.
    */
   public static void leave(Operation operation, boolean hasGivenUp, String reason) {
     record(operation, new Outcome(false, hasGivenUp, reason));
