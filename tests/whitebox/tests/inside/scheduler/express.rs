@@ -4,10 +4,10 @@
 use libra_proto::registry::ExpressSlot::{Long, Small, Suspended, Unspecified as Ordinary};
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{
-    ExpressSlot, NoteGiveUp, NoteProbe, PoolRecord, ProbeVerdict, SchedulingMode, StatementRecord,
-    StatementState,
+    ExpressSlot, NoteGiveUp, NoteProbe, PoolRecord, ProbeVerdict, RaiseFeatureLevel,
+    SchedulingMode, StatementRecord, StatementState,
 };
-use libra_proto::types::JobId;
+use libra_proto::types::{JobId, THIRD_LEVEL};
 use libra_tests::dice::{Dice, seed};
 use libra_whitebox::sandbox::{
     MemoryRegistry, cancel, finish, orphan_stopped, pool, settings, submit,
@@ -96,6 +96,8 @@ impl Active {
 }
 
 fn turn_on_express_slots(registry: &MemoryRegistry, slots: u32) {
+    let level = THIRD_LEVEL;
+    registry.apply(Kind::RaiseFeatureLevel(RaiseFeatureLevel { level }));
     let mut command = settings(slots, SchedulingMode::Fair, 1);
     if let Kind::PutSettings(put) = &mut command {
         put.settings.as_mut().unwrap().express_slots = None;
