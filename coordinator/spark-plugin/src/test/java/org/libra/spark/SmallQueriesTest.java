@@ -24,6 +24,8 @@ import org.apache.hadoop.security.AccessControlException;
 import org.apache.hadoop.security.UserGroupInformation;
 import org.apache.spark.TaskContext;
 import org.apache.spark.metrics.source.CodegenMetrics;
+import org.apache.spark.rdd.RDD;
+import org.apache.spark.sql.catalyst.InternalRow;
 import org.apache.spark.sql.execution.QueryExecution;
 import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.util.QueryExecutionListener;
@@ -44,6 +46,7 @@ import org.libra.spark.scheduling.usage.OperationTracker;
 import org.libra.spark.scheduling.usage.ProfileCollector;
 import org.libra.spark.smallqueries.Decision;
 import org.libra.spark.smallqueries.SmallQueries;
+import org.libra.spark.smallqueries.task.SmallJob;
 import scala.Option;
 import scala.reflect.ClassTag;
 
@@ -389,6 +392,31 @@ class SmallQueriesTest {
       GuardedFiles.gate = null;
       gate.release(2);
     }
+  }
+
+  /** Delta Lake caches the state of a log in this way. */
+  @Test
+  void aWorkerThatOutlivesItsTaskLeavesNoBrokenBlockInACache() throws Exception {
+    Session session = readerWithKey("first");
+    RDD<InternalRow> cached =
+        session.as(() -> session.spark().table("guarded").queryExecution().toRdd().cache());
+    server.context.conf().set(BUDGET_KEY, "50ms");
+    Semaphore gate = new Semaphore(0);
+    GuardedFiles.gate = gate;
+    try {
+      assertTrue(session.as(() -> SmallJob.collect(cached, 1, session.spark())).isEmpty());
+    } finally {
+      GuardedFiles.gate = null;
+      gate.release();
+      GuardedFiles.ARRIVALS.drainPermits();
+    }
+    for (Thread thread : Thread.getAllStackTraces().keySet()) {
+      if (thread.getName().endsWith(", small query")) {
+        thread.join();
+      }
+    }
+    restoreBudget();
+    assertTrue(session.as(() -> SmallJob.collect(cached, 1, session.spark())).isPresent());
   }
 
   @Test

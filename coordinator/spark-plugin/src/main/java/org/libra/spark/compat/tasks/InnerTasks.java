@@ -10,23 +10,20 @@ import org.libra.spark.compat.Reflection;
 /** Creates task contexts. Their constructor differs between Spark versions. */
 public final class InnerTasks {
   private static final List<String> SHARED_FIELDS =
-      List.of(
-          "stageId",
-          "stageAttemptNumber",
-          "taskAttemptId",
-          "attemptNumber",
-          "localProperties",
-          "taskMetrics");
+      List.of("stageId", "stageAttemptNumber", "attemptNumber", "localProperties", "taskMetrics");
 
   private InnerTasks() {}
 
   /**
-   * Returns a context for a part of a task. It has the task's ids, properties and metrics, but it
+   * Returns a context for a part of a task. It has the task's stage, properties and metrics, but it
    * can be killed and completed on its own.
+   *
+   * @param attemptId the id under which Spark keeps the part's locks on blocks
    */
-  public static TaskContextImpl within(TaskContext task, TaskMemoryManager memory) {
+  public static TaskContextImpl within(TaskContext task, long attemptId, TaskMemoryManager memory) {
     TaskContextImpl inner = TaskContext$.MODULE$.empty();
     SHARED_FIELDS.forEach(field -> Reflection.write(inner, field, Reflection.read(task, field)));
+    Reflection.write(inner, "taskAttemptId", attemptId);
     Reflection.write(inner, "taskMemoryManager", memory);
     return inner;
   }

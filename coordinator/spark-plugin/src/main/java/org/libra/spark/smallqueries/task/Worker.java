@@ -7,11 +7,14 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 import java.util.function.Function;
 import org.apache.hadoop.security.UserGroupInformation;
+import org.apache.spark.SparkEnv;
 import org.apache.spark.TaskContext;
 import org.apache.spark.TaskContext$;
 import org.apache.spark.TaskContextImpl;
+import org.apache.spark.memory.MemoryMode;
 import org.apache.spark.sql.catalyst.InternalRow;
 import org.apache.spark.sql.catalyst.expressions.UnsafeRow;
+import org.apache.spark.storage.BlockManager;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.tasks.InnerTasks;
 import org.libra.spark.smallqueries.task.GiveUp.Reason;
@@ -30,6 +33,12 @@ import scala.collection.Iterator;
 final class Worker extends Thread implements BooleanSupplier {
   private static final Logger LOG = LoggerFactory.getLogger(Worker.class);
 
+  /**
+   * Spark releases a task's locks on blocks when the task ends. A worker can outlive its task, and
+   * would then leave a broken block in a cache. So it has an id of its own, above those of Spark.
+   */
+  private static final long WORKER_IDS = 1L << 62;
+
   private static final int NO_ROW_SEEN = 0;
   private static final int ROW_SEEN = 1;
   private static final int STOPPED = 2;
@@ -46,7 +55,8 @@ final class Worker extends Thread implements BooleanSupplier {
   Worker(TaskContext task, Function<TaskContext, Iterator<InternalRow>> source) {
     super(currentThread().getName() + ", small query");
     this.source = source;
-    context = InnerTasks.within(task, new TaskMemory(task.taskAttemptId()));
+    long attemptId = WORKER_IDS + task.taskAttemptId();
+    context = InnerTasks.within(task, attemptId, new TaskMemory(attemptId));
     setDaemon(true);
   }
 
@@ -101,6 +111,8 @@ final class Worker extends Thread implements BooleanSupplier {
   }
 
   private Void computeRows() {
+    BlockManager blocks = SparkEnv.get().blockManager();
+    blocks.registerTask(context.taskAttemptId());
     try {
       for (Iterator<InternalRow> rows = source.apply(context); rows.hasNext(); ) {
         result.add((UnsafeRow) rows.next());
@@ -110,6 +122,10 @@ final class Worker extends Thread implements BooleanSupplier {
       try {
         context.markTaskCompleted(Option.empty());
       } finally {
+        blocks.releaseAllLocksForTask(context.taskAttemptId());
+        for (MemoryMode mode : MemoryMode.values()) {
+          blocks.memoryStore().releaseUnrollMemoryForThisTask(mode, Long.MAX_VALUE);
+        }
         context.taskMemoryManager().cleanUpAllAllocatedMemory();
       }
     }
