@@ -65,9 +65,12 @@ def the_profile_has_the_keys_conditions_and_rows_of_native_operators():
 
 
 def a_native_scan_is_charged_like_that_of_spark():
-    bob.sql("SET spark.comet.enabled = false")
+    switches = ("spark.comet.enabled", "spark.libra.smallQueries.enabled")
+    for key in switches:
+        bob.sql(f"SET {key} = false")
     native, plain = (user.run("SELECT sum(id) FROM orders") for user in (alice, bob))
-    bob.sql("RESET spark.comet.enabled")
+    for key in switches:
+        bob.sql(f"RESET {key}")
     equal(alice.rows_of(native), bob.rows_of(plain))
     until_operator(alice, native, "CometNativeScan")
     until_operator(bob, plain, "Scan parquet")

@@ -1,6 +1,7 @@
 package org.libra.spark.session;
 
 import java.net.URL;
+import java.net.URLClassLoader;
 import java.nio.file.Files;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.apache.spark.JobArtifactState;
@@ -10,7 +11,6 @@ import org.apache.spark.sql.artifact.ArtifactManager;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.internal.StaticSQLConf;
 import org.apache.spark.util.ChildFirstURLClassLoader;
-import org.apache.spark.util.ParentClassLoader;
 import org.apache.spark.util.StubClassLoader;
 import org.libra.spark.compat.PrivateMembers;
 import org.slf4j.Logger;
@@ -87,13 +87,12 @@ public final class SharedCode {
 
   /** Returns a loader with the same classes as Spark's loader for a session without artifacts. */
   private static synchronized ClassLoader driverLoader(SparkSession session) {
-    ClassLoader ofServer = session.sharedState().jarClassLoader();
+    URLClassLoader ofServer = session.sharedState().jarClassLoader();
     if (serverLoader != ofServer) {
       var prefixes = package$.MODULE$.CONNECT_SCALA_UDF_STUB_PREFIXES();
       ClassLoader stubs = StubClassLoader.apply(null, session.sparkContext().conf().get(prefixes));
-      // The wrapper hides addURL and close. Spark would close the loader with the first session.
       sharedLoader =
-          new ParentClassLoader(new ChildFirstURLClassLoader(new URL[0], stubs, ofServer));
+          new SharedLoader(new ChildFirstURLClassLoader(new URL[0], stubs, ofServer), ofServer);
       serverLoader = ofServer;
     }
     return sharedLoader;

@@ -9,6 +9,8 @@ import org.apache.spark.rdd.MapPartitionsRDD;
 import org.apache.spark.rdd.RDD;
 import org.apache.spark.scheduler.JobSubmitted;
 import org.apache.spark.sql.catalyst.InternalRow;
+import org.apache.spark.sql.execution.datasources.FilePartition;
+import org.apache.spark.sql.execution.datasources.PartitionedFile;
 import org.libra.spark.common.Plans;
 import scala.collection.Iterator;
 import scala.jdk.javaapi.CollectionConverters;
@@ -22,8 +24,6 @@ public final class RowsOnDriver extends RDD<InternalRow> {
   private static final long serialVersionUID = 1;
 
   private final transient List<InternalRow> rows;
-
-  private record OnlyPartition(int index) implements Partition {}
 
   public RowsOnDriver(SparkContext context, List<InternalRow> rows) {
     super(context, Plans.seq(List.of()), ClassTag$.MODULE$.apply(InternalRow.class));
@@ -45,7 +45,7 @@ public final class RowsOnDriver extends RDD<InternalRow> {
 
   @Override
   public Partition[] getPartitions() {
-    return new Partition[] {new OnlyPartition(0)};
+    return new Partition[] {new FilePartition(0, new PartitionedFile[0])};
   }
 
   @Override

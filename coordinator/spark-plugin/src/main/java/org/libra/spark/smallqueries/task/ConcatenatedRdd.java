@@ -7,6 +7,8 @@ import org.apache.spark.NarrowDependency;
 import org.apache.spark.Partition;
 import org.apache.spark.TaskContext;
 import org.apache.spark.rdd.RDD;
+import org.apache.spark.sql.execution.datasources.FilePartition;
+import org.apache.spark.sql.execution.datasources.PartitionedFile;
 import org.libra.spark.common.Plans;
 import scala.collection.Iterator;
 import scala.collection.immutable.Seq;
@@ -20,8 +22,7 @@ public final class ConcatenatedRdd<T> extends RDD<T> {
   private static final long serialVersionUID = 1;
 
   private final RDD<T> parent;
-
-  private record AllPartitions(int index, Partition[] parts) implements Partition {}
+  private final Partition[] parts;
 
   /** Spark asks for the parents of a partition only to find preferred hosts. */
   private static final class WithoutLocality<T> extends NarrowDependency<T> {
@@ -43,16 +44,16 @@ public final class ConcatenatedRdd<T> extends RDD<T> {
         Plans.seq(List.<Dependency<?>>of(new WithoutLocality<>(parent))),
         parent.elementClassTag());
     this.parent = parent;
+    parts = parent.partitions();
   }
 
   @Override
   public Partition[] getPartitions() {
-    return new Partition[] {new AllPartitions(0, parent.partitions())};
+    return new Partition[] {new FilePartition(0, new PartitionedFile[0])};
   }
 
   @Override
   public Iterator<T> compute(Partition partition, TaskContext task) {
-    Partition[] parts = ((AllPartitions) partition).parts();
     return parts.length == 1
         ? parent.iterator(parts[0], task)
         : CollectionConverters.asScala(Arrays.asList(parts).iterator())
