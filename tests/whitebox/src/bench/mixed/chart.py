@@ -23,7 +23,7 @@ def latencies_as_svg(points_by_side):
     lines = [
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" font-family="sans-serif" font-size="13" fill="#222">',
         f'<rect width="{WIDTH}" height="{HEIGHT}" rx="6" fill="white"/>',
-        f'<text x="{LEFT}" y="20" font-weight="bold">Latency of each dashboard query, beside two pipelines and 20 medium queries</text>',
+        f'<text x="{LEFT}" y="20" font-weight="bold">Latency of each dashboard query on a busy server</text>',
         f'<text x="{(LEFT + RIGHT) // 2}" y="{HEIGHT - 8}" text-anchor="middle">seconds after the start of the pipelines</text>',
     ]
     for seconds in (10**power for power in range(low, high + 1)):

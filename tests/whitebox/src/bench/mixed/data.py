@@ -100,7 +100,8 @@ def query_that_looks_small():
 
 
 def _hashes(repeats):
-    return f"sha2(repeat(string(id % 10), {repeats}), 512) <> ''"
+    # The partition's number keeps the statement off the small path, which its tiny input would allow.
+    return f"sha2(repeat(string((id + spark_partition_id()) % 10), {repeats}), 512) <> ''"
 
 
 @cache
