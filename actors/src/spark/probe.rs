@@ -17,8 +17,8 @@ use super::probe_request::ProbeRequest;
 use super::pushed_state::Sender;
 use super::session::{POOL_HEADER, SparkSession};
 
-/// The plug-in answers within about 7 s, even if the probe has to wait and then gets stuck.
-const PROBE_LIMIT: Duration = Duration::from_secs(10);
+/// The plug-in answers within about 17 s, even if the probe has to wait and then gets stuck.
+const PROBE_LIMIT: Duration = Duration::from_secs(20);
 
 /// What a waiting statement would send to Spark.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -11,6 +11,7 @@ import static org.libra.spark.SmallQueryServer.SWITCH_KEY;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -118,6 +119,28 @@ class LakeSmallQueriesTest {
     Run run = server.collect(session, query);
     assertTrue(run.isSmall(), query + ": " + run);
     return run;
+  }
+
+  @Test
+  void aProbeReadsOnlyASmallLog() throws IOException {
+    ProbeRequests probes = new ProbeRequests(server.connect.client("admin"));
+    List<String> notSmall = new ArrayList<>();
+    for (String query :
+        List.of(
+            "SELECT id FROM " + nameOf(copyOf("d")) + " WHERE day = 1 AND id > 7",
+            "SELECT * FROM " + nameOf(copyOf("mapped")) + " WHERE id > 3",
+            "SELECT count(*), max(id), min(day) FROM d",
+            "SELECT * FROM d LIMIT 4",
+            "SELECT * FROM mapped VERSION AS OF 0 WHERE id < 9",
+            "SELECT i.id FROM ice.s.i JOIN d ON i.day = d.day WHERE d.id = 4")) {
+      if (!probes.verdictOf(query).equals("small")) {
+        notSmall.add(query);
+      }
+    }
+    assertEquals(List.of(), notSmall);
+    Path large = copyOf("d");
+    enlargeLog(large);
+    assertEquals("not-small", probes.verdictOf("SELECT * FROM " + nameOf(large)));
   }
 
   @ParameterizedTest

@@ -72,7 +72,7 @@ public final class DeltaLogs {
   }
 
   /** Returns whether Delta has made this plan to read a log, of any size. */
-  static boolean readsLog(LogicalPlan plan) {
+  public static boolean readsLog(LogicalPlan plan) {
     return sizeOfFiles(plan) != UNKNOWN
         || plan.exists(
             it -> it instanceof LogicalRDD rows && TableFormats.isDeltaState(rows.rdd()));

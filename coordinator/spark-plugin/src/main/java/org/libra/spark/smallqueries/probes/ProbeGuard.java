@@ -37,10 +37,10 @@ import org.libra.spark.catalog.sources.Source;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.common.operations.JobGate;
-import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.TableFormats;
+import org.libra.spark.smallqueries.DeltaLogs;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -72,8 +72,11 @@ public record ProbeGuard(SparkSession session) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    // Delta Lake reads its log with plans that have functions of its own.
-    if (JobGate.isProbe() && !isHarmless(plan) && !CallStack.isInDeltaOrIceberg()) {
+    // Delta Lake reads its log with functions of its own. No request can name a leaf of such a
+    // plan.
+    if (JobGate.isProbe()
+        && !plan.collectLeaves().exists(DeltaLogs::readsLog)
+        && !isHarmless(plan)) {
       JobGate.refuseProbe();
     }
     return plan;

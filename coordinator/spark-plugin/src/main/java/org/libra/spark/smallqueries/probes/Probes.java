@@ -21,7 +21,9 @@ public final class Probes {
   // The coordinators wait for the sum of these three times, and a little longer.
   private static final Duration MAX_WAIT = Duration.ofSeconds(2);
   private static final Duration SLOW_AFTER = Duration.ofMillis(250);
-  private static final Duration MAX_TIME_WHEN_SLOW = Duration.ofSeconds(5);
+
+  /** The first replay of a Delta log in a JVM can take most of this time. */
+  private static final Duration MAX_TIME_WHEN_SLOW = Duration.ofSeconds(15);
 
   private final AtomicLong lastThread = new AtomicLong();
 
