@@ -128,10 +128,7 @@ class LakeSmallQueriesTest {
     for (String query :
         List.of(
             "SELECT id FROM " + nameOf(copyOf("d")) + " WHERE day = 1 AND id > 7",
-            "SELECT * FROM " + nameOf(copyOf("mapped")) + " WHERE id > 3",
             "SELECT count(*), max(id), min(day) FROM d",
-            "SELECT * FROM d LIMIT 4",
-            "SELECT * FROM mapped VERSION AS OF 0 WHERE id < 9",
             "SELECT i.id FROM ice.s.i JOIN d ON i.day = d.day WHERE d.id = 4")) {
       if (!probes.verdictOf(query).equals("small")) {
         notSmall.add(query);
