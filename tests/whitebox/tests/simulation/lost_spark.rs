@@ -151,7 +151,7 @@ async fn read(world: &World, session: &str, query: &str) -> Result<String> {
 }
 
 /// Whether a statement has succeeded. The only error may be that nobody knows this.
-fn succeeds(record: &StatementRecord) -> Result<bool> {
+pub(crate) fn succeeds(record: &StatementRecord) -> Result<bool> {
     let class = record.error.as_ref().map(|error| &error.error_class);
     let is_unknown = class.is_some_and(|class| class == ErrorClass::OutcomeUnknown.name());
     let has_succeeded = record.state() == StatementState::Succeeded;

@@ -12,7 +12,7 @@ use libra_proto::registry::StatementState;
 use libra_proto::types::JobId;
 use tokio::time::{Instant, sleep};
 
-use super::lost_spark::{crash_nodes, run};
+use super::lost_spark::{crash_nodes, run, succeeds};
 use super::world::{FIXED_SERVERS, NODES, Setup, World};
 
 pub(crate) const SETUP: Setup = Setup {
@@ -81,15 +81,12 @@ async fn work(world: &World, session: &str, until: Instant) -> Result<()> {
         let directive = format!("probe=small probe_ms={probe_ms} delay_ms={delay_ms}");
         let code = format!("/* stub: {directive} */ SELECT '{word}'");
         let ended = run(world, session, &code).await?;
-        ensure!(
-            ended.state() == StatementState::Succeeded,
-            "{word} {:?}",
-            ended.error
-        );
+        // A query that loses its server twice is not repeated again.
+        let has_succeeded = succeeds(&ended)?;
         let runs = world.ran(&word);
         let processes: BTreeSet<_> = runs.iter().map(|it| it.incarnation).collect();
         ensure!(
-            !runs.is_empty() && processes.len() == runs.len(),
+            (!runs.is_empty() || !has_succeeded) && processes.len() == runs.len(),
             "{word} ran as {runs:?}"
         );
     }
