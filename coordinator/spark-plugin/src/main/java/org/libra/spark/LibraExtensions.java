@@ -29,6 +29,7 @@ import org.libra.spark.session.python.PythonSandbox;
 import org.libra.spark.session.settings.HideCatalogSettings;
 import org.libra.spark.session.settings.RenamedSettings;
 import org.libra.spark.session.settings.SessionSettings;
+import org.libra.spark.smallqueries.SchemaJobs;
 import org.libra.spark.write.files.TableSettings;
 import org.libra.spark.write.formats.DeltaCommits;
 import org.sparkproject.connect.grpc.Metadata;
@@ -118,6 +119,7 @@ final class LibraExtensions {
     SessionSettings.findExtensions(context);
     HideCatalogSettings.redactUrls(context.conf());
     JobGate.install(context);
+    JobGate.offerJobs(context, SchemaJobs::runIfSmall);
     OperationTracker.startListening(context);
     ProfileCollector.startListening(context);
     CoreScheduler.of(context).watchSharedWork();

@@ -50,6 +50,8 @@ import org.sparkproject.connect.grpc.stub.MetadataUtils;
 class ProbesTest {
   private static final String LARGE = "SELECT sum(id) FROM range(1000000000000)";
 
+  private static final String READ_SCHEMA = "read a schema";
+
   /** The jobs that have started, and the user code that has run. */
   private static final List<String> SEEN = new CopyOnWriteArrayList<>();
 
@@ -130,16 +132,27 @@ class ProbesTest {
         "CREATE TABLE t USING parquet AS SELECT id, id % 2 AS k FROM range(0, 10, 1, 1)",
         "CREATE VIEW v AS SELECT * FROM t",
         "CREATE FUNCTION twice(n LONG) RETURNS LONG RETURN 2 * n",
-        "CREATE FUNCTION numbers(n LONG) RETURNS TABLE (id LONG) RETURN SELECT id FROM t WHERE id < n",
+        "CREATE FUNCTION numbers(n LONG) RETURNS TABLE (id LONG) RETURN SELECT id FROM t WHERE id <"
+            + " n",
         "CREATE FUNCTION stored AS '" + Code.class.getName() + "'",
         "CREATE VIEW reflecting AS SELECT reflect('java.lang.Thread', 'yield') AS nothing",
         "CREATE TABLE remote USING `" + RemoteSource.class.getName() + "`");
+    test.run(
+        "admin",
+        "INSERT OVERWRITE DIRECTORY '$OPEN/footers' USING parquet FROM range(0, 17, 1, 17) SELECT"
+            + " id");
+    for (int file = 0; file < 17; file++) {
+      test.write("$OPEN/many/" + file, "{}");
+    }
+    test.write("$OPEN/long/rows", "x".repeat(5 << 20));
     context = test.server.spark.session("admin").spark().sparkContext();
     context.addSparkListener(
         new SparkListener() {
           @Override
           public void onJobStart(SparkListenerJobStart job) {
-            SEEN.add("started a job");
+            boolean isOnMetadata =
+                job.properties().containsKey(DriverContext.METADATA_JOB_PROPERTY);
+            SEEN.add(isOnMetadata ? READ_SCHEMA : "started a job");
           }
         });
   }
@@ -181,7 +194,8 @@ class ProbesTest {
       }
       String verdict = probes.verdictOf(test.expand(line).replace("$CODE", Code.class.getName()));
       List<String> effects = takeEffects();
-      if (!expected.equals("[" + verdict + "]") || !effects.isEmpty()) {
+      if (!expected.equals("[" + verdict + "]")
+          || !effects.stream().allMatch(READ_SCHEMA::equals)) {
         faults.add(line + ": " + verdict + " " + effects);
       }
     }

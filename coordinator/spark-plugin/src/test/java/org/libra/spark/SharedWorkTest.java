@@ -5,9 +5,14 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
+import java.util.UUID;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.AfterAll;
@@ -20,15 +25,17 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.libra.spark.BusyServer.Statement;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.scheduling.usage.ProfileCollector;
 
 /** No statement waits for one that waits for cores (I18). A task holds the unreserved core. */
 @Timeout(150)
 class SharedWorkTest {
+  @TempDir static Path warehouse;
   private static BusyServer spark;
 
   @BeforeAll
-  static void start(@TempDir Path warehouse) {
+  static void start() {
     spark = new BusyServer(warehouse, Map.of());
     spark.start("default", "CREATE TABLE t USING parquet AS SELECT 1 AS id").rows();
   }
@@ -147,6 +154,45 @@ class SharedWorkTest {
     assertTrue(client.execute("root { catalog { list_databases {} } }").contains("default"));
     // PySpark gets the rows of a command as local data, and sends them back for collect().
     assertSucceeds(client, "root { local_relation { schema: 'name STRING' } }");
+  }
+
+  @Test
+  void theSchemaOfSmallFilesDoesNotWaitForLongTasks(@TempDir Path directory) throws IOException {
+    Path csv = Files.writeString(directory.resolve("csv"), "\nid,day\n1,2026-01-02\n");
+    Path json = Files.writeString(directory.resolve("json"), "{\"id\": 1}\n{\"price\": 1.5}\n");
+    assertEquals("struct<id:int>", typeOfRows("parquet", warehouse.resolve("t")));
+    assertEquals("struct<id:int,day:date>", typeOfRows("csv", csv));
+    assertEquals("struct<id:bigint,price:double>", typeOfRows("json", json));
+  }
+
+  private static String typeOfRows(String format, Path path) {
+    ConnectServer.Client client = spark.server.client("admin");
+    assertSucceeds(client, "root { sql { query: 'SET spark.libra.smallQueries.enabled = true' } }");
+    String plan =
+        """
+        root { project { expressions { expression_string { expression: 'typeof(struct(*))' } }
+          input { read { data_source { format: '%s' paths: '%s'
+            options { key: 'header' value: 'true' } options { key: 'inferSchema' value: 'true' } } } } } }
+        """
+            .formatted(format, path);
+    String answer = client.execute("operation_id: '" + UUID.randomUUID() + "'", plan);
+    Matcher type = Pattern.compile("struct<[a-z:,]+>").matcher(answer);
+    return type.find() ? type.group() : answer;
+  }
+
+  /** Spark's write to Kafka runs such a job. */
+  @Test
+  void otherWorkOnLocalRowsGetsNoReservedCore() throws InterruptedException {
+    var admin = spark.server.spark.session("admin");
+    var rows = admin.as(() -> admin.spark().sql("VALUES (1)").queryExecution().toRdd());
+    spark.context.setLocalProperty(DriverContext.POOL_PROPERTY, "low");
+    var job = rows.toJavaRDD().foreachAsync(row -> {});
+    spark.context.setLocalProperty(DriverContext.POOL_PROPERTY, null);
+    BusyServer.await(() -> job.isDone() || spark.stagesIn("low") == 1);
+    // If the job could borrow the core, it would get it before this later one.
+    assertSucceeds(spark.server.client("admin"), "root { catalog { list_databases {} } }");
+    assertFalse(job.isDone());
+    job.cancel(true);
   }
 
   private static void assertSucceeds(ConnectServer.Client client, String plan) {

@@ -80,10 +80,10 @@ public final class DriverContext {
   public static final String PROBE_PROPERTY = "libra.isProbe";
 
   /**
-   * The local property of the small jobs that read a small log of Delta Lake. These are the only
-   * jobs that a request without a statement may start (I33).
+   * The local property of the small jobs that read a small log of Delta Lake or a schema. These are
+   * the only jobs that a request without a statement may start (I33).
    */
-  public static final String SMALL_LOG_PROPERTY = "libra.readsSmallLog";
+  public static final String METADATA_JOB_PROPERTY = "libra.readsMetadata";
 
   /** The local properties that tie a thread and its jobs to one operation. */
   public static final List<String> OPERATION_PROPERTIES =

@@ -50,6 +50,10 @@ final class FileInput implements InputKind {
     return isKnown ? Optional.of(sizeOf(scan)) : Optional.empty();
   }
 
+  static boolean isCompressedText(PartitionedFile file) {
+    return COMPRESSED_TEXT.matcher(file.urlEncodedPath()).find();
+  }
+
   /** Returns the size of the files that a scan of any format selects. */
   static InputSize sizeOf(FileSourceScanExec scan) {
     ScanFileListing listing = scan.selectedPartitions();
@@ -60,8 +64,7 @@ final class FileInput implements InputKind {
     long bytes = 0;
     for (PartitionedFile file : listing.toPartitionArray()) {
       String path = file.urlEncodedPath();
-      bytes +=
-          file.length() * weight * (COMPRESSED_TEXT.matcher(path).find() ? COMPRESSION_RATIO : 1);
+      bytes += file.length() * weight * (isCompressedText(file) ? COMPRESSION_RATIO : 1);
       bytes += path.startsWith("file:") ? 0 : EXTRA_BYTES_PER_REMOTE_FILE;
     }
     return new InputSize(bytes, listing.totalNumberOfFiles(), 0);

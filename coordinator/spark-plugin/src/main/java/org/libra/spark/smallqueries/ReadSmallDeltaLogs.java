@@ -156,11 +156,11 @@ public record ReadSmallDeltaLogs(SparkSession session) implements PlanRule {
             () -> TURN_OF_ANALYSES.tryAcquire(MAX_WAIT_FOR_TURN_SECONDS, TimeUnit.SECONDS))) {
       return Optional.empty();
     }
-    DriverContext.setLocalProperty(DriverContext.SMALL_LOG_PROPERTY, "true");
+    DriverContext.setLocalProperty(DriverContext.METADATA_JOB_PROPERTY, "true");
     try {
       return work.get();
     } finally {
-      DriverContext.setLocalProperty(DriverContext.SMALL_LOG_PROPERTY, null);
+      DriverContext.setLocalProperty(DriverContext.METADATA_JOB_PROPERTY, null);
       if (isAnalysis) {
         TURN_OF_ANALYSES.release();
       }

@@ -4,6 +4,7 @@ import java.time.Duration;
 import java.util.Objects;
 import java.util.Properties;
 import java.util.function.Consumer;
+import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 import org.apache.spark.SparkContext;
 import org.apache.spark.errors.SparkCoreErrors;
@@ -16,12 +17,14 @@ import org.apache.spark.scheduler.MapStageSubmitted;
 import org.apache.spark.sql.execution.SQLExecutionRDD;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
+import org.libra.spark.compat.tasks.JobFunctions;
 
 /**
  * Refuses the jobs of a request that is no statement (I33). The coordinator then sends the request
  * again, as a statement. Also holds back the jobs of a statement without a {@link LongWorkPermit}.
  *
- * <p>The small jobs that read a small log of Delta Lake need no statement.
+ * <p>The small jobs that read a small log of Delta Lake, or a schema for a probe, need no
+ * statement.
  *
  * <p>Each job enters Spark's scheduler as an event in one queue. This class stands before that
  * queue, so a refused job has no stage and no task, and no listener hears of it. Spark's own list
@@ -50,6 +53,7 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
   private final DAGSchedulerEventProcessLoop queue;
 
   private volatile Consumer<DAGSchedulerEvent> observer = event -> {};
+  private volatile Predicate<JobSubmitted> substitute = job -> false;
 
   private JobGate(DAGScheduler scheduler) {
     super(scheduler);
@@ -67,6 +71,14 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
   /** Shows each event that passes the installed gate to an observer, on the posting thread. */
   public static void observe(SparkContext context, Consumer<DAGSchedulerEvent> observer) {
     ((JobGate) context.dagScheduler().eventProcessLoop()).observer = observer;
+  }
+
+  /**
+   * Offers each job that is not small to a substitute, on the posting thread. The substitute
+   * returns whether it has ended the job. Its own jobs must pass the gate.
+   */
+  public static void offerJobs(SparkContext context, Predicate<JobSubmitted> substitute) {
+    ((JobGate) context.dagScheduler().eventProcessLoop()).substitute = substitute;
   }
 
   /** Refuses the jobs that name this operation in their {@code UNNAMED_OPERATION_PROPERTY}. */
@@ -144,6 +156,9 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
     if (event instanceof JobSubmitted job && job.properties() != null && onlyCopiesLocalRows(job)) {
       job.properties().setProperty(DriverContext.SMALL_JOB_PROPERTY, "true");
     }
+    if (event instanceof JobSubmitted job && !isSmall(job.properties()) && substitute.test(job)) {
+      return;
+    }
     boolean isRefused =
         (event instanceof JobSubmitted job
                 && !admits(job.jobId(), job.properties(), job.listener()))
@@ -157,11 +172,13 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
 
   /**
    * Returns whether a job only collects rows that the driver already has. Spark's catalog API, such
-   * as {@code listTables()}, gets the result of its SHOW command in this way.
+   * as {@code listTables()}, gets the result of its SHOW command in this way. A write to Kafka has
+   * the same RDD, but can take any time.
    */
   private static boolean onlyCopiesLocalRows(JobSubmitted job) {
     return job.finalRDD() instanceof SQLExecutionRDD rows
-        && rows.sqlRDD().scope().exists(scope -> scope.name().equals("LocalTableScan"));
+        && rows.sqlRDD().scope().exists(scope -> scope.name().equals("LocalTableScan"))
+        && JobFunctions.onlyCollects(job);
   }
 
   /** Fails a job that may not start. A job that is not small first waits for its permit. */
@@ -169,7 +186,7 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
     if (failIfBanned(jobId, job, listener)) {
       return false;
     }
-    if (job == null || job.getProperty(DriverContext.SMALL_JOB_PROPERTY) != null) {
+    if (job == null || isSmall(job)) {
       return true;
     }
     try {
@@ -186,7 +203,7 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
   private static boolean failIfBanned(int jobId, Properties job, JobListener listener) {
     Operation request = job == null ? Operation.NONE : requestOf(job::getProperty);
     Ban ban = request.get(BAN);
-    if (ban == Ban.NO_STATEMENT && readsSmallLog(job)) {
+    if (ban == Ban.NO_STATEMENT && readsMetadata(job)) {
       return false;
     }
     if (ban == Ban.CANCELLED) {
@@ -198,9 +215,12 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
     return ban != null;
   }
 
-  private static boolean readsSmallLog(Properties job) {
-    return job.getProperty(DriverContext.SMALL_LOG_PROPERTY) != null
-        && job.getProperty(DriverContext.SMALL_JOB_PROPERTY) != null;
+  private static boolean readsMetadata(Properties job) {
+    return job.getProperty(DriverContext.METADATA_JOB_PROPERTY) != null && isSmall(job);
+  }
+
+  private static boolean isSmall(Properties job) {
+    return job != null && job.getProperty(DriverContext.SMALL_JOB_PROPERTY) != null;
   }
 
   @Override

@@ -1,2 +1,2 @@
-/** Private members of Spark's tasks, which the plug-in uses on executors. */
+/** Private members of Spark's jobs and tasks. */
 package org.libra.spark.compat.tasks;

@@ -11,8 +11,9 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.libra.spark.common.Plans;
 
 /**
- * The statements that read only a catalog, or change only the settings and the current schema of
- * their session. A probe recognizes them by their form, and does not analyze them.
+ * The statements that read only a catalog, or change only the settings, the current schema and the
+ * temporary views of their session. A probe recognizes them by their form, and does not analyze
+ * them.
  */
 final class MetadataStatements {
   /** The nodes that the parser makes. Some of the names differ between versions of Spark. */
@@ -30,7 +31,8 @@ final class MetadataStatements {
   private static final Set<String> CATALOG_CALLS =
       names(
           """
-          CURRENT_CATALOG CURRENT_DATABASE DATABASE_EXISTS FUNCTION_EXISTS GET_CREATE_TABLE_STRING
+          CURRENT_CATALOG CURRENT_DATABASE DATABASE_EXISTS DROP_TEMP_VIEW FUNCTION_EXISTS
+          GET_CREATE_TABLE_STRING
           GET_DATABASE GET_FUNCTION GET_TABLE GET_TABLE_PROPERTIES IS_CACHED LIST_CATALOGS
           LIST_COLUMNS LIST_DATABASES LIST_FUNCTIONS LIST_PARTITIONS LIST_TABLES LIST_VIEWS
           SET_CURRENT_CATALOG SET_CURRENT_DATABASE TABLE_EXISTS

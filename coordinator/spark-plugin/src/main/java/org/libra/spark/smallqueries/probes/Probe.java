@@ -160,7 +160,7 @@ final class Probe {
       return true;
     }
     if (parsed instanceof ExplainCommand explain) {
-      return isSmallQuery(explain.logicalPlan(), session);
+      return isQuicklyPlanned(analyze(explain.logicalPlan(), session));
     }
     if (parsed instanceof DescribeQueryCommand describe) {
       analyze(describe.plan(), session);
@@ -189,6 +189,17 @@ final class Probe {
     ProbeGuard.refuseUserCode(query.normalized());
     return (request.cache() != null && ResultCache.hasResult(request.cache(), query))
         || SmallQueries.decide(query).isSmall();
+  }
+
+  /** EXPLAIN reads no rows, so the size of its input does not matter. */
+  private static boolean isQuicklyPlanned(QueryExecution query) {
+    ProbeGuard.refuseUserCode(query.normalized());
+    if (SmallQueries.objectionBeforeOptimizer(query.analyzed()).isPresent()) {
+      return false;
+    }
+    // Planning may need a job, or exceed the time of the probe.
+    query.sparkPlan();
+    return true;
   }
 
   private static QueryExecution analyze(LogicalPlan parsed, SparkSession session) {
