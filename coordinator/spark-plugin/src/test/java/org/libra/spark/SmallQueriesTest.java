@@ -25,6 +25,8 @@ import org.apache.hadoop.security.UserGroupInformation;
 import org.apache.spark.TaskContext;
 import org.apache.spark.metrics.source.CodegenMetrics;
 import org.apache.spark.rdd.RDD;
+import org.apache.spark.scheduler.SparkListener;
+import org.apache.spark.scheduler.SparkListenerTaskEnd;
 import org.apache.spark.sql.catalyst.InternalRow;
 import org.apache.spark.sql.execution.QueryExecution;
 import org.apache.spark.sql.execution.SQLExecution;
@@ -303,6 +305,26 @@ class SmallQueriesTest {
         run.path().hasGivenUp() && run.path().reason().contains(reason), run.path().reason());
     assertTrue(run.otherJobs() > 0);
     assertTrue(server.collect(plain, sql).rows().equals(run.rows()));
+  }
+
+  @Test
+  void theOperatorsOfASmallTaskTakeLittleMemory() {
+    String sql =
+        "SELECT name, count(*) FROM sales JOIN shops ON name > city AND left(name, 0) = left(city,"
+            + " 0) GROUP BY 1 ORDER BY 1";
+    List<Long> peaks = new CopyOnWriteArrayList<>();
+    SparkListener listener =
+        new SparkListener() {
+          @Override
+          public void onTaskEnd(SparkListenerTaskEnd task) {
+            peaks.add(task.taskMetrics().peakExecutionMemory());
+          }
+        };
+    server.context.addSparkListener(listener);
+    assertTrue(server.collect(admin, sql).isSmall());
+    server.context.removeSparkListener(listener);
+    long peak = peaks.get(peaks.size() - 1);
+    assertTrue(peak > 0 && peak < 4 << 20, "bytes: " + peak);
   }
 
   @Test

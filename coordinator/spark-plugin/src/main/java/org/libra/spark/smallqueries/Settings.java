@@ -15,7 +15,7 @@ final class Settings {
   static final String MAX_BYTES_KEY = "spark.libra.smallQueries.maxBytes";
 
   /** A table of a million rows and a few columns has about 18 MB. */
-  private static final String DEFAULT_MAX_BYTES = "24m";
+  private static final String DEFAULT_MAX_BYTES = "32m";
 
   private Settings() {}
 

@@ -4,6 +4,7 @@ import java.util.List;
 import org.apache.spark.TaskContext;
 import org.apache.spark.TaskContext$;
 import org.apache.spark.TaskContextImpl;
+import org.apache.spark.memory.MemoryConsumer;
 import org.apache.spark.memory.TaskMemoryManager;
 import org.libra.spark.compat.Reflection;
 
@@ -13,6 +14,11 @@ public final class InnerTasks {
       List.of("stageId", "stageAttemptNumber", "attemptNumber", "localProperties", "taskMetrics");
 
   private InnerTasks() {}
+
+  /** Sets the size of the pages that an operator allocates from now on, except for larger rows. */
+  public static void setPageSize(MemoryConsumer operator, long bytes) {
+    Reflection.write(operator, "pageSize", bytes);
+  }
 
   /**
    * Returns a context for a part of a task. It has the task's stage, properties and metrics, but it
