@@ -12,7 +12,9 @@ import java.util.Objects;
 import java.util.Queue;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.function.Supplier;
+import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.security.UserGroupInformation;
+import org.apache.parquet.hadoop.ParquetInputFormat;
 import org.apache.spark.rdd.RDD;
 import org.apache.spark.sql.catalyst.FileSourceOptions;
 import org.apache.spark.sql.catalyst.InternalRow;
@@ -134,6 +136,9 @@ public final class SharedReaders {
     settings.settings().putAll(key.sessionSettings());
     Map<String, String> options = new HashMap<>(key.options());
     options.put(FileFormat.OPTION_RETURNING_BATCH(), "true");
+    Configuration hadoop = frozen.sessionState().newHadoopConfWithOptions(table.options());
+    // This filter decodes each dictionary twice. Statistics still skip row groups and pages.
+    hadoop.setIfUnset(ParquetInputFormat.DICTIONARY_FILTERING_ENABLED, "false");
     Filter[] filters = {new AlwaysTrue()};
     Supplier<Function1<PartitionedFile, Iterator<InternalRow>>> build =
         () ->
@@ -145,7 +150,7 @@ public final class SharedReaders {
                     scan.requiredSchema(),
                     ArraySeq.unsafeWrapArray(filters),
                     Plans.map(options),
-                    frozen.sessionState().newHadoopConfWithOptions(table.options()));
+                    hadoop);
     Reader reader = new Reader(frozen.withActive(build::get), filters);
     idleSessions.add(frozen);
     readers.put(key, reader);
