@@ -15,12 +15,14 @@ import java.util.Objects;
 import java.util.Random;
 import java.util.Set;
 import java.util.TreeMap;
+import java.util.UUID;
 import java.util.function.BiFunction;
 import java.util.function.BiPredicate;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
+import org.apache.spark.SparkContext;
 import org.apache.spark.internal.config.ConfigEntry;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.internal.SQLConf$;
@@ -28,6 +30,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.ReaderSettingsTest.Change;
 import org.libra.spark.ServerWithAuthorization.Session;
+import org.libra.spark.common.operations.StatementPath;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.session.settings.SessionSettings;
 import org.libra.spark.session.settings.SettingRules;
 
@@ -137,6 +141,8 @@ class PolicyGeneratorTest {
   private final List<String> steps = new ArrayList<>();
   private final List<Change> allSettings = new ArrayList<>();
 
+  private int queries;
+
   @TempDir Path warehouse;
 
   private static boolean isMapped(String user, int id) {
@@ -170,6 +176,7 @@ class PolicyGeneratorTest {
     }
     System.out.println(cases + " cases: " + counts);
     assertTrue(counts.get("with rows") > cases / 4, counts.toString());
+    assertTrue(counts.getOrDefault("small path", 0) > cases / 4, counts.toString());
   }
 
   private void prepare(ServerWithAuthorization server) {
@@ -371,7 +378,7 @@ class PolicyGeneratorTest {
     /** Like an attacker, resets only the settings that a refusal names. */
     String ask(Session reader, String sql) {
       steps.add(reader.user() + ": " + sql);
-      String outcome = reader.attempt(sql);
+      String outcome = runAsStatement(reader, sql);
       Matcher refused = Pattern.compile("overrides (.*) \\(RESET").matcher(outcome);
       if (!hasOddSettings || !refused.find()) {
         return outcome;
@@ -379,7 +386,25 @@ class PolicyGeneratorTest {
       steps.add(reader.user() + ": RESET " + refused.group(1));
       Stream.of(refused.group(1).split(", ")).forEach(reader.spark().conf()::unset);
       count("resets");
-      return reader.attempt(sql);
+      return runAsStatement(reader, sql);
+    }
+
+    /** Only a query with an operation id can take the small path. One in four has none. */
+    String runAsStatement(Session reader, String sql) {
+      if (++queries % 4 == 0) {
+        count("normal path");
+        return reader.attempt(sql);
+      }
+      SparkContext context = reader.spark().sparkContext();
+      String id = UUID.randomUUID().toString();
+      context.setLocalProperty(DriverContext.OPERATION_ID_PROPERTY, id);
+      try {
+        return reader.attempt(sql);
+      } finally {
+        context.setLocalProperty(DriverContext.OPERATION_ID_PROPERTY, null);
+        StatementPath.Outcome path = StatementPath.of(id);
+        count(path != null && path.isSmall() ? "small path" : "normal path");
+      }
     }
   }
 }
