@@ -30,8 +30,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.ReaderSettingsTest.Change;
 import org.libra.spark.ServerWithAuthorization.Session;
-import org.libra.spark.common.operations.StatementPath;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.operations.StatementPath;
 import org.libra.spark.session.settings.SessionSettings;
 import org.libra.spark.session.settings.SettingRules;
 

@@ -509,6 +509,24 @@ class SmallQueriesTest {
   }
 
   @Test
+  void aFileWithoutABucketFailsAsOnTheNormalPath() {
+    String directory = warehouse.resolve("bucketed").toString();
+    admin.run(
+        "CREATE TABLE bucketed USING parquet CLUSTERED BY (id) INTO 2 BUCKETS"
+            + " LOCATION '%s' AS SELECT id FROM range(3)".formatted(directory));
+    String sql = "SELECT id, count(*) FROM bucketed GROUP BY id";
+    assertTrue(server.collect(admin, sql).isSmall());
+    admin.run(
+        "INSERT OVERWRITE DIRECTORY '%s' USING parquet SELECT id FROM range(3)"
+            .formatted(directory),
+        "REFRESH TABLE bucketed");
+    for (Session session : List.of(plain, admin)) {
+      Run run = server.collect(session, sql);
+      assertTrue(run.rows().contains("INVALID_BUCKET_FILE"), run.toString());
+    }
+  }
+
+  @Test
   void theInputCountsAfterPartitionPruning() {
     Session session = server.connect.spark.session("admin");
     session.run("SET spark.libra.smallQueries.maxBytes = 100k");

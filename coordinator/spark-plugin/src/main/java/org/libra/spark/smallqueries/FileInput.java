@@ -6,6 +6,7 @@ import java.util.regex.Pattern;
 import org.apache.spark.sql.execution.FileSourceScanExec;
 import org.apache.spark.sql.execution.ScanFileListing;
 import org.apache.spark.sql.execution.SparkPlan;
+import org.apache.spark.sql.execution.datasources.BucketingUtils;
 import org.apache.spark.sql.execution.datasources.CatalogFileIndex;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.PartitionedFile;
@@ -15,6 +16,7 @@ import org.apache.spark.sql.execution.datasources.json.JsonFileFormat;
 import org.apache.spark.sql.execution.datasources.orc.OrcFileFormat;
 import org.apache.spark.sql.execution.datasources.parquet.ParquetFileFormat;
 import org.apache.spark.sql.execution.datasources.text.TextFileFormat;
+import org.libra.spark.smallqueries.expressions.NotSmall;
 
 /** Measures the scans of Spark's own file formats. */
 final class FileInput implements InputKind {
@@ -63,6 +65,10 @@ final class FileInput implements InputKind {
     int weight = WEIGHTS.getOrDefault(scan.relation().fileFormat().getClass(), 1);
     long bytes = 0;
     for (PartitionedFile file : listing.toPartitionArray()) {
+      // Whether Spark refuses such a file depends on the shuffles of the normal plan.
+      if (scan.bucketedScan() && BucketingUtils.getBucketId(file.toPath().getName()).isEmpty()) {
+        throw new NotSmall("A bucketed table has a file that belongs to no bucket.");
+      }
       String path = file.urlEncodedPath();
       bytes += file.length() * weight * (isCompressedText(file) ? COMPRESSION_RATIO : 1);
       bytes += path.startsWith("file:") ? 0 : EXTRA_BYTES_PER_REMOTE_FILE;
