@@ -94,15 +94,16 @@ class Rest:
         return rows
 
     def count_small_queries(self):
-        """How many statements in this user's history have taken the small path."""
-        # Spark's reports come with a delay. When the last statement has its usage, the earlier ones are known too.
+        """How many statements in this user's history have run a task on the small path."""
+        # The history gets Spark's reports with a delay. When it has that of the last statement, it has the earlier ones too.
         last = self.run("SELECT count(*) FROM range(9)", cache=False)
-        wait_until("Spark's report", lambda: self.current(last).get("usage"))
+        newest = lambda: self.call("GET", f"sessions/{last['sessionId']}/statements?limit=1")["statements"][0]
+        wait_until("Spark's report", lambda: newest().get("usage", {}).get("tasks"))
         count, after = 0, ""
         while after is not None:
             page = self.call("GET", f"statements?limit=1000{after and '&after=' + after}")
-            count += sum(bool(it.get("smallQuery")) and it["code"] != last["code"] for it in page["statements"])
-            after = page.get("next")
+            small = [it for it in page["statements"] if it.get("smallQuery") and it["code"] != last["code"]]
+            count, after = count + sum(it.get("usage", {}).get("tasks", 0) > 0 for it in small), page.get("next")
         return count
 
     def ended(self, statement):

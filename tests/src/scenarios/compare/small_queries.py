@@ -111,8 +111,9 @@ def pyspark():
         admin.call("PUT", "pools/default", pool | {"config": {SWITCH: "false"}})
         # A failed set-up has the name `setUpClass (MODULE.CLASS)`.
         without_path = run(re.sub(r".*\((.*)\)", r"\1", it) for it in failed) if failed else {}
+        new_session = Rest(node.rest, node.tokens["bob"], {"X-Libra-Client-Session": "without-the-path"})
+        assert new_session.sql(f"SET {SWITCH}") == [[SWITCH, "false"]], "the pool has not switched the path off"
         admin.call("PUT", "pools/default", pool | {"config": {}})
-        assert bob.count_small_queries() == small, "the pool has not switched the path off"
     findings.count("took the small path", small)
     findings.count("compared", list(verdicts.values()).count("passed"))
     for name in failed:

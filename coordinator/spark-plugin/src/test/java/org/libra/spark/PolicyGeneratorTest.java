@@ -398,10 +398,12 @@ class PolicyGeneratorTest {
       SparkContext context = reader.spark().sparkContext();
       String id = UUID.randomUUID().toString();
       context.setLocalProperty(DriverContext.OPERATION_ID_PROPERTY, id);
+      context.setLocalProperty(DriverContext.JOB_GROUP_PROPERTY, id);
       try {
         return reader.attempt(sql);
       } finally {
         context.setLocalProperty(DriverContext.OPERATION_ID_PROPERTY, null);
+        context.setLocalProperty(DriverContext.JOB_GROUP_PROPERTY, null);
         StatementPath.Outcome path = StatementPath.of(id);
         count(path != null && path.isSmall() ? "small path" : "normal path");
       }
