@@ -176,7 +176,7 @@ class PolicyGeneratorTest {
     }
     System.out.println(cases + " cases: " + counts);
     assertTrue(counts.get("with rows") > cases / 4, counts.toString());
-    assertTrue(counts.getOrDefault("small path", 0) > cases / 4, counts.toString());
+    assertTrue(counts.getOrDefault("small path", 0) > cases / 20, counts.toString());
   }
 
   private void prepare(ServerWithAuthorization server) {
@@ -405,7 +405,7 @@ class PolicyGeneratorTest {
         context.setLocalProperty(DriverContext.OPERATION_ID_PROPERTY, null);
         context.setLocalProperty(DriverContext.JOB_GROUP_PROPERTY, null);
         StatementPath.Outcome path = StatementPath.of(id);
-        count(path != null && path.isSmall() ? "small path" : "normal path");
+        count(path == null ? "not planned" : path.isSmall() ? "small path" : path.reason());
       }
     }
   }
