@@ -64,6 +64,7 @@ MAY_NOT_DECLARE = {
 # comment must be here.
 PURE = [
     "actors/src/fair/**/*.rs",
+    "actors/src/probes/turns.rs",
     "actors/src/lease/clocks.rs",
     "actors/src/lease/owner.rs",
     "actors/src/restart.rs",
