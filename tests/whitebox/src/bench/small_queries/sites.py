@@ -27,8 +27,6 @@ FORMAT_SETTINGS = {
     "spark.sql.catalog.spark_catalog": "org.apache.spark.sql.delta.catalog.DeltaCatalog",
     "spark.sql.catalog.ice": "org.apache.iceberg.spark.SparkCatalog",
     "spark.sql.catalog.ice.type": "hadoop",
-    # Each server has its own working directory.
-    "spark.sql.catalog.ice.warehouse": "iceberg",
 }
 
 
@@ -39,6 +37,8 @@ class Plain:
 
     def __init__(self, settings, class_path, has_executor):
         settings = SETTINGS | settings | {"spark.scheduler.mode": self.SCHEDULER}
+        if "spark.sql.catalog.ice" in settings:
+            settings["spark.sql.catalog.ice.warehouse"] = (SCRATCH / f"iceberg-{self.name}").as_uri()
         if has_executor:
             settings |= {
                 "spark.master": f"local-cluster[1,{self.TASK_SLOTS},2048]",
