@@ -129,6 +129,12 @@ class LakeSmallQueriesTest {
         List.of(
             "SELECT id FROM " + nameOf(copyOf("d")) + " WHERE day = 1 AND id > 7",
             "SELECT count(*), max(id), min(day) FROM d",
+            "SELECT * FROM d LIMIT 3",
+            "SELECT * FROM " + nameOf(copyOf("d")) + " WHERE day = 1 LIMIT 3",
+            "Relation show_string { input { read { named_table { unparsed_identifier: 'd' } } }"
+                + " num_rows: 20 truncate: 20 }",
+            "SELECT * FROM mapped WHERE id > 3",
+            "SELECT * FROM " + nameOf(copyOf("mapped")) + " LIMIT 3",
             "SELECT i.id FROM ice.s.i JOIN d ON i.day = d.day WHERE d.id = 4")) {
       if (!probes.verdictOf(query).equals("small")) {
         notSmall.add(query);
