@@ -13,6 +13,7 @@ import org.libra.spark.authorization.policies.IsMember;
 import org.libra.spark.authorization.python.RestrictPython;
 import org.libra.spark.cache.listings.ListingHook;
 import org.libra.spark.cache.tables.ReadsInAnalysis;
+import org.libra.spark.cache.tables.SharedDeltaLoads;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.StoreCredentials;
 import org.libra.spark.common.operations.JobGate;
@@ -119,6 +120,7 @@ final class LibraExtensions {
     SessionSettings.findExtensions(context);
     HideCatalogSettings.redactUrls(context.conf());
     JobGate.install(context);
+    SharedDeltaLoads.install(context.conf());
     JobGate.offerJobs(context, SchemaJobs::runIfSmall);
     OperationTracker.startListening(context);
     ProfileCollector.startListening(context);

@@ -8,13 +8,20 @@ import static org.libra.spark.AnalysisRequests.sql;
 import static org.libra.spark.AnalysisRequests.succeeded;
 import static org.libra.spark.SmallQueryServer.SWITCH_KEY;
 
+import example.remote.RemoteCalls;
+import example.remote.RemoteFileSystem;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
 import org.apache.commons.io.FileUtils;
 import org.apache.spark.metrics.source.CodegenMetrics;
 import org.junit.jupiter.api.AfterAll;
@@ -64,6 +71,8 @@ class LakeSmallQueriesTest {
                 "hadoop",
                 "spark.sql.catalog.ice.warehouse",
                 warehouse.resolve("ice").toString(),
+                "spark.hadoop.fs.webhdfs.impl",
+                RemoteFileSystem.class.getName(),
                 // No test here is about time.
                 "spark.libra.smallQueries.budget",
                 "60s"));
@@ -133,7 +142,8 @@ class LakeSmallQueriesTest {
             "SELECT * FROM " + nameOf(copyOf("d")) + " WHERE day = 1 LIMIT 3",
             "Relation show_string { input { read { named_table { unparsed_identifier: 'd' } } }"
                 + " num_rows: 20 truncate: 20 }",
-            "SELECT * FROM mapped WHERE id > 3",
+            "SELECT * FROM " + nameOf(copyOf("mapped")) + " WHERE id > 3",
+            "SELECT * FROM mapped VERSION AS OF 0 WHERE id < 9",
             "SELECT * FROM " + nameOf(copyOf("mapped")) + " LIMIT 3",
             "SELECT i.id FROM ice.s.i JOIN d ON i.day = d.day WHERE d.id = 4")) {
       if (!probes.verdictOf(query).equals("small")) {
@@ -144,6 +154,40 @@ class LakeSmallQueriesTest {
     Path large = copyOf("d");
     enlargeLog(large);
     assertEquals("not-small", probes.verdictOf("SELECT * FROM " + nameOf(large)));
+  }
+
+  @Test
+  void aStatementThatWaitsForTheLoadOfAProbeDoesNotGetItsRefusal() throws Exception {
+    Path large = copyOf("d");
+    enlargeLog(large);
+    String query = "SELECT sum(id) FROM delta.`webhdfs://store" + large + "`";
+    FutureTask<Run> statement = new FutureTask<>(() -> server.collect(admin, query));
+    Thread waiter = new Thread(statement);
+    CompletableFuture<Boolean> hasWaited = new CompletableFuture<>();
+    // Delta opens this file first when it loads a log. The probe stays there for the statement.
+    RemoteCalls.observer =
+        (call, path) -> {
+          if (path.endsWith("_last_checkpoint") && JobGate.isProbe() && !hasWaited.isDone()) {
+            waiter.start();
+            while (waiter.isAlive() && !waitsForLoad(waiter)) {
+              LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(20));
+            }
+            hasWaited.complete(waiter.isAlive());
+          }
+        };
+    try {
+      ProbeRequests probes = new ProbeRequests(server.connect.client("admin"));
+      probes.probeOnce(query, false, null);
+      assertTrue(hasWaited.get(2, TimeUnit.MINUTES));
+      assertEquals("[435]", statement.get(2, TimeUnit.MINUTES).rows());
+    } finally {
+      RemoteCalls.observer = RemoteCalls.NO_OBSERVER;
+    }
+  }
+
+  private static boolean waitsForLoad(Thread thread) {
+    return Arrays.stream(thread.getStackTrace())
+        .anyMatch(frame -> frame.getMethodName().equals("waitForLoadingValue"));
   }
 
   @ParameterizedTest
@@ -267,6 +311,17 @@ class LakeSmallQueriesTest {
   void theFirstQueryOfATableHasOnlySmallJobs(String table) throws IOException {
     assertEquals(
         "[0]", assertSmall(admin, "SELECT min(id + 0) FROM " + nameOf(copyOf(table))).rows());
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"d", "mapped"})
+  void theFirstRowsOfATableNeedOnlySmallJobs(String table) throws IOException {
+    String all = "SELECT * FROM " + nameOf(copyOf(table));
+    assertSmall(admin, all + " LIMIT 3");
+    assertSmall(admin, all + " WHERE day = 1 LIMIT 3");
+    String other = "SELECT * FROM " + nameOf(copyOf(table));
+    Run shown = server.run(admin, () -> admin.spark().sql(other).showString(20, 20, false));
+    assertTrue(shown.isSmall(), shown.toString());
   }
 
   @Test
