@@ -38,7 +38,7 @@ public final class Reflection {
   }
 
   /** Calls the public method that takes these arguments. */
-  static Object call(Object target, String name, Object... arguments) {
+  public static Object call(Object target, String name, Object... arguments) {
     Method method =
         MethodUtils.getMatchingAccessibleMethod(
             target.getClass(), name, ClassUtils.toClass(arguments));

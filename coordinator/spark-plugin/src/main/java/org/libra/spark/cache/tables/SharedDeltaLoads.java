@@ -6,7 +6,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import org.apache.spark.SparkConf;
 import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.common.operations.Operation;
-import org.libra.spark.compat.DeltaLogCache;
+import org.libra.spark.compat.delta.DeltaLogCache;
 
 /**
  * Keeps the failure of a probe or an analysis from the other requests that load the same table.

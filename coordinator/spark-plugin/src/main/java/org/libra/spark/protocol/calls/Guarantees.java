@@ -18,7 +18,7 @@ import org.libra.spark.common.Comet;
 import org.libra.spark.common.StoreCredentials;
 import org.libra.spark.common.proof.HookProof;
 import org.libra.spark.common.proof.UnprovenHooks;
-import org.libra.spark.compat.DeltaLogStore;
+import org.libra.spark.compat.delta.DeltaLogStore;
 import org.libra.spark.protocol.GuaranteeReport;
 import org.libra.spark.scheduling.CoreScheduler;
 import org.libra.spark.scheduling.FindPreemptibleStages;

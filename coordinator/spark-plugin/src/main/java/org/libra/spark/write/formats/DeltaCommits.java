@@ -6,7 +6,7 @@ import java.util.function.Consumer;
 import java.util.regex.Pattern;
 import org.apache.hadoop.fs.Path;
 import org.libra.spark.common.Errors;
-import org.libra.spark.compat.DeltaLogStore;
+import org.libra.spark.compat.delta.DeltaLogStore;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.files.Directories;
 import org.libra.spark.write.locks.ClusterLock;

@@ -22,7 +22,7 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.NodeField;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
-import org.libra.spark.compat.DeltaLogStore;
+import org.libra.spark.compat.delta.DeltaLogStore;
 import org.libra.spark.write.WriteAttempt;
 import org.libra.spark.write.WriteAttempt.State;
 import org.libra.spark.write.WriteAttempts;

@@ -1,4 +1,4 @@
-package org.libra.spark.compat;
+package org.libra.spark.compat.delta;
 
 import java.io.IOException;
 import java.lang.invoke.MethodHandles;
@@ -13,6 +13,7 @@ import org.apache.spark.SparkConf;
 import org.apache.spark.util.Utils;
 import org.codehaus.commons.compiler.CompileException;
 import org.codehaus.janino.SimpleCompiler;
+import org.libra.spark.compat.Reflection;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Tuple2;

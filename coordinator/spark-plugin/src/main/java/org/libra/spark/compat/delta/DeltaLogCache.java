@@ -1,9 +1,11 @@
-package org.libra.spark.compat;
+package org.libra.spark.compat.delta;
 
 import java.util.concurrent.Callable;
 import org.apache.spark.SparkConf;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.util.Utils;
+import org.libra.spark.compat.ForwardingProxy;
+import org.libra.spark.compat.Reflection;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;

@@ -1,0 +1,2 @@
+/** Private members of Delta Lake. */
+package org.libra.spark.compat.delta;
