@@ -293,7 +293,8 @@ async fn the_rest_api_supports_the_pool_lifecycle() {
     let default = json!({
         "name": "default", "weight": 1, "minShare": 2, "schedulingMode": "FAIR",
         "reservedSlots": 0, "reservedCores": 0, "serverGroup": "default",
-        "state": "active", "queued": 0, "running": 1, "runningSince": null
+        "state": "active", "queued": 0, "running": 1, "runningSince": null,
+        "userCores": [{"user": "anonymous", "statements": 1, "cores": 0}]
     });
     assert_eq!(pools["pools"][0], default);
     let body = r#"{"weight":3,"minShare":4,"schedulingMode":"FIFO","maxRunning":5}"#;
