@@ -81,8 +81,12 @@ impl Registry {
         let Some(found) = found.filter(|_| demand.has_free_slot()) else {
             return demand;
         };
-        let serves_first_statements =
-            demand.has_room_for_long() && self.is_dominated(server, found);
+        let held = self.ordinary_slots_by_user(server, found);
+        // One user holds more than half of the ordinary slots (invariant I13 in `ARCHITECTURE.md`).
+        let is_dominated = held
+            .values()
+            .any(|it| 2 * it > u64::from(self.slots_of(server)));
+        let serves_first_statements = is_dominated && demand.has_room_for_long();
         let mut wanted = BTreeMap::new();
         for (pool, usage) in &found.pools {
             if self.free_slots(server, pool) > 0 {
@@ -97,7 +101,7 @@ impl Registry {
                 continue;
             }
             if serves_first_statements {
-                let mut first = self.first_statements(found, pool, usage, &demand);
+                let mut first = self.first_statements(found, pool, usage, &held, &demand);
                 if !first.is_empty() && self.has_free_neighbor(server, pool) {
                     first.retain(|job| self.has_waited(job.0, now_ms));
                 }
@@ -121,16 +125,19 @@ impl Registry {
             .is_some_and(|it| self.room_to_assign(server, it) > 0)
     }
 
-    /// Whether one user holds more than half of the server's ordinary slots (invariant I13 in `ARCHITECTURE.md`).
-    fn is_dominated(&self, server: &str, usage: &ServerUsage) -> bool {
+    /// The ordinary slots of each user who has some. Those of orphaned operations count too.
+    fn ordinary_slots_by_user<'a>(
+        &'a self,
+        server: &'a str,
+        usage: &'a ServerUsage,
+    ) -> BTreeMap<&'a str, u64> {
         let running = usage.running_by_user.iter();
         let mut held: BTreeMap<&str, u64> = running.map(|(user, n)| (user.as_str(), *n)).collect();
         let kept = self.kept_slots(server).filter(|it| !it.is_express);
         for statement in kept.filter_map(|it| self.statement(JobId(it.job))) {
             *held.entry(&statement.user).or_default() += 1;
         }
-        let slots = u64::from(self.slots_of(server));
-        held.values().any(|held| 2 * held > slots)
+        held
     }
 
     /// The oldest waiting statement in the pool of each user who runs no long statement on the server. Where the order is
@@ -140,11 +147,12 @@ impl Registry {
         server: &ServerUsage,
         pool: &str,
         usage: &PoolUsage,
+        held: &BTreeMap<&str, u64>,
         demand: &ExpressDemand,
     ) -> Vec<JobId> {
         let has_slot = |user: &str| {
             let mut claims = demand.claims.iter();
-            server.running_by_user.contains_key(user)
+            held.contains_key(user)
                 || claims.any(|it| it.user == user && it.slot != ExpressSlot::Small)
         };
         let is_fifo = |mode: Option<SchedulingMode>| mode == Some(SchedulingMode::Fifo);

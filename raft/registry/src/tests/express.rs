@@ -152,6 +152,17 @@ fn the_first_statement_of_a_user_starts_only_beside_a_user_with_more_than_half_o
 }
 
 #[test]
+fn a_user_whose_orphans_keep_the_slots_has_no_first_statement() {
+    let mut bench = full_server(["ann"; 2]);
+    for job in [1, 2] {
+        bench.done(ends_unknown(job));
+    }
+    let jobs = ["ann", "bob"].map(|user| send(&mut bench, user, "default"));
+    assert_eq!(bench.jobs(start_express(&jobs[..1])), [0; 0]);
+    assert_eq!(jobs.map(|job| bench.state(job)), [Queued, Running]);
+}
+
+#[test]
 fn a_first_statement_lets_its_session_move_to_a_free_server_first() {
     let mut bench = full_server(["ann"; 2]);
     bench.done(seed(&[SERVER, "sc://spare:15002"].map(ServerRecord::fixed)));

@@ -16,6 +16,7 @@ import runpy
 import subprocess
 import tempfile
 import warnings
+import uuid
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -111,7 +112,7 @@ def pyspark():
         admin.call("PUT", "pools/default", pool | {"config": {SWITCH: "false"}})
         # A failed set-up has the name `setUpClass (MODULE.CLASS)`.
         without_path = run(re.sub(r".*\((.*)\)", r"\1", it) for it in failed) if failed else {}
-        new_session = Rest(node.rest, node.tokens["bob"], {"X-Libra-Client-Session": "without-the-path"})
+        new_session = Rest(node.rest, node.tokens["bob"], {"X-Libra-Client-Session": str(uuid.uuid4())})
         assert new_session.sql(f"SET {SWITCH}") == [[SWITCH, "false"]], "the pool has not switched the path off"
         admin.call("PUT", "pools/default", pool | {"config": {}})
     findings.count("took the small path", small)

@@ -117,6 +117,8 @@ async fn a_disconnected_client_can_reattach_to_read_its_result() -> Result<()> {
 async fn a_client_can_reattach_while_its_query_is_queued() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).nodes(1).set("libra.scheduler.slots", 1);
+    // The client is another user, whose first statement would pass the queue.
+    let cluster = cluster.set("libra.scheduler.express-slots", 0);
     let cluster = cluster.start().await?;
     let api = cluster.api(1)?;
     let busy = api.submit("default", &sql("hang")).await?;
