@@ -10,6 +10,9 @@ from adbc_driver_flightsql import dbapi
 from libra_kit import IS_LONG, fails, run_cases, wait_until
 from libra_kit.pools import api, cancel_all, run, running_tasks, session, set_pool, submit, until_tasks
 
+# A small query would borrow the reserved core. This query has one ordinary task, and returns 1.
+NOT_SMALL = "SELECT 1 + spark_partition_id()"
+
 
 def sleeping(tasks, ms=3_600_000, rows_per_task=1):
     return f"SELECT id, reflect('java.lang.Thread', 'sleep', {ms}L) AS nothing FROM range(0, {tasks * rows_per_task}, 1, {tasks})"
@@ -41,6 +44,7 @@ def an_interactive_query_gets_a_reserved_slot_and_core_under_load():
     assert len(api.statements("running")) == 9
     assert run("SELECT id % 2, count(*) FROM range(10) GROUP BY 1 ORDER BY 1", "interactive") == [[0, 5], [1, 5]]
     assert session("interactive").range(3).count() == 3
+    assert run(NOT_SMALL, "interactive") == [[1]]
     until_tasks(2)
     set_pool("interactive", reservedSlots=0, reservedCores=0)
     until_tasks(3)
@@ -62,7 +66,7 @@ def commands_need_no_core():
 
 def a_waiting_statement_reports_the_statements_that_block_it():
     holder = take_cores(sleeping(2))["jobId"]
-    waiter = submit("SELECT 1")
+    waiter = submit(NOT_SMALL)
     job = waiter["jobId"]
     assert until_waits(waiter)["jobIds"] == [holder]
     assert f"core, in use by {holder}" in admin("statements", "show", job)
@@ -96,7 +100,7 @@ def a_long_interactive_statement_yields_the_reserved_core_to_new_queries():
     holder = take_cores(sleeping(2))
     long = submit(sleeping(10_000, ms=500), "interactive")
     wait_until("13 s of work on the reservation", lambda: api.current(long).get("usage", {}).get("tasks", 0) >= 26)
-    assert run("SELECT 1", "interactive") == [[1]]
+    assert run(NOT_SMALL, "interactive") == [[1]]
     api.cancel(holder)
     wait_until("one core stays free", lambda: all(time.sleep(0.1) or running_tasks() <= 2 for _ in range(15)))
 
@@ -126,7 +130,7 @@ def tasks_that_are_unsafe_to_retry_are_not_preempted():
     }
     for why, sql in spared.items():
         take_cores(sql)
-        until_waits(submit("SELECT 1", "high-priority"), why)
+        until_waits(submit(NOT_SMALL, "high-priority"), why)
         cancel_all()
         run("SET spark.libra.repeatQueriesWithCode = true")
 
@@ -135,10 +139,10 @@ def a_task_is_preempted_at_most_three_times():
     victim = take_cores(sleeping(2))
     # Each task is killed three times.
     for kills in range(1, 7):
-        assert run("SELECT 1", "high-priority") == [[1]]
+        assert run(NOT_SMALL, "high-priority") == [[1]]
         wait_until("the usage has the kill", lambda: api.current(victim).get("usage", {}).get("preemptedTasks") == kills)
         until_tasks(2)
-    until_waits(submit("SELECT 1", "high-priority"), "started again 3 times")
+    until_waits(submit(NOT_SMALL, "high-priority"), "started again 3 times")
     usage = api.current(victim)["usage"]
     assert usage["failedTasks"] == usage["tasks"] == 0 < usage["preemptedCoreSeconds"], usage
     assert "after" not in admin("pools", "set", "high-priority", "--preempt-after-seconds", "never")

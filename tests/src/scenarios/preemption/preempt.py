@@ -18,6 +18,8 @@ MAX_DELAY_SECONDS = 2
 ROWS = 30_000
 # Each row takes some time, and the filter lets all pass.
 SLOW = "sha2(repeat(string(id), 600), 256) != ''"
+# A small query would borrow a reserved core, and preempt nothing.
+NOT_SMALL = "SELECT 1 + spark_partition_id()"
 SOURCE = f"(SELECT id FROM numbers WHERE {SLOW})"
 SUMS = [[key, sum(range(key, ROWS, 3))] for key in range(3)]
 counts, broken, statements = collections.Counter(), [], []
@@ -100,7 +102,7 @@ def check_delay(text):
     set_pool(URGENT, preemptAfterSeconds=1)
     submit(text % f"range(0, 1000000000000, 1, 2) WHERE {SLOW}", VICTIMS)
     until_tasks(2)
-    api.rows_of(urgent := submit("SELECT 1", URGENT))
+    api.rows_of(urgent := submit(NOT_SMALL, URGENT))
     usage = wait_until("the usage is known", lambda: (it := api.current(urgent).get("usage")) and it["tasks"] and it)
     name = "longest wait for a core with preemptAfterSeconds 1, in ms"
     counts[name] = max(counts[name], round(usage["coreWaitSeconds"] * 1000))
@@ -120,7 +122,7 @@ with ThreadPoolExecutor(2) as threads:
     pauses = random.Random(SEED)
     while not all(it.done() for it in users):
         set_pool(URGENT, preemptAfterSeconds=0)
-        if run("SELECT 1", URGENT) != [[1]]:
+        if run(NOT_SMALL, URGENT) != [[1]]:
             broken.append("a query that preempts has a wrong answer")
         # This gives the held core back at once, so the next query needs a new kill.
         set_pool(URGENT, preemptAfterSeconds=None)

@@ -341,9 +341,18 @@ def cases():
         caching_skips_scripts_and_does_not_change_errors,
         each_user_gets_only_their_own_rows,
         privileges_are_checked_for_each_hit,
+    ]
+    # These cases hold queries at their first task. A small query would borrow the reserved core.
+    for user in ("admin", "alice", "bob"):
+        run("SET spark.libra.smallQueries.enabled = false", user)
+    yield from [
         a_crafted_column_name_cannot_fake_a_cache_hit,
         identical_concurrent_queries_run_once_but_fail_independently,
         a_result_is_not_cached_if_its_inputs_change_during_execution,
+    ]
+    for user in ("admin", "alice", "bob"):
+        run("RESET spark.libra.smallQueries.enabled", user)
+    yield from [
         flight_sql_gets_cache_hits_except_for_truncated_results,
         caching_can_be_switched_off,
         cache_hits_appear_in_usage_reports_and_metrics,

@@ -78,7 +78,9 @@ async fn submit_waiting(api: &Api, session: &str, reason: &str) -> Result<String
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_deduplicated_queries_and_cached_results_survive_coordinator_kills() -> Result<()>
 {
-    let spark = start_at_noon(SparkServer::builder()).await?;
+    // The queries must wait for a core, and a small one would borrow the reserved core.
+    let spark = SparkServer::builder().conf("spark.libra.smallQueries.enabled", "false");
+    let spark = start_at_noon(spark).await?;
     let cluster = Cluster::on(&spark.address()).isolated(40);
     let mut cluster = cluster.start().await?;
     let (first, second) = (
