@@ -194,7 +194,6 @@ public final class SmallQueries {
         }
         return normal;
       }
-      ProfileCollector.recordPlanUnderPolicies(normal);
       String reason;
       try {
         return smallPlan();
@@ -215,6 +214,8 @@ public final class SmallQueries {
 
     private SparkPlan smallPlan() {
       Settings.requireEnabled(session);
+      // From here on the path depends on the data, so the executed plan would reveal hidden sizes.
+      ProfileCollector.recordPlanUnderPolicies(normal);
       PlanCheck check = check(normal, session);
       Shape shape = shapeOf(check);
       return new SmallQueryExec(
