@@ -15,6 +15,12 @@ const ENDLESS: &str = "/* stub: delay_ms=3600000 */ SELECT 1";
 
 pub(crate) async fn a_group_scales_up_from_zero_only_for_a_statement(world: World) -> Result<()> {
     let groups = Groups::start(world).await?;
+    // Otherwise the first statement of each user would not wait for another server.
+    let change = groups.world.call(NODES[0], |service, caller| async move {
+        let off = [("scheduler.express-slots".to_owned(), Some("0".to_owned()))];
+        service.cluster.change_settings(&caller, &off).await
+    });
+    change.await??;
     watched(&groups, Box::pin(script(&groups))).await
 }
 
