@@ -34,7 +34,7 @@ def small_statements_pass_over_rest():
     equal(bob.sql(f"SELECT sum(id) FROM {SCHEMA}.open WHERE id > :least", parameters={"least": 7}), [[17]])
     equal([row[1] for row in bob.sql(f"SHOW TABLES IN {SCHEMA}")], ["open"])
     fails(lambda: bob.sql(f"SELECT * FROM {SCHEMA}.secret"), DENIED)
-    fails(lambda: bob.sql("SELEC 1"), "PARSE_SYNTAX_ERROR")
+    fails(lambda: bob.sql("SELECT 1 +"), "PARSE_SYNTAX_ERROR")
 
 
 def small_statements_pass_over_spark_connect():
