@@ -292,6 +292,7 @@ def flight_sql_gets_cache_hits_except_for_truncated_results():
 
 
 def caching_can_be_switched_off():
+    run("TABLE one")
     is_refused("TABLE one", "switched", cache=False)
     assert "allowed: true or false" in ended(submit("SET spark.libra.resultCache.enabled = no"))["error"]["message"]
     run("SET spark.libra.resultCache.enabled = false")
