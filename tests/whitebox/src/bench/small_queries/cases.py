@@ -97,14 +97,16 @@ def next_rounds(site, rounds):
     return list(itertools.islice(site.queries, rounds * len(dashboard.QUERIES)))
 
 
-def compare_dashboard(name, site, at_most, schema_of=None, clients=1):
+def compare_dashboard(name, site, at_most, schema_of=None, clients=1, warm_up_rounds=OPTIONS.warm_up):
     rounds = OPTIONS.rounds * min(clients, 2)
-    warm_up, batches = next_rounds(site, OPTIONS.warm_up), [next_rounds(site, rounds) for _ in range(RUNS)]
+    warm_up, batches = next_rounds(site, warm_up_rounds), [next_rounds(site, rounds) for _ in range(RUNS)]
     return batches, *compare(f"dashboard {name}", site, schema_of or site.dashboard, warm_up, batches, at_most, clients)
 
 
 def one_client(site):
-    batches, runs, rows = compare_dashboard("on Parquet, 1 client", site, 0.4)
+    """Most of a small query is Spark's planner, which a new JVM still interprets. The limit is for a server that has run for a while."""
+    compare_dashboard("on Parquet, 1 client, in a new JVM", site, None)
+    batches, runs, rows = compare_dashboard("on Parquet, 1 client", site, 0.4, warm_up_rounds=6 * OPTIONS.warm_up)
     with duckdb.connect(config={"threads": 2}) as database:
         for table in dashboard.ROWS:
             database.sql(f"CREATE VIEW {table} AS FROM read_parquet('{dashboard_files()}/{table}/**/*.parquet', hive_partitioning = true)")

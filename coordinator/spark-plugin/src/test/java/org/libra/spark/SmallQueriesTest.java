@@ -312,6 +312,11 @@ class SmallQueriesTest {
     String sql =
         "SELECT name, count(*) FROM sales JOIN shops ON name > city AND left(name, 0) = left(city,"
             + " 0) GROUP BY 1 ORDER BY 1";
+    long peak = peakMemoryOfSmallQuery(sql);
+    assertTrue(peak > 0 && peak < 4 << 20, "bytes: " + peak);
+  }
+
+  private static long peakMemoryOfSmallQuery(String sql) {
     List<Long> peaks = new CopyOnWriteArrayList<>();
     SparkListener listener =
         new SparkListener() {
@@ -321,10 +326,61 @@ class SmallQueriesTest {
           }
         };
     server.context.addSparkListener(listener);
-    assertTrue(server.collect(admin, sql).isSmall());
+    Run run = server.collect(admin, sql);
     server.context.removeSparkListener(listener);
-    long peak = peaks.get(peaks.size() - 1);
-    assertTrue(peak > 0 && peak < 4 << 20, "bytes: " + peak);
+    assertTrue(run.isSmall(), run.toString());
+    return peaks.get(peaks.size() - 1);
+  }
+
+  /** Each row has the number of streamed rows, and a join with a build side of 60,000 rows. */
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      textBlock =
+          """
+          0     | JOIN b ON a.k = b.k
+          300   | JOIN b ON a.k = b.k
+          300   | JOIN b ON a.text = b.text AND double(a.k) = double(b.k)
+          300   | JOIN b ON a.text COLLATE UTF8_LCASE = upper(b.text)
+          300   | LEFT JOIN b ON a.k = b.k AND b.id % 2 = 0
+          300   | SEMI JOIN b ON a.k = b.k
+          300   | ANTI JOIN b ON a.k = b.k
+          300   | RIGHT JOIN b ON a.k = b.k
+          300   | FULL JOIN b ON a.k = b.k
+          50000 | JOIN b ON a.k = b.k
+          """)
+  void aJoinWithALargeBuildSideHasTheRowsOfTheNormalPath(int streamedRows, String join) {
+    String sql =
+        """
+        WITH a AS (SELECT nullif(id * 211 %% 70000, 0) k, concat('t', k) text FROM range(50000) WHERE id < %d),
+             b AS (SELECT id, nullif(id DIV 2 * 2, 50000) k, concat('t', k) text FROM range(60000))
+        SELECT count(*), sum(hash(*)) FROM (SELECT /*+ SHUFFLE_HASH(b) */ * FROM a %s)\
+        """
+            .formatted(streamedRows, join);
+    Run small = server.collect(admin, sql);
+    assertTrue(small.isSmall(), small.toString());
+    assertEquals(server.collect(plain, sql).rows(), small.rows());
+  }
+
+  /** The whole build side would exceed the memory of a small task. */
+  @Test
+  void aHashTableOmitsTheRowsThatNoStreamedRowMatches() {
+    String sql =
+        "SELECT /*+ BROADCAST(b) */ sum(length(text)) FROM range(3) a JOIN (SELECT id,"
+            + " rpad(string(id), 1000, 'x') text FROM range(300000)) b ON a.id * 140000 = b.id";
+    server.context.conf().set(BUDGET_KEY, "1min");
+    Run run = server.collect(admin, sql);
+    assertTrue(run.isSmall(), run.toString());
+    assertEquals("[3000]", run.rows());
+  }
+
+  @Test
+  void equalStagesShareTheirCodeWhereverTheyAreInAPlan() {
+    String sql = "SELECT a.shop, b.shop FROM shops a, shops b WHERE a.shop %s AND b.shop %s";
+    assertEquals("[0,8]", server.collect(admin, sql.formatted("< 1", "> 7")).rows());
+    long compiled = CodegenMetrics.METRIC_COMPILATION_TIME().getCount();
+    assertEquals("[8,0]", server.collect(admin, sql.formatted("> 7", "< 1")).rows());
+    assertEquals(compiled, CodegenMetrics.METRIC_COMPILATION_TIME().getCount());
   }
 
   @Test
@@ -447,14 +503,16 @@ class SmallQueriesTest {
     server.connect.spark.addPolicy("default.shops", "", "shop < 2");
     try {
       Session bob = server.connect.spark.session("bob");
-      String sql = "SELECT city, count(*) FROM shops GROUP BY 1 ORDER BY 1";
-      Run small = server.collect(bob, sql);
+      String sql =
+          "SELECT city, count(*) FROM shops WHERE city < repeat('x', %d) GROUP BY 1 ORDER BY 1";
+      Run small = server.collect(bob, sql.formatted(1));
       assertTrue(small.isSmall(), small.toString());
       assertEquals("[c0,1][c1,1]", small.rows());
       assertFalse(usageOf(small).isSmallQuery());
       assertNull(ProfileCollector.reportFor(small.id(), server.context).path());
-      bob.run("SET " + SWITCH_KEY + " = false");
-      assertEquals(operatorsOf(server.collect(bob, sql)), operatorsOf(small));
+      Run large = server.collect(bob, sql.formatted(2_000_000));
+      assertTrue(large.otherJobs() > 0 && large.smallJobs() == 0, large.toString());
+      assertEquals(operatorsOf(large), operatorsOf(small));
       assertTrue(bob.attempt("SET spark.libra.smallQueries.maxBytes = 1g").contains("DENIED"));
     } finally {
       server.connect.spark.removePolicies();

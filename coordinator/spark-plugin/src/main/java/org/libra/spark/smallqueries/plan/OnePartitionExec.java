@@ -20,7 +20,7 @@ import org.apache.spark.sql.types.StructType;
 import org.apache.spark.sql.vectorized.ColumnarBatch;
 import org.libra.spark.common.Plans;
 import org.libra.spark.smallqueries.task.ConcatenatedRdd;
-import org.libra.spark.smallqueries.task.GiveUp;
+import org.libra.spark.smallqueries.task.TaskMemory;
 import scala.Function1;
 import scala.Option;
 import scala.collection.Iterator;
@@ -32,11 +32,6 @@ import scala.reflect.ClassTag;
 /** Returns the rows of its child in one partition, and so tells Spark that it needs no shuffle. */
 public final class OnePartitionExec extends OwnOperator {
   private static final long serialVersionUID = 1;
-
-  /** Reversed rows are on the heap, where Spark's memory manager does not count them. */
-  private static final long MAX_REVERSED_BYTES = 32 << 20;
-
-  private static final int OVERHEAD_BYTES_PER_ROW = 64;
 
   /** What the operator does with its child. */
   public enum Mode {
@@ -139,16 +134,12 @@ public final class OnePartitionExec extends OwnOperator {
   }
 
   private static Iterator<InternalRow> reversed(Iterator<InternalRow> rows) {
-    Deque<InternalRow> all = new ArrayDeque<>();
-    for (long bytes = 0; rows.hasNext(); ) {
-      UnsafeRow row = (UnsafeRow) rows.next();
-      bytes += OVERHEAD_BYTES_PER_ROW + row.getSizeInBytes();
-      if (bytes > MAX_REVERSED_BYTES) {
-        throw new GiveUp(GiveUp.Reason.MEMORY);
-      }
-      all.push(row.copy());
+    TaskMemory memory = TaskMemory.ofTask();
+    Deque<UnsafeRow> all = new ArrayDeque<>();
+    while (rows.hasNext()) {
+      all.push(memory.keep((UnsafeRow) rows.next()));
     }
-    return CollectionConverters.asScala(all.iterator());
+    return CollectionConverters.asScala(all.iterator()).map(memory::release);
   }
 
   private static Iterator<InternalRow> toUnsafe(Iterator<InternalRow> rows, StructType schema) {

@@ -43,8 +43,7 @@ public final class Operators {
           "InputAdapter",
           "LocalTableScanExec",
           "OneRowRelationExec",
-          "RangeExec",
-          "WholeStageCodegenExec");
+          "RangeExec");
 
   private Operators() {}
 
@@ -58,6 +57,7 @@ public final class Operators {
 
   static boolean mayRunInTask(SparkPlan prepared) {
     return prepared instanceof OnePartitionExec
+        || prepared instanceof SmallStageExec
         || isIn(PLANNED, prepared)
         || isIn(PREPARED, prepared);
   }

@@ -95,7 +95,8 @@ public final class SmallPlanner {
 
   /** Returns the prepared plan of an inner query, for {@link SmallQueryExec#collect}. */
   public SparkPlan prepare(SparkPlan normal) {
-    return QueryExecution$.MODULE$.prepareExecutedPlan(session, rewrite(normal));
+    return SmallStageExec.replaceStages(
+        QueryExecution$.MODULE$.prepareExecutedPlan(session, rewrite(normal)));
   }
 
   /** Returns the plan for one task. All operators and expressions must be accepted ones. */
