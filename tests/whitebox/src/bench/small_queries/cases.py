@@ -149,7 +149,7 @@ def iceberg(site):
     compare_table_format(site, "iceberg", "ice.shop", 0.8)
 
 
-def compare_first_runs(name, site, schema, scale, at_most):
+def compare_first_runs(name, site, schema, scale, at_most, is_small=True):
     """Each run has another third of the queries, so each query runs only once on a server."""
     directory = Path(subprocess.check_output([REPOSITORY / f"tests/{schema}.sh", scale], text=True).strip())
     files = sorted(directory.glob("q*.sql"), key=lambda it: (int(re.search(r"\d+", it.stem)[0]), it.stem))[:: OPTIONS.each]
@@ -159,6 +159,8 @@ def compare_first_runs(name, site, schema, scale, at_most):
     warm_up = next_rounds(site, 1 if site.schemas else OPTIONS.warm_up)
     for server in site.sides:
         session = server.session(site.dashboard(server))
+        # The warm-up must take the path that is measured.
+        session.conf.set("spark.libra.smallQueries.enabled", is_small)
         run_all([session], warm_up)
         session.stop()
     compare(name, site, lambda _: schema, [], [queries[run::RUNS] for run in range(RUNS)], at_most, has_ties=True)
@@ -169,7 +171,7 @@ def tpcds(site):
 
 
 def tpch(site):
-    compare_first_runs("TPC-H at scale 1, first runs", site, "tpch", "1", 1.05)
+    compare_first_runs("TPC-H at scale 1, first runs", site, "tpch", "1", 1.05, is_small=False)
 
 
 def gives_up(site):
