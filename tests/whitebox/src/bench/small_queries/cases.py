@@ -223,6 +223,8 @@ def heap(site):
         run_all(sessions, list(itertools.islice(shapes, count)))
         heaps.append(heap_mb(server.jvms[0]))
         ask("row", measure=f"heap after {step * count} queries", side="libra", value=heaps[-1], unit="MB")
+    for session in sessions:
+        session.stop()
     middle, last, small = heaps[steps // 2 - 1], heaps[-1], server.rest().count_small_queries() - small_before
     figure(f"the driver's heap, {last:.0f} MB after {steps * count} queries to {middle:.0f} MB after half of them", last / middle, at_most=1.05)
     figure(f"the driver's heap, small queries among {steps * count}", small)
