@@ -153,6 +153,13 @@ pub struct LoadArguments {
     /// What to do if the table exists.
     #[arg(long, value_enum, default_value = "error")]
     pub(super) mode: LoadMode,
+    /// The type of a column in a new table, such as 'price DECIMAL(10,2)'. Repeat it for more columns. The other types
+    /// are inferred.
+    #[arg(long = "column", value_name = "'NAME TYPE'")]
+    pub(super) columns: Vec<String>,
+    /// Checks the file and prints the types of a new table, but writes nothing.
+    #[arg(long)]
+    pub(super) dry_run: bool,
     /// The pool that runs the load [default: default].
     #[arg(long)]
     pub(super) pool: Option<String>,
@@ -172,7 +179,7 @@ pub(crate) enum LoadMode {
     Error,
     /// Add the rows.
     Append,
-    /// Replace the rows. The table keeps its columns, grants and policies.
+    /// Replace all rows, in all partitions. The table keeps its columns, grants and policies.
     Overwrite,
 }
 

@@ -13,6 +13,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+import pandas
 import pyarrow
 from libra_kit import DENIED, equal, fails, request, run_cases
 from libra_kit.users import REST, TOKENS, api
@@ -54,6 +55,36 @@ def a_missing_table_is_created_with_the_types_of_a_parquet_file():
     equal(alice.sql("SELECT year(d), typeof(n), a[0].x FROM loads.p"), [[2026, "decimal(3,2)", 1]])
 
 
+def a_new_table_shows_its_types_and_takes_declared_ones():
+    content = b"id,the price,at\n1,99999999999999.99,2026-03-01\n"
+    load("alice", "a.csv", content, "typed --dry-run", says="id bigint\n`the price` decimal(18,2)\nat date\nnothing was written")
+    load("alice", "a.csv", content, "typed --column 'at INT'", 1, "line 2 of a.csv: `at` is '2026-03-01', which is not a valid INT")
+    load("alice", "a.csv", content, "typed --column 'id TINYINT' --column 'at STRING'", says="id tinyint\n`the price` decimal(18,2)\nat string")
+    load("alice", "a.csv", content, "typed --mode append --column 'id INT'", says="--column had no effect")
+
+
+def an_overwrite_replaces_all_partitions_whatever_the_table_says():
+    alice.sql("CREATE TABLE loads.parts USING parquet OPTIONS (partitionOverwriteMode 'dynamic') PARTITIONED BY (p) AS SELECT 1 id, 'old' p")
+    load("alice", "a.csv", b"id,p\n2,new\n", "parts --mode overwrite", says="replaced the rows")
+    equal(alice.sql("TABLE loads.parts"), [[2, "new"]])
+
+
+def the_nanoseconds_of_pandas_load_if_no_digit_is_lost():
+    def file_with(time, **options):
+        times = pandas.to_datetime(["1969-12-31 23:59:59.999999", time])
+        frame = pandas.DataFrame({"t": times, "zoned": times.tz_localize("Asia/Tokyo"), "nested": [[it] for it in times], "void": None})
+        return frame.to_parquet(**options)
+
+    load("alice", "a.parquet", file_with("2026-03-01 10:00:00.123456"), "times", says="t timestamp_ntz\nzoned timestamp\n")
+    found = alice.sql("SELECT string(t), unix_micros(zoned), string(nested[0]), void FROM loads.times ORDER BY t LIMIT 1")
+    equal(found, [["1969-12-31 23:59:59.999999", -9 * 3600 * 10**6 - 1, "1969-12-31 23:59:59.999999", None]])
+    fine = "2026-03-01 10:00:00.123456789"
+    load("alice", "a.parquet", file_with(fine), "times --mode append", 1, "row 2 of a.parquet: `t` is '2026-03-01T10:00:00.123456789'")
+    load("alice", "a.parquet", file_with(fine, use_deprecated_int96_timestamps=True), "old", 1, "row 2 of a.parquet: `t` has the fraction .123456789")
+    load("alice", "a.parquet", file_with(fine), "texts --column 't STRING' --column 'zoned STRING'")
+    equal(alice.sql("SELECT max(t), max(zoned) FROM loads.texts"), [["2026-03-01T10:00:00.123456789", "2026-03-01T01:00:00.123456789Z"]])
+
+
 def a_file_of_several_blocks_arrives_whole():
     load("alice", "a.csv", b"id,text\n" + b"".join(b"%d,%s\n" % (n, b"x" * 1000) for n in range(35_000)), "large")
     equal(alice.sql("SELECT count(*), sum(id) FROM loads.large"), [[35_000, sum(range(35_000))]])
@@ -86,6 +117,9 @@ run_cases(
     [
         each_mode_does_what_it_says,
         a_missing_table_is_created_with_the_types_of_a_parquet_file,
+        a_new_table_shows_its_types_and_takes_declared_ones,
+        an_overwrite_replaces_all_partitions_whatever_the_table_says,
+        the_nanoseconds_of_pandas_load_if_no_digit_is_lost,
         *([a_file_of_several_blocks_arrives_whole] if has_executors else []),
         the_privileges_on_the_table_decide,
         a_staged_file_is_private_and_its_rows_are_not_cached,

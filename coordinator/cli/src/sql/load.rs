@@ -1,6 +1,7 @@
 //! `libra load`: stages a file, runs an ordinary statement that reads it, and deletes the file.
 
 use std::fs::File;
+use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use futures::TryStreamExt as _;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use libra_api::{Statement, StoredFile, SubmitRequest, Written};
 use libra_proto::admin::StatementState;
-use libra_proto::sql::{Kind, next_token};
+use libra_proto::sql::{Kind, next_token, quoted};
 use reqwest::{Body, Method, header};
 use tokio_util::io::ReaderStream;
 use uuid::Uuid;
@@ -54,7 +55,17 @@ async fn stage_and_write(arguments: &LoadArguments) -> Result<(), SqlError> {
         uploaded = upload(&files, &arguments.file, &path) => uploaded?,
         () = interrupts.next() => return Err(SqlError::UploadInterrupted),
     }
-    let result = write(&client, arguments, &name, &mut interrupts).await;
+    let mut load = Load {
+        client: &client,
+        arguments,
+        name: &name,
+        interrupts,
+    };
+    let result = if arguments.dry_run {
+        load.show_types().await
+    } else {
+        load.write().await
+    };
     // A statement that may still run needs its file and its session. Both expire by themselves.
     if !matches!(result, Err(SqlError::EndUnknown { .. })) {
         let delete = files.send("deleting the staged file", OnRefused::Retry, || {
@@ -95,57 +106,130 @@ async fn upload(calls: &Calls, file: &Path, path: &str) -> Result<(), SqlError> 
     Ok(())
 }
 
-async fn write(
-    client: &Client,
-    arguments: &LoadArguments,
-    name: &str,
-    interrupts: &mut Interrupts,
-) -> Result<(), SqlError> {
-    let (table, file) = (&arguments.table, arguments.file.display());
-    let mut mode = arguments.mode;
-    loop {
-        let (start, done) = match mode {
-            LoadMode::Error => (format!("CREATE TABLE {table} AS"), "created"),
-            LoadMode::Append => (format!("INSERT INTO {table} BY NAME"), "added rows to"),
-            LoadMode::Overwrite => (
-                format!("INSERT OVERWRITE {table} BY NAME"),
-                "replaced the rows of",
-            ),
-        };
-        let code = format!("{start} SELECT * FROM uploaded_file('{name}')");
+/// The statements that read a staged file.
+struct Load<'a> {
+    client: &'a Client,
+    arguments: &'a LoadArguments,
+    /// The name of the staged file.
+    name: &'a str,
+    interrupts: Interrupts,
+}
+
+impl Load<'_> {
+    async fn show_types(&mut self) -> Result<(), SqlError> {
+        let query = query(self.name, LoadMode::Error, &self.arguments.columns);
+        self.print_columns(&query).await?;
+        tell(
+            "nothing was written. A new table would have these types; an existing one keeps its own",
+        );
+        Ok(())
+    }
+
+    async fn write(&mut self) -> Result<(), SqlError> {
+        let LoadArguments { table, columns, .. } = self.arguments;
+        let mut mode = self.arguments.mode;
+        loop {
+            let (start, done) = match mode {
+                LoadMode::Error => (format!("CREATE TABLE {table} AS"), "created"),
+                LoadMode::Append => (format!("INSERT INTO {table} BY NAME"), "added rows to"),
+                LoadMode::Overwrite => (
+                    format!("INSERT OVERWRITE {table} BY NAME"),
+                    "replaced the rows of",
+                ),
+            };
+            let code = format!("{start} {}", query(self.name, mode, columns));
+            let job = match self.run(code).await {
+                Ok(ended) => ended.job_id,
+                // Ctrl-C came too late.
+                Err(SqlError::OutputInterrupted { job }) => job,
+                Err(error) => {
+                    match (mode, class_if_nothing_was_written(&error)) {
+                        (
+                            LoadMode::Append | LoadMode::Overwrite,
+                            Some("TABLE_OR_VIEW_NOT_FOUND"),
+                        ) => {
+                            mode = LoadMode::Error;
+                            continue;
+                        }
+                        (_, Some("TABLE_OR_VIEW_ALREADY_EXISTS")) => tell(&format!(
+                            "libra: {table} exists. To change it, use --mode append or --mode overwrite"
+                        )),
+                        _ => {}
+                    }
+                    return Err(error);
+                }
+            };
+            let file = self.arguments.file.display();
+            tell(&format!("{done} the table {table} from {file} ({job})"));
+            if matches!(mode, LoadMode::Error) {
+                // The load has succeeded, so the exit code must be 0.
+                if let Err(error) = self.print_columns(&format!("TABLE {table}")).await {
+                    tell(&format!("libra: cannot show the types of {table}: {error}"));
+                }
+            } else if !columns.is_empty() {
+                tell(&format!(
+                    "libra: {table} has kept its own types, so --column had no effect"
+                ));
+            }
+            return Ok(());
+        }
+    }
+
+    /// Prints a line for each column of a query, in the form that `--column` takes.
+    async fn print_columns(&mut self, query: &str) -> Result<(), SqlError> {
+        let ended = self.run(format!("{query} LIMIT 0")).await?;
+        for column in ended.result.iter().flat_map(|result| &result.schema) {
+            let is_plain = column
+                .name
+                .chars()
+                .all(|it| it.is_ascii_alphanumeric() || it == '_');
+            let name = if is_plain {
+                column.name.clone()
+            } else {
+                quoted(&column.name)
+            };
+            // Errors are ignored: standard output may be closed.
+            let _ = writeln!(io::stdout(), "{name} {}", column.kind);
+        }
+        Ok(())
+    }
+
+    /// Runs a statement to its end, and fails unless it succeeds.
+    async fn run(&mut self, code: String) -> Result<Statement, SqlError> {
+        let client = self.client;
         let body = SubmitRequest {
-            pool: arguments.pool.clone(),
-            ..SubmitRequest::sql(code.as_str())
+            pool: self.arguments.pool.clone(),
+            ..SubmitRequest::sql(code)
         };
         let follow = async |it: Statement| wait_for_end(client, &it.job_id.clone(), it).await;
-        let job = match run_request(client, &body, POLL_SECONDS, interrupts, follow).await {
-            Ok(ended) if ended.state == StatementState::Succeeded => ended.job_id,
-            // Ctrl-C came too late.
-            Err(SqlError::OutputInterrupted { job }) => job,
-            Err(error) => return Err(error),
-            Ok(ended) => {
-                let error = ended
-                    .error
-                    .as_ref()
-                    .filter(|_| ended.written == Some(Written::No));
-                match (mode, error.map(|it| it.error_class.as_str())) {
-                    (LoadMode::Append | LoadMode::Overwrite, Some("TABLE_OR_VIEW_NOT_FOUND")) => {
-                        mode = LoadMode::Error;
-                        continue;
-                    }
-                    (_, Some("TABLE_OR_VIEW_ALREADY_EXISTS")) => tell(&format!(
-                        "libra: {table} exists. To change it, use --mode append or --mode overwrite"
-                    )),
-                    _ => {}
-                }
-                return Err(SqlError::Failed {
-                    statement: Box::new(ended),
-                });
-            }
-        };
-        tell(&format!("{done} the table {table} from {file} ({job})"));
-        return Ok(());
+        let ended = run_request(client, &body, POLL_SECONDS, &mut self.interrupts, follow).await?;
+        if ended.state == StatementState::Succeeded {
+            return Ok(ended);
+        }
+        Err(SqlError::Failed {
+            statement: Box::new(ended),
+        })
     }
+}
+
+/// The query that reads a staged file. Only a new table takes the declared columns.
+fn query(name: &str, mode: LoadMode, columns: &[String]) -> String {
+    let literal = |text: &String| format!("'{}'", text.replace('\\', r"\\").replace('\'', r"\'"));
+    let mut arguments = vec![format!("'{name}'")];
+    match mode {
+        LoadMode::Error => arguments.extend(columns.iter().map(literal)),
+        LoadMode::Append => {}
+        LoadMode::Overwrite => arguments.push("replace_all_rows => true".to_owned()),
+    }
+    format!("SELECT * FROM uploaded_file({})", arguments.join(", "))
+}
+
+fn class_if_nothing_was_written(error: &SqlError) -> Option<&str> {
+    let SqlError::Failed { statement } = error else {
+        return None;
+    };
+    let error = statement.error.as_ref()?;
+    (statement.written == Some(Written::No)).then_some(error.error_class.as_str())
 }
 
 /// The file's name, in characters that need no escape in a URL or in SQL. Spark takes the format from its end.
@@ -202,6 +286,15 @@ mod tests {
         for table in ["", "a.", ".a", "a b", "a-b", "t --", "`t", "'t'", "t;"] {
             assert!(check_table(table).is_err(), "{table}");
         }
+    }
+
+    #[test]
+    fn a_declared_column_cannot_end_its_literal() {
+        let columns = [r"`it's\` INT".to_owned()];
+        assert_eq!(
+            query("staged~a.csv", LoadMode::Error, &columns),
+            r"SELECT * FROM uploaded_file('staged~a.csv', '`it\'s\\` INT')"
+        );
     }
 
     #[test]

@@ -8,6 +8,9 @@ import { ENDED } from './runs.js';
 const EXTENSIONS = ['.csv', '.tsv', '.json', '.jsonl', '.ndjson', '.parquet'];
 const PART_OF_NAME = '(\\w+|`[^`]+`)';
 const [SHOWN_ROWS, SHOWN_CHARACTERS, POLL_SECONDS] = [3, 40, 1];
+const OVERWRITE = 'INSERT OVERWRITE';
+
+const queryOf = (staged, moreArguments = '') => `SELECT * FROM uploaded_file('${staged}'${moreArguments})`;
 
 /** Runs a statement to its end, and throws unless it succeeds. The signal cancels it. */
 async function run(code, signal) {
@@ -26,9 +29,10 @@ async function run(code, signal) {
 }
 
 /** `insert` is the start of the statement for an existing table. It is empty if that is an error. */
-function write(table, insert, query, signal) {
-  const create = () => run(`CREATE TABLE ${table} AS ${query}`, signal);
+function write(table, insert, staged, signal) {
+  const create = () => run(`CREATE TABLE ${table} AS ${queryOf(staged)}`, signal);
   if (!insert) return create();
+  const query = queryOf(staged, insert === OVERWRITE ? ', replace_all_rows => true' : '');
   return run(`${insert} ${table} BY NAME ${query}`, signal).catch((error) => (error.isTableMissing ? create() : Promise.reject(error)));
 }
 
@@ -42,7 +46,6 @@ function columnsOf(schema, rows) {
 
 function openLoad(file) {
   const staged = `staged~${newId()}~${file.name.replace(/[^\w.-]/g, '_').slice(-100)}`;
-  const query = `SELECT * FROM uploaded_file('${staged}')`;
   const closing = new AbortController();
   const { signal } = closing;
   const [bar, status] = [element('progress', { max: file.size, 'aria-label': 'Progress' }), element('p', { class: 'muted', role: 'status' })];
@@ -53,7 +56,7 @@ function openLoad(file) {
     pattern: `${PART_OF_NAME}(\\.${PART_OF_NAME})*`,
     title: 'A name such as orders or shop.orders',
   });
-  const modes = { Fail: '', 'Add the rows': 'INSERT INTO', 'Replace its rows': 'INSERT OVERWRITE' };
+  const modes = { Fail: '', 'Add the rows': 'INSERT INTO', 'Replace its rows': OVERWRITE };
   const mode = element('select', {}, Object.entries(modes).map(([label, value]) => element('option', { value }, label)));
   const fields = element('fieldset', { hidden: true }, element('label', {}, 'Table', table), element('label', {}, 'If it exists', mode));
   const confirm = element('button', { class: 'primary' }, 'Load');
@@ -74,7 +77,7 @@ function openLoad(file) {
     await putFile(staged, file, (sent) => { bar.value = sent; }, signal);
     bar.removeAttribute('value');
     status.textContent = 'Spark reads the file…';
-    const { jobId, result } = await run(`${query} LIMIT ${SHOWN_ROWS}`, signal);
+    const { jobId, result } = await run(`${queryOf(staged)} LIMIT ${SHOWN_ROWS}`, signal);
     fields.before(columnsOf(result.schema, await rowsOf(jobId, 0, SHOWN_ROWS)));
     fields.hidden = false;
     table.select();
@@ -85,7 +88,7 @@ function openLoad(file) {
     isWriting = true;
     const name = table.value;
     current = step('Loading…', async () => {
-      await write(name, mode.value, query, signal);
+      await write(name, mode.value, staged, signal);
       dialog.close();
       say(`Loaded ${file.name} into ${name}`);
       reloadCatalog();

@@ -85,6 +85,7 @@ import org.libra.spark.smallqueries.SmallQueries;
 import org.libra.spark.smallqueries.probes.ProbeGuard;
 import org.libra.spark.write.files.IgnoreCommitProtocolSetting;
 import org.libra.spark.write.formats.IcebergCommits;
+import org.libra.spark.write.load.FullOverwrite;
 import org.libra.spark.write.load.UploadedFiles;
 import org.libra.spark.write.locks.AddTableLocks;
 import org.libra.spark.write.rules.GuardSchemaEvolution;
@@ -265,6 +266,7 @@ final class HookOrder {
         parser("ResultCache", ResultCache::wrapParser),
         beforeAnalysis("ResultCache", session -> observer(ResultCache::beforeAnalysis)),
         beforeAnalysis("UploadedFiles", UploadedFiles::new),
+        afterAnalysis("FullOverwrite", session -> FullOverwrite::afterAnalysis),
         beforeExecution("ResultCache", session -> observer(ResultCache::beforeExecution)),
         beforeExecution("UploadedFiles", session -> observer(UploadedFiles::refuseInStoredText)),
         beforeExecution("HideCatalogSettings", HideCatalogSettings::new),

@@ -1,6 +1,7 @@
 package org.libra.spark;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
 import java.nio.file.Path;
@@ -36,6 +37,28 @@ class HiveSourcesTest {
       }
       // Spark's analyzer refuses a DELETE from a table that Hive's own reader reads.
       assertEquals("none", test.changesOfFailure("ann", "DELETE FROM hr.pay", "TABLE_OPERATION"));
+      assertLoadsChangeNoValue(test.server.spark.session("ann"));
     }
+  }
+
+  /** This is no test of its own, because a JVM can have only one embedded metastore. */
+  private static void assertLoadsChangeNoValue(ServerWithAuthorization.Session ann) {
+    String replace =
+        "INSERT OVERWRITE hr.%s BY NAME SELECT * FROM uploaded_file('staged~1~f.csv',"
+            + " replace_all_rows => true)";
+    for (String format : List.of("parquet", "textfile")) {
+      ann.run(
+          "CREATE TABLE hr.%s (v STRING) PARTITIONED BY (p STRING) STORED AS %<s".formatted(format),
+          "INSERT INTO hr.%s PARTITION (p = 'old') VALUES ('x')".formatted(format));
+    }
+    var twoLines = new StagedFile("f.csv", "v,p\n\"a\nb\",new");
+    assertEquals("", twoLines.attempt(ann, replace.formatted("parquet")));
+    assertEquals("[a\nb,new]", ann.run("TABLE hr.parquet"));
+    assertEquals("[p=new]", ann.run("SHOW PARTITIONS hr.parquet"));
+    String error = twoLines.attempt(ann, "INSERT INTO hr.textfile BY NAME SELECT * FROM $file");
+    assertTrue(error.contains("text files cannot hold"), error);
+    error = new StagedFile("f.csv", "v,p\na,new").attempt(ann, replace.formatted("textfile"));
+    assertTrue(error.contains("Use TRUNCATE TABLE"), error);
+    assertEquals("[x,old]", ann.run("TABLE hr.textfile"));
   }
 }

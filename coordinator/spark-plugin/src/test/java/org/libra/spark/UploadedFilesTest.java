@@ -78,6 +78,19 @@ class UploadedFilesTest {
           csv  | ,a//0,"x,""ä""/y"/1,""           | [string,][string,x,"ä"/y]
           tsv  | a/x,y                            | [string,x,y]
           csv  | a                                | ''
+          csv  | a/99999999999999.99              | [decimal(18,2),99999999999999.99]
+          csv  | a/0.30000000000000004/1e-05      | [double,0.30000000000000004][double,1.0E-5]
+          csv  | a/1.50/2.25/3                    | [decimal(18,2),1.50][decimal(18,2),2.25][decimal(18,2),3.00]
+          csv  | a/1.0/2.25/NaN                   | [double,1.0][double,2.25][double,NaN]
+          csv  | a/1.10/1.1                       | [string,1.10][string,1.1]
+          csv  | a/12E3                           | [string,12E3]
+          csv  | a/-0                             | [double,-0.0]
+          csv  | a/1.5e999                        | [string,1.5e999]
+          csv  | a/2026-02-28T10:30:00.123456001  | [string,2026-02-28T10:30:00.123456001]
+          csv  | a/2026-02-28/2026-03-01 10:30    | [timestamp,2026-02-28 00:00:00][timestamp,2026-03-01 10:30:00]
+          json | {"a": 9007199254740993}/{"a": 1.5} | [decimal(18,1),1.5][decimal(18,1),9007199254740993.0]
+          json | {"a": {}}                        | [map<string,string>,{}]
+          json | {"a": [1, "x", {"b": 1.10}]}     | [array<string>,[1, x, {"b":1.10}]]
           json | {"a": 1}/{"a": 2.5, "b": 1}      | [double,1.0][double,2.5]
           json | [/{"a":/{"b": [1]}}/]            | [struct<b:array<bigint>>,{[1]}]
           """)
@@ -101,6 +114,9 @@ class UploadedFilesTest {
           csv     | a,A                  | line 1 of f.csv: the header has the column `A` twice
           csv     | a,c/1,2              | `c`
           csv     | ''                   | f.csv has no columns
+          csv     | a;b, net/1;1,5       | line 1 of f.csv: the header has ',' as often as ';'
+          json    | {"a": 5}/{"A": 6}    | line 2 of f.json: `A` differs from the earlier key `a` only in its case
+          json    | {"b": "\\ud800"}    | line 1 of f.json: a string has half of a surrogate pair
           json    | {"a": 1}/{"a": 2/{}  | line 2 of f.json
           json    | {"a": 1}//nonsense   | line 3 of f.json
           json    | [{"a": 1},/{"a": 2}  | line 2 of f.json
@@ -124,18 +140,86 @@ class UploadedFilesTest {
             + " parquet");
     String insert = "INSERT INTO narrow BY NAME SELECT * FROM $file";
     assertHas(
-        "line 3 of f.csv: `v` does not fit",
+        "line 3 of f.csv: `V` is 'abc', which is not a valid VARCHAR(2)",
         new StagedFile("f.csv", "V\nab\nabc\na").attempt(alice, insert));
     assertHas(
-        "line 2 of f.json: `s` does not fit",
+        "line 2 of f.json: `s[0].t` is '200', which is not a valid TINYINT",
         new StagedFile("f.json", "{'s': [{'t': 1}]}\n{'s': [{'t': 200}]}\n{}")
             .attempt(alice, insert));
     assertHas(
         "line 2 of f.json", new StagedFile("f.json", "{}\n{'d': 7.5}").attempt(alice, insert));
     assertHas(
-        "row 1 of f.parquet: `d` does not fit",
+        "row 1 of f.parquet: `d` is '7', which is not a valid DECIMAL(1,1)",
         parquet(files.resolve("f"), "d").attempt(alice, insert));
     assertEquals("", alice.run("TABLE narrow"));
+  }
+
+  /** Each row has a declared type, a value in JSON, and what is stored or why it is refused. */
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      quoteCharacter = '~',
+      textBlock =
+          """
+          DATE                      | "2026-03-01 00:00:00"        | [2026-03-01]
+          DATE                      | "2026-03-01 to 2026-04-01"   | `a` is '2026-03-01 to 2026-04-01', which is not a valid DATE
+          DATE                      | "20260301"                   | not a valid DATE
+          TIMESTAMP                 | 1767225600000                | not a valid TIMESTAMP
+          TIMESTAMP                 | "2026-03-29 02:30:00"        | not a valid TIMESTAMP
+          TIMESTAMP                 | "2026-03-01T10:00:00.5000000Z" | [2026-03-01 11:00:00.5]
+          TIMESTAMP_NTZ             | "2026-03-01T10:00:00+02:00"  | not a valid TIMESTAMP_NTZ
+          INT                       | 2.0                          | [2]
+          INT                       | 1e-999999999                 | not a valid INT
+          DECIMAL(5,2)              | 1.005                        | [1.01]
+          DECIMAL(5,2)              | 1e999999999                  | not a valid DECIMAL(5,2)
+          FLOAT                     | 1e39                         | not a valid FLOAT
+          DOUBLE                    | "1d"                         | not a valid DOUBLE
+          VARCHAR(2)                | "ab "                        | not a valid VARCHAR(2)
+          INT NOT NULL              | null                         | `a` is NULL
+          INTERVAL SECOND           | "1.0000001"                  | not a valid INTERVAL SECOND
+          MAP<INT, STRUCT<x: INT>>  | {"1": {"X": 2}}              | [{1 -> {2}}]
+          MAP<INT, INT>             | {"1": 1, "01": 2}            | `a.01` equals another key
+          MAP<STRING, INT>          | {}                           | [{}]
+          STRUCT<x: INT>            | {"y": 1}                     | `a.y` is no field of STRUCT<x: INT>
+          STRUCT<x: INT>            | {"x": 1, "X": 2}             | `a.X` differs from another key
+          VARIANT                   | {"x": [1.10]}                | [{"x":[1.1]}]
+          VARIANT                   | [1.00000000000000000001e5]   | not a valid VARIANT
+          WHATEVER                  | 1                            | a column is declared as 'a WHATEVER'
+          INT, b INT                | 1                            | f.json has no column `b`; its columns are: a
+          """)
+  void aDeclaredTypeHoldsAValueOrRefusesIt(String type, String json, String outcome) {
+    var berlin = server.session("alice");
+    berlin.run("SET TIME ZONE 'Europe/Berlin'");
+    var file = new StagedFile("f.json", "{\"a\": " + json + "}");
+    String call = "uploaded_file('staged~1~f.json', 'a " + type + "')";
+    assertHas(outcome, file.attempt(berlin, "SELECT string(a) FROM " + call));
+  }
+
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      textBlock =
+          """
+          (n INT, a STRING) USING csv                        | "x\\ny"
+          (n INT, a STRING) USING csv                        | " x"
+          (n INT, a STRING) USING csv                        | ""
+          (n INT, a ARRAY<TIMESTAMP>) USING json             | ["2026-03-01 10:00:00.0001"]
+          (n INT, a STRING) USING parquet PARTITIONED BY (a) | ""
+          """)
+  void aValueThatTheFilesOfATableWouldChangeIsRefused(String table, String json) {
+    alice.run("DROP TABLE IF EXISTS lossy", "CREATE TABLE lossy " + table);
+    var file = new StagedFile("f.json", "{\"n\": 1, \"a\": " + json + "}");
+    assertHas(
+        "line 1 of f.json: `a",
+        file.attempt(alice, "INSERT INTO lossy BY NAME SELECT * FROM $file"));
+  }
+
+  @Test
+  void onlyTheOverwriteOfAWholeTableCanReplaceAllRows() {
+    String query = " SELECT * FROM uploaded_file('staged~1~f.csv', replace_all_rows => true)";
+    for (String start : List.of("", "INSERT INTO kept BY NAME", "INSERT OVERWRITE kept")) {
+      assertHas("is only for", new StagedFile("f.csv", "a,b\n2,y").attempt(alice, start + query));
+    }
   }
 
   @Test
@@ -171,7 +255,8 @@ class UploadedFilesTest {
   void aJsonNumberIsKeptExactlyOrRefused() {
     alice.run("CREATE TABLE exact (s STRING, t TINYINT) USING parquet");
     String insert = "INSERT INTO exact BY NAME SELECT * FROM $file";
-    assertHas("overflow", new StagedFile("f.json", "{\"t\": 200}").attempt(alice, insert));
+    assertHas(
+        "not a valid TINYINT", new StagedFile("f.json", "{\"t\": 200}").attempt(alice, insert));
     var file = new StagedFile("f.json", "{\"s\": 12345678901234567.80, \"t\": 7}");
     assertEquals("", file.attempt(alice, insert));
     assertEquals("[12345678901234567.80,7]", alice.run("TABLE exact"));

@@ -5,7 +5,9 @@ import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.util.CaseInsensitiveMap$;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.datasources.DataSourceUtils;
 import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
 import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
@@ -43,6 +45,15 @@ public record FileInsert(InsertIntoHadoopFsRelationCommand insert) {
     return insert.mode() == SaveMode.Append
         || (insert.mode() == SaveMode.Overwrite
             && (insert.staticPartitions().nonEmpty() || insert.dynamicPartitionOverwrite()));
+  }
+
+  /** Returns an overwrite that also deletes the partitions for which it has no row. */
+  public LogicalPlan replacingAll() {
+    var options =
+        CaseInsensitiveMap$.MODULE$
+            .apply(insert.options())
+            .updated(DataSourceUtils.PARTITION_OVERWRITE_MODE(), "static");
+    return CaseClass.copy(insert, "options", options);
   }
 
   /** Returns the command without the index that it would list again after its commit. */

@@ -3,95 +3,62 @@ package org.libra.spark.write.load;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.ArrayList;
-import java.util.Collections;
-import java.util.Comparator;
-import java.util.HashMap;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Locale;
-import java.util.Map;
 import java.util.Set;
 import java.util.TreeSet;
-import java.util.regex.Pattern;
+import java.util.function.ToIntFunction;
+import java.util.stream.IntStream;
 import org.apache.commons.lang3.StringUtils;
-import org.apache.spark.sql.catalyst.InternalRow;
-import org.apache.spark.sql.catalyst.expressions.BoundReference;
-import org.apache.spark.sql.catalyst.expressions.Cast;
-import org.apache.spark.sql.catalyst.expressions.EvalMode;
-import org.apache.spark.sql.catalyst.expressions.GenericInternalRow;
-import org.apache.spark.sql.internal.SQLConf;
-import org.apache.spark.sql.types.DataType;
-import org.apache.spark.sql.types.DataTypes;
 import org.apache.spark.sql.types.StructType;
-import org.apache.spark.unsafe.types.UTF8String;
-import scala.Option;
+import org.libra.spark.write.load.FileValues.Text;
 
 /**
  * Reads RFC 4180 with a header. Spark's own reader cannot name a line, and accepts a quote that is
  * never closed.
  */
 final class CsvRows implements FileRows {
-  private record Guess(DataType type, Pattern form, Cast cast) {
-    Guess(DataType type, String form) {
-      this(type, Pattern.compile(form), castTo(type));
-    }
-
-    boolean fits(String value) {
-      return form.matcher(value).matches() && convert(cast, value) != null;
-    }
-  }
-
-  /** A column gets the first type that fits all values. Codes such as 01067 stay strings. */
-  private final List<Guess> guesses =
-      List.of(
-          new Guess(DataTypes.LongType, "-?(0|[1-9]\\d{0,18})"),
-          new Guess(
-              DataTypes.DoubleType,
-              "NaN|-?(inf|Infinity|(0|[1-9]\\d{0,14}|(?=\\.))(\\.\\d+)?([eE][-+]?\\d{1,2})?)"),
-          new Guess(DataTypes.BooleanType, "(?i)true|false"),
-          new Guess(DataTypes.DateType, "\\d{4}-\\d\\d-\\d\\d"),
-          new Guess(DataTypes.TimestampType, "\\d{4}-\\d\\d-\\d\\d([T ]\\d\\d:\\d\\d.*)?"));
+  private static final List<Character> SEPARATORS = List.of(',', ';', '\t', '|');
 
   private final char separator;
   private final List<String> header;
-  private final List<Cast> casts = new ArrayList<>();
   private final TextFile text;
-  private StructType schema = new StructType();
+  private final StructType schema;
 
-  CsvRows(Path file, String name, Map<String, DataType> types) throws IOException {
+  /** Opens a file. It infers no type for the columns in {@code known}. */
+  CsvRows(Path file, String name, Set<String> known) throws IOException {
     separator = name.toLowerCase(Locale.ROOT).endsWith(".tsv") ? '\t' : separatorOf(file, name);
     try (TextFile all = new TextFile(file, name)) {
       header = readHeader(all);
-      Map<Integer, List<Guess>> fitting =
-          types.keySet().containsAll(header) ? Map.of() : infer(all);
-      for (int i = 0; i < header.size(); i++) {
-        List<Guess> left = fitting.getOrDefault(i, List.of());
-        DataType type =
-            types.getOrDefault(
-                header.get(i), left.isEmpty() ? DataTypes.StringType : left.get(0).type());
-        // For a type such as ARRAY, Spark's analysis explains the mismatch.
-        type = Cast.canAnsiCast(DataTypes.StringType, type) ? type : DataTypes.StringType;
-        schema = schema.add(header.get(i), type);
-        casts.add(castTo(type));
-      }
+      schema = infer(all, known);
     }
     text = new TextFile(file, name);
     readHeader(text);
   }
 
-  /** Returns the most frequent separator of the header, outside of quotes. */
+  /** Returns the most frequent separator of the header, outside of quotes. A tie is an error. */
   private static char separatorOf(Path file, String name) throws IOException {
-    StringBuilder unquoted = new StringBuilder();
     try (TextFile text = new TextFile(file, name)) {
+      StringBuilder unquoted = new StringBuilder();
       skipEmptyLines(text);
+      text.beginRecord(text.line());
       for (boolean isQuoted = false; isQuoted ? text.peek() >= 0 : !endsLine(text.peek()); ) {
         char next = (char) text.read();
         isQuoted ^= next == '"';
         unquoted.append(isQuoted ? ' ' : next);
       }
+      ToIntFunction<Character> count = separator -> StringUtils.countMatches(unquoted, separator);
+      int most = SEPARATORS.stream().mapToInt(count).max().orElseThrow();
+      List<Character> best =
+          SEPARATORS.stream().filter(it -> count.applyAsInt(it) == most).toList();
+      if (most > 0 && best.size() > 1) {
+        throw text.invalid(
+            "the header has '%s' as often as '%s', so the separator is unclear. Put the names of the columns into quotes"
+                .formatted(best.get(0), best.get(1)));
+      }
+      return best.get(0);
     }
-    return Collections.max(
-        List.of(',', ';', '\t', '|'),
-        Comparator.comparing(it -> StringUtils.countMatches(unquoted, it)));
   }
 
   private List<String> readHeader(TextFile from) throws IOException {
@@ -108,20 +75,21 @@ final class CsvRows implements FileRows {
     return names;
   }
 
-  /** Returns the guesses that fit, by the position of each column that has a value. */
-  private Map<Integer, List<Guess>> infer(TextFile from) throws IOException {
-    Map<Integer, List<Guess>> fitting = new HashMap<>();
-    for (List<String> row = readRow(from); !row.isEmpty(); row = readRow(from)) {
-      for (int i = 0; i < row.size(); i++) {
-        String value = StringUtils.trimToNull(row.get(i));
-        if (value != null) {
-          fitting
-              .computeIfAbsent(i, it -> new ArrayList<>(guesses))
-              .removeIf(it -> !it.fits(value));
-        }
+  private StructType infer(TextFile from, Set<String> known) throws IOException {
+    InferredType rows = new InferredType();
+    List<InferredType> columns = header.stream().map(rows::field).toList();
+    int[] unknown =
+        IntStream.range(0, header.size()).filter(it -> !known.contains(header.get(it))).toArray();
+    for (List<String> row; unknown.length > 0 && !(row = readRow(from)).isEmpty(); ) {
+      for (int position : unknown) {
+        columns.get(position).add(valueOf(row.get(position)));
       }
     }
-    return fitting;
+    return rows.struct();
+  }
+
+  private static Text valueOf(String field) {
+    return field == null ? null : new Text(field);
   }
 
   @Override
@@ -130,33 +98,11 @@ final class CsvRows implements FileRows {
   }
 
   @Override
-  public InternalRow next() throws IOException {
+  public Object[] next() throws IOException {
     List<String> row = readRow(text);
     Object[] values = new Object[row.size()];
-    for (int i = 0; i < values.length; i++) {
-      values[i] = convert(casts.get(i), row.get(i));
-      if (values[i] == null && StringUtils.trimToNull(row.get(i)) != null) {
-        throw text.invalid(
-            "`%s` is '%s', which is not a valid %s"
-                .formatted(
-                    header.get(i),
-                    StringUtils.abbreviate(row.get(i), 80),
-                    casts.get(i).dataType().sql()));
-      }
-    }
-    return row.isEmpty() ? null : new GenericInternalRow(values);
-  }
-
-  private static Cast castTo(DataType type) {
-    return new Cast(
-        new BoundReference(0, DataTypes.StringType, true),
-        type,
-        Option.apply(SQLConf.get().sessionLocalTimeZone()),
-        EvalMode.TRY());
-  }
-
-  private static Object convert(Cast cast, String value) {
-    return cast.eval(new GenericInternalRow(new Object[] {UTF8String.fromString(value)}));
+    Arrays.setAll(values, position -> valueOf(row.get(position)));
+    return row.isEmpty() ? null : values;
   }
 
   private List<String> readRow(TextFile from) throws IOException {

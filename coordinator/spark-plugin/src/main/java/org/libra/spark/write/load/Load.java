@@ -9,17 +9,20 @@ import java.util.Iterator;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
-import java.util.function.Consumer;
+import java.util.function.Supplier;
+import java.util.function.UnaryOperator;
 import org.apache.spark.rdd.BlockRDD;
 import org.apache.spark.sql.catalyst.InternalRow;
+import org.apache.spark.sql.catalyst.expressions.GenericInternalRow;
 import org.apache.spark.sql.catalyst.expressions.UnsafeProjection;
 import org.apache.spark.sql.catalyst.expressions.UnsafeRow;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.util.CharVarcharUtils;
 import org.apache.spark.sql.classic.SparkSession;
-import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.StructType;
 import org.apache.spark.storage.BlockId;
 import org.apache.spark.storage.BlockManager;
@@ -86,14 +89,17 @@ final class Load {
     blocks.forEach(it -> store.removeBlock(it, true));
   }
 
-  /** Returns the rows of a file. */
-  synchronized LogicalPlan relation(String name, TargetColumns target) {
-    List<?> key = List.of(name, target.types());
+  /** Returns the rows of a file. See {@link FullOverwrite} for {@code replacesAllRows}. */
+  synchronized LogicalPlan relation(String name, TargetColumns target, boolean replacesAllRows) {
+    List<?> key = List.of(name, target);
     if (!files.containsKey(key)) {
       Errors.orThrow(() -> LockWaits.awaitCancellably(() -> files.put(key, read(name, target))));
     }
     Stored file = files.get(key);
     var rows = new BlockRDD<>(session.sparkContext(), file.blocks(), ROW);
+    if (replacesAllRows) {
+      FullOverwrite.mark(rows);
+    }
     return session.internalCreateDataFrame(rows, file.schema(), false).logicalPlan();
   }
 
@@ -102,21 +108,25 @@ final class Load {
     try {
       Transfers.download(name, copy, this::reserve);
       String shown = name.substring(name.lastIndexOf('~') + 1);
-      try (FileRows rows = open(copy, shown, target.types())) {
+      try (FileRows rows = open(copy, shown, target.names())) {
         if (rows.schema().isEmpty()) {
           throw FileRows.invalid(shown + " has no columns");
         }
-        return new Stored(rows.schema(), storeAll(rows, target.checkFor(rows)));
+        StructType columns = target.applyTo(rows.schema(), shown);
+        StructType schema =
+            CharVarcharUtils.replaceCharVarcharWithStringInSchema(columns.asNullable());
+        UnaryOperator<Object[]> conversion = new Conversions(target.limits()).toFields(columns);
+        return new Stored(schema, storeAll(() -> next(rows, conversion), schema));
       }
     } finally {
       Files.deleteIfExists(copy);
     }
   }
 
-  private FileRows open(Path file, String name, Map<String, DataType> types) throws IOException {
+  private FileRows open(Path file, String name, Set<String> known) throws IOException {
     return switch (name.substring(name.lastIndexOf('.') + 1).toLowerCase(Locale.ROOT)) {
-      case "csv", "tsv" -> new CsvRows(file, name, types);
-      case "json", "jsonl", "ndjson" -> new JsonRows(file, name, types);
+      case "csv", "tsv" -> new CsvRows(file, name, known);
+      case "json", "jsonl", "ndjson" -> new JsonRows(file, name, known);
       case "parquet" -> new ParquetRows(file, name, session);
       default ->
           throw FileRows.invalid(
@@ -124,11 +134,23 @@ final class Load {
     };
   }
 
-  private BlockId[] storeAll(FileRows rows, Consumer<InternalRow> check) throws IOException {
-    UnsafeProjection compact = UnsafeProjection.create(rows.schema());
+  /** Returns null at the end of the file. */
+  private static InternalRow next(FileRows rows, UnaryOperator<Object[]> conversion) {
+    try {
+      Object[] values = rows.next();
+      return values == null ? null : new GenericInternalRow(conversion.apply(values));
+    } catch (Misfit misfit) {
+      throw rows.invalidRow(misfit.getMessage());
+    } catch (IOException error) {
+      throw Errors.throwUnchecked(error);
+    }
+  }
+
+  private BlockId[] storeAll(Supplier<InternalRow> rows, StructType schema) throws IOException {
+    UnsafeProjection compact = UnsafeProjection.create(schema);
     var block =
         new Iterator<InternalRow>() {
-          InternalRow next = rows.next();
+          InternalRow next = rows.get();
           long end;
 
           @Override
@@ -139,10 +161,9 @@ final class Load {
           @Override
           public InternalRow next() {
             FileRows.stopIfCancelled();
-            check.accept(next);
             UnsafeRow row = compact.apply(next).copy();
             reserve(row.getSizeInBytes());
-            next = Errors.orThrow(rows::next);
+            next = rows.get();
             return row;
           }
         };

@@ -9,6 +9,8 @@ import java.util.Map;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.parquet.hadoop.ParquetFileReader;
 import org.apache.parquet.io.LocalInputFile;
+import org.apache.parquet.schema.MessageType;
+import org.apache.spark.SparkThrowable;
 import org.apache.spark.paths.SparkPath;
 import org.apache.spark.sql.catalyst.InternalRow;
 import org.apache.spark.sql.classic.SparkSession;
@@ -17,37 +19,49 @@ import org.apache.spark.sql.execution.datasources.PartitionedFile;
 import org.apache.spark.sql.execution.datasources.parquet.ParquetFileFormat;
 import org.apache.spark.sql.execution.datasources.parquet.ParquetToSparkSchemaConverter;
 import org.apache.spark.sql.internal.SQLConf;
+import org.apache.spark.sql.types.DataType;
+import org.apache.spark.sql.types.DataTypes;
+import org.apache.spark.sql.types.NullType;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import scala.collection.immutable.Map$;
+import scala.runtime.AbstractPartialFunction;
 
 /** Reads a Parquet file with Spark's reader. */
 final class ParquetRows implements FileRows {
   private final String name;
-  private final StructType schema;
+
+  /** The types with which Spark reads. They have BIGINT for a timestamp with nanoseconds. */
+  private final StructType read;
+
+  private final StructType meant;
   private final scala.collection.Iterator<InternalRow> rows;
   private long rowNumber;
 
   ParquetRows(Path file, String name, SparkSession session) {
     this.name = name;
     try (var footer = ParquetFileReader.open(new LocalInputFile(file))) {
+      SparkSession reading = session.newSession();
+      SQLConf settings = reading.sessionState().conf();
+      settings.setConfString(SQLConf.LEGACY_PARQUET_NANOS_AS_LONG().key(), "true");
       // Not the schema that Spark stores in a footer: that can name classes, and hold expressions.
-      schema =
-          new ParquetToSparkSchemaConverter(SQLConf.get())
-              .convert(footer.getFileMetaData().getSchema())
-              .asNullable();
+      MessageType stored = footer.getFileMetaData().getSchema();
+      var converter = new ParquetToSparkSchemaConverter(settings);
+      read = converter.convert(stored).asNullable();
+      meant = converter.convert(ParquetTimestamps.withMicroseconds(stored)).asNullable();
+      ParquetTimestamps.requireWholeMicroseconds(footer, name);
       // The reader passes the schema through Hadoop's configuration, before any check of a plan.
-      if (schema.json().contains("${")) {
+      if (read.json().contains("${")) {
         throw new IOException("the name of a column must not contain ${");
       }
       var reader =
           new ParquetFileFormat()
               .buildReaderWithPartitionValues(
-                  session,
-                  schema,
+                  reading,
+                  read,
                   new StructType(),
-                  schema,
+                  read,
                   Plans.seq(List.of()),
                   Plans.map(Map.of(FileFormat.OPTION_RETURNING_BATCH(), "false")),
                   // Nothing has checked the session's settings yet.
@@ -71,6 +85,9 @@ final class ParquetRows implements FileRows {
 
   private RuntimeException unreadable(Exception error) {
     FileRows.stopIfCancelled();
+    if (error instanceof SparkThrowable known && INVALID_FILE.equals(known.getCondition())) {
+      return Errors.throwUnchecked(error);
+    }
     return FileRows.invalid(
         "Spark cannot read "
             + name
@@ -81,17 +98,32 @@ final class ParquetRows implements FileRows {
 
   @Override
   public StructType schema() {
-    return schema;
+    return (StructType) meant.transformRecursively(new VoidAsString());
+  }
+
+  /** pandas gives a column without values no type, and no table format stores such a column. */
+  private static final class VoidAsString extends AbstractPartialFunction<DataType, DataType> {
+    @Override
+    public boolean isDefinedAt(DataType type) {
+      return type instanceof NullType;
+    }
+
+    @Override
+    public DataType apply(DataType type) {
+      return DataTypes.StringType;
+    }
   }
 
   @Override
-  public InternalRow next() {
+  public Object[] next() {
     rowNumber++;
+    InternalRow row;
     try {
-      return rows.hasNext() ? rows.next() : null;
+      row = rows.hasNext() ? rows.next() : null;
     } catch (Exception error) {
       throw unreadable(error);
     }
+    return row == null ? null : StoredValue.fieldsOf(row, read, meant);
   }
 
   @Override

@@ -1,94 +1,89 @@
 package org.libra.spark.write.load;
 
-import java.util.LinkedHashMap;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
-import java.util.Optional;
+import java.util.Set;
 import java.util.TreeMap;
-import java.util.function.Consumer;
-import org.apache.spark.SparkThrowable;
-import org.apache.spark.sql.catalyst.InternalRow;
-import org.apache.spark.sql.catalyst.analysis.TableOutputResolver;
-import org.apache.spark.sql.catalyst.expressions.BoundReference;
-import org.apache.spark.sql.catalyst.expressions.Expression;
-import org.apache.spark.sql.catalyst.types.DataTypeUtils;
+import java.util.TreeSet;
+import java.util.regex.Pattern;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.util.CharVarcharUtils;
+import org.apache.spark.sql.connector.catalog.CatalogV2Util;
+import org.apache.spark.sql.connector.catalog.Table;
+import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.connector.catalog.V1Table;
 import org.apache.spark.sql.internal.SQLConf;
-import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
-import org.libra.spark.common.Plans;
-import scala.runtime.BoxedUnit;
+import scala.jdk.javaapi.CollectionConverters;
 
-/** The columns of the existing table into which a file is loaded by name. Otherwise empty. */
-record TargetColumns(StructType columns) {
-  /**
-   * Returns the types with which to read the file. With inferred types, one bad value would make
-   * its column a string, and no error could name its line.
-   */
-  Map<String, DataType> types() {
-    Map<String, DataType> types = new TreeMap<>(String.CASE_INSENSITIVE_ORDER);
-    for (StructField column : columns.fields()) {
-      types.put(
-          column.name(),
-          CharVarcharUtils.replaceCharVarcharWithString(column.dataType()).asNullable());
-    }
-    return types;
-  }
+/**
+ * The columns whose types are known before a file is read: those of the table into which the file
+ * is loaded by name, or those that the user has declared. All other types are inferred.
+ *
+ * @param columns may have CHAR and VARCHAR
+ * @param areDeclared whether the user has declared the columns, so that the file must have them
+ */
+record TargetColumns(StructType columns, boolean areDeclared, StorageLimits limits) {
+  private static final Pattern BINARY_SERDE = Pattern.compile("(?i)parquet|orc|avro|columnar");
 
-  /**
-   * Returns a check for the file's last row: NOT NULL, the range of numbers and the length of
-   * strings. It evaluates the same expressions as the INSERT, which no longer knows the line.
-   */
-  Consumer<InternalRow> checkFor(FileRows file) {
-    SQLConf settings = SQLConf.get();
-    Map<String, StructField> byName =
-        new TreeMap<>(settings.caseSensitiveAnalysis() ? null : String.CASE_INSENSITIVE_ORDER);
-    CharVarcharUtils.getRawSchema(columns).foreach(it -> byName.put(it.name(), it));
-    Map<String, Expression> assignments = new LinkedHashMap<>();
-    StructField[] fields = file.schema().fields();
-    for (int i = 0; i < fields.length; i++) {
-      StructField column = byName.get(fields[i].name());
-      if (column != null) {
-        assignment(new BoundReference(i, fields[i].dataType(), true), column, settings)
-            .ifPresent(it -> assignments.put(column.name(), it));
+  static TargetColumns of(Table table) {
+    StructType columns =
+        CharVarcharUtils.getRawSchema(CatalogV2Util.v2ColumnsToStructType(table.columns()));
+    String format = table.properties().getOrDefault(TableCatalog.PROP_PROVIDER, "");
+    Map<String, String> options = Map.of();
+    if (table instanceof V1Table files) {
+      CatalogTable entry = files.catalogTable();
+      options = CollectionConverters.asJava(entry.storage().properties());
+      if (format.equalsIgnoreCase(StorageLimits.HIVE_TEXT)
+          && entry.storage().serde().exists(serde -> BINARY_SERDE.matcher(serde).find())) {
+        format = "";
       }
     }
-    return row -> assignments.forEach((name, it) -> evaluate(it, row, name, file));
+    List<String> partitions =
+        Arrays.stream(table.partitioning())
+            .filter(transform -> transform.name().equals("identity"))
+            .map(transform -> transform.references()[0].fieldNames()[0])
+            .toList();
+    return new TargetColumns(columns, false, StorageLimits.of(format, options, partitions));
   }
 
-  /** Returns nothing if the types do not match. The analysis of the INSERT explains that. */
-  private static Optional<Expression> assignment(
-      Expression value, StructField column, SQLConf settings) {
-    try {
-      return Optional.of(
-              TableOutputResolver.resolveUpdate(
-                  "",
-                  value,
-                  DataTypeUtils.toAttribute(column),
-                  settings,
-                  mismatch -> BoxedUnit.UNIT,
-                  Plans.seq(List.of(column.name())),
-                  TableOutputResolver.DefaultValueFillMode$.MODULE$.NONE()))
-          .filter(Expression::resolved);
-    } catch (Exception mismatch) {
-      return Optional.empty();
-    }
+  /** Returns the order in which two names are equal if Spark takes them for the same name. */
+  static Comparator<String> orderOfNames() {
+    return SQLConf.get().caseSensitiveAnalysis()
+        ? Comparator.naturalOrder()
+        : String.CASE_INSENSITIVE_ORDER;
   }
 
-  private static void evaluate(
-      Expression assignment, InternalRow row, String column, FileRows file) {
-    try {
-      assignment.eval(row);
-    } catch (Exception error) {
-      // Other errors are not about the value. Then the INSERT decides.
-      if (error instanceof SparkThrowable it && !it.isInternalError()) {
-        String problem =
-            "NOT_NULL_ASSERT_VIOLATION".equals(it.getCondition())
-                ? "The table allows no NULL there."
-                : FileRows.describe(error).split(" Use `try_cast`")[0];
-        throw file.invalidRow("`" + column + "` does not fit its column. " + problem);
-      }
+  Set<String> names() {
+    Set<String> names = new TreeSet<>(orderOfNames());
+    names.addAll(List.of(columns.fieldNames()));
+    return names;
+  }
+
+  /** Returns the columns of a file, with the known types in place of the file's own. */
+  StructType applyTo(StructType ofFile, String fileName) {
+    Map<String, StructField> unused = new TreeMap<>(orderOfNames());
+    Arrays.stream(columns.fields()).forEach(column -> unused.put(column.name(), column));
+    List<StructField> all = new ArrayList<>();
+    for (StructField field : ofFile.fields()) {
+      StructField known = unused.remove(field.name());
+      all.add(
+          known == null
+              ? field
+              : field.copy(field.name(), known.dataType(), known.nullable(), field.metadata()));
     }
+    if (areDeclared && !unused.isEmpty()) {
+      throw FileRows.invalid(
+          "%s has no column `%s`; its columns are: %s"
+              .formatted(
+                  fileName,
+                  unused.keySet().iterator().next(),
+                  String.join(", ", ofFile.fieldNames())));
+    }
+    return new StructType(all.toArray(StructField[]::new));
   }
 }

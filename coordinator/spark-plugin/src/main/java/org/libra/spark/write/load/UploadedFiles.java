@@ -1,6 +1,8 @@
 package org.libra.spark.write.load;
 
+import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.regex.Pattern;
 import org.apache.spark.sql.catalyst.analysis.AnalysisContext;
 import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
@@ -8,18 +10,21 @@ import org.apache.spark.sql.catalyst.analysis.PlanWithUnresolvedIdentifier;
 import org.apache.spark.sql.catalyst.analysis.SQLFunctionContext;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedStar;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedTableValuedFunction;
-import org.apache.spark.sql.catalyst.expressions.Literal;
 import org.apache.spark.sql.catalyst.plans.logical.AlterViewAs;
 import org.apache.spark.sql.catalyst.plans.logical.CacheTableAsSelect;
 import org.apache.spark.sql.catalyst.plans.logical.CreateView;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.Project;
+import org.apache.spark.sql.catalyst.plans.logical.UnresolvedTableSpec;
 import org.apache.spark.sql.catalyst.trees.TreePattern$;
 import org.apache.spark.sql.classic.SparkSession;
-import org.apache.spark.sql.connector.catalog.CatalogV2Util;
+import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.connector.catalog.V1Table;
 import org.apache.spark.sql.execution.command.CreateSQLFunctionCommand;
-import org.apache.spark.sql.types.StructType;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.authorization.owners.ObjectNames;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.common.Errors;
@@ -28,10 +33,11 @@ import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.Reflection;
+import scala.collection.Iterable;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
 
-/** Replaces each call of {@code uploaded_file('NAME')} with the rows of that file. */
+/** Replaces each call of {@code uploaded_file('NAME', …)} with the rows of that file. */
 public record UploadedFiles(SparkSession session) implements PlanRule {
   /** Finds a call in the text of a definition. A call that it misses is refused at each use. */
   private static final Pattern CALL_IN_TEXT = Pattern.compile("(?i)\\buploaded_file`?\\s*\\(");
@@ -49,10 +55,52 @@ public record UploadedFiles(SparkSession session) implements PlanRule {
     if (SQLFunctionContext.get().nestedSQLFunctionDepth() > 0) {
       throw refuse("a function");
     }
-    TargetColumns target = new TargetColumns(Errors.orThrow(() -> columnsOfTarget(plan)));
-    return plan.resolveOperatorsUp(
-        new PlanRewrite<>(
-            it -> isCall(it) ? Load.ofThread(session).relation(nameIn(it), target) : it));
+    Table table = Errors.orThrow(() -> tableOfLoad(plan));
+    boolean isOverwrite =
+        table != null
+            && NodeField.OVERWRITE.isSetIn(plan)
+            && !NodeField.WITH_SCHEMA_EVOLUTION.isSetIn(plan)
+            && NodeField.PARTITION_SPEC.of(plan) instanceof Iterable<?> partitions
+            && partitions.isEmpty();
+    List<FileCall> calls = new ArrayList<>();
+    LogicalPlan withRows =
+        plan.resolveOperatorsUp(
+            new PlanRewrite<>(
+                node -> {
+                  if (!isCall(node)) {
+                    return node;
+                  }
+                  FileCall call = FileCall.parse((UnresolvedTableValuedFunction) node, isOverwrite);
+                  calls.add(call);
+                  return Load.ofThread(session)
+                      .relation(call.name(), targetOf(call, plan, table), call.replacesAllRows());
+                }));
+    return calls.stream().anyMatch(FileCall::replacesAllRows)
+        ? FullOverwrite.beforeAnalysis(withRows, table)
+        : withRows;
+  }
+
+  private static TargetColumns targetOf(FileCall call, LogicalPlan plan, Table table) {
+    if (table != null && call.columns().nonEmpty()) {
+      throw FileRows.invalid(
+          "uploaded_file() takes no columns in an INSERT BY NAME, because the table has its own");
+    } else if (table != null) {
+      return TargetColumns.of(table);
+    }
+    // The statement of `libra load` names no format.
+    boolean createsDefaultTable =
+        NodeField.TABLE_SPEC.of(plan) instanceof UnresolvedTableSpec spec
+            && spec.provider().isEmpty()
+            && spec.serde().isEmpty();
+    SQLConf settings = SQLConf.get();
+    String format =
+        (Boolean) settings.getConf(SQLConf.LEGACY_CREATE_HIVE_TABLE_BY_DEFAULT())
+            ? StorageLimits.HIVE_TEXT
+            : settings.defaultDataSourceName();
+    return new TargetColumns(
+        call.columns(),
+        true,
+        StorageLimits.of(createsDefaultTable ? format : "", Map.of(), List.of()));
   }
 
   private static boolean definesView(LogicalPlan plan) {
@@ -96,39 +144,31 @@ public record UploadedFiles(SparkSession session) implements PlanRule {
         && call.name().mkString(".").equalsIgnoreCase("uploaded_file");
   }
 
-  private static String nameIn(LogicalPlan call) {
-    var arguments = ((UnresolvedTableValuedFunction) call).functionArgs();
-    if (arguments.size() == 1
-        && arguments.head() instanceof Literal name
-        && name.toString().startsWith("staged~")) {
-      return name.toString();
-    }
-    throw FileRows.invalid("uploaded_file() takes one string literal that begins with staged~");
-  }
-
-  /** Returns the table's columns for {@code INSERT … BY NAME SELECT * FROM uploaded_file()}. */
-  private StructType columnsOfTarget(LogicalPlan plan) throws NoSuchTableException {
-    if (NodeField.BY_NAME.isSetIn(plan)
+  /**
+   * Returns the table of {@code INSERT … BY NAME SELECT * FROM uploaded_file()}; null for any other
+   * statement.
+   */
+  private Table tableOfLoad(LogicalPlan plan) throws NoSuchTableException {
+    if (!(NodeField.BY_NAME.isSetIn(plan)
         && NodeField.QUERY.of(plan) instanceof Project query
         && query.projectList().forall(it -> it instanceof UnresolvedStar)
         && isCall(query.child())
-        && NodeField.TABLE.of(plan) instanceof LogicalPlan target) {
-      return columnsOf(target);
+        && NodeField.TABLE.of(plan) instanceof LogicalPlan target)) {
+      return null;
     }
-    return new StructType();
-  }
-
-  private StructType columnsOf(LogicalPlan target) throws NoSuchTableException {
     if (NodeField.MULTIPART_IDENTIFIER.of(target) instanceof Seq<?> parts) {
       List<String> written =
           CollectionConverters.asJava(parts).stream().map(Object::toString).toList();
       List<String> name = new ObjectNames(session).fullName(written);
       if (!session.sessionState().catalog().isTempView(Plans.seq(written))
           && Catalogs.get(name.get(0), session) instanceof TableCatalog catalog) {
-        return CatalogV2Util.v2ColumnsToStructType(
-            catalog.loadTable(Catalogs.identifier(name)).columns());
+        return catalog.loadTable(Catalogs.identifier(name));
       }
+    } else if (target instanceof DataSourceV2Relation relation) {
+      return relation.table();
     }
-    return target.resolved() ? target.schema() : new StructType();
+    return target instanceof LogicalRelation files && files.catalogTable().isDefined()
+        ? new V1Table(files.catalogTable().get())
+        : null;
   }
 }
