@@ -155,11 +155,13 @@ need_clients() {
   venv "$LIBRA_TEST_CLIENTS" tests/clients/requirements.txt tests/clients/pyspark-*.txt
 }
 
-# Superset, Airflow, dbt-fabricspark and the JDBC driver of Flight SQL. Only long tests use them.
+# Superset, Airflow, dbt-fabricspark, Ibis, SQLMesh and the JDBC driver of Flight SQL. Only long tests use them.
 need_large_clients() {
   LIBRA_TEST_FLIGHT_JDBC="$(tests/jar.sh org.apache.arrow:flight-sql-jdbc-driver:18.3.0)"
   export LIBRA_TEST_FLIGHT_JDBC LIBRA_TEST_SUPERSET="$CACHE/test-superset"
   export LIBRA_TEST_AIRFLOW="$CACHE/test-airflow" LIBRA_TEST_LIVY_DBT="$CACHE/test-livy-dbt"
+  export LIBRA_TEST_DATA_TOOLS="$CACHE/test-data-tools"
+  venv "$LIBRA_TEST_DATA_TOOLS" tests/tests/real/connect/data_tools.txt
   venv "$LIBRA_TEST_AIRFLOW" tests/tests/real/livy/requirements.txt
   venv "$LIBRA_TEST_LIVY_DBT" tests/tests/real/livy/dbt.txt
   venv "$LIBRA_TEST_SUPERSET" deploy/superset/requirements.txt

@@ -7,7 +7,7 @@ use serde_json::json;
 /// The start of the plug-in's statement that lists catalogs and their contents. A `listing` follows: see `proto/plugin`.
 pub const SHOW_METADATA: &str = "SHOW JDBC METADATA ";
 
-/// The names that an editor needs.
+/// The names that an editor or a driver needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NameQuery {
     /// The tables and views of the current schema, and temporary views.
@@ -22,6 +22,8 @@ pub enum NameQuery {
     /// contains tables and views, and a table contains columns. An empty path lists the catalogs. The schema is one
     /// element, written as in SQL: `hr.eu` is a nested one.
     In(Vec<String>),
+    /// Spark's keywords and built-in functions. The detail is `keywords`, or the function's group, such as `math_funcs`.
+    BuiltIn,
 }
 
 impl NameQuery {
@@ -29,6 +31,7 @@ impl NameQuery {
     pub fn to_listing(&self) -> Option<String> {
         let listing = match self {
             Self::Tables => json!({"what": "current-names"}),
+            Self::BuiltIn => json!({"what": "built-in"}),
             Self::In(path) if path.len() <= 2 => {
                 json!({"what": "names", "catalog": path.first(), "schema": path.get(1)})
             }
@@ -47,9 +50,11 @@ impl NameQuery {
         }
     }
 
-    /// Returns Spark's own statement, and the positions of two result columns: the name, and its details.
-    pub fn to_sql(&self) -> (String, [usize; 2]) {
-        match self {
+    /// Returns Spark's own statement, and the positions of two result columns: the name, and its details. `None` if
+    /// only the plug-in can list the names.
+    pub fn to_sql(&self) -> Option<(String, [usize; 2])> {
+        Some(match self {
+            Self::BuiltIn => return None,
             Self::Tables => ("SHOW TABLES".to_owned(), [1, 0]),
             Self::Schemas => ("SHOW SCHEMAS".to_owned(), [0, 1]),
             Self::TablesOf(schema) => (format!("SHOW TABLES IN {}", quoted_name(schema)), [1, 0]),
@@ -60,7 +65,7 @@ impl NameQuery {
                 2 => (format!("SHOW TABLES IN {}", dotted(path)), [1, 0]),
                 _ => (format!("DESCRIBE TABLE {}", dotted(path)), [0, 1]),
             },
-        }
+        })
     }
 }
 

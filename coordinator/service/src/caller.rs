@@ -390,7 +390,7 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller is a viewer.
-    pub(crate) fn may_run(&self) -> Result<(), ServiceError> {
+    pub fn may_run(&self) -> Result<(), ServiceError> {
         match &self.identity {
             Some(identity) if identity.role == Role::Viewer => Err(forbidden(format!(
                 "`{}` is a viewer, and cannot run or change anything",

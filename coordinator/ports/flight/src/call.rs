@@ -4,8 +4,8 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, header};
 use libra_middleware::tls::Peer;
 use libra_middleware::{
-    Access, SESSION, authorization, login_name, named_pool, parse_header, statement_tags,
-    wants_cache,
+    Access, SESSION, authorization, boolean_header, login_name, named_pool, parse_header,
+    statement_tags, wants_cache,
 };
 use libra_proto::registry::{SessionRecord, SessionState};
 use libra_proto::trace::{self, TraceContext};
@@ -16,9 +16,13 @@ use libra_service::{
 use uuid::Uuid;
 
 use crate::Services;
+use crate::vocabulary::Vocabulary;
 
 /// The cookie with the connection id. A client that sends it keeps its session when it reconnects.
 const COOKIE: &str = "libra-connection";
+
+/// The header that says whether a prepared statement comes with the columns of its result.
+const PREPARED_SCHEMA: &str = "x-libra-prepared-schema";
 
 /// Methods whose calls can be about an existing statement. An expired credential may suffice for such a call. Only the
 /// call's message shows the statement, so the expiry is checked after the message was read.
@@ -26,8 +30,13 @@ const METHODS_FOR_STATEMENTS: [&str; 3] = ["/DoGet", "/PollFlightInfo", "/DoActi
 
 /// A call with an authenticated caller.
 #[derive(Clone)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the traits of drivers are independent"
+)]
 pub(super) struct Call {
     pub(super) services: Services,
+    pub(super) vocabulary: Vocabulary,
     pub(super) access: Access,
     /// The caller. If the call can be about an existing statement, the caller's credential may have expired. An expired
     /// credential is valid only for statements that were submitted with it.
@@ -39,8 +48,14 @@ pub(super) struct Call {
     pub(super) cache: Option<bool>,
     /// The client's trace and span.
     pub(super) trace: Option<TraceContext>,
-    /// Whether the client reads the schema that comes with a prepared statement.
+    /// Whether the client reads the schema that comes with a prepared statement. Finding it costs a statement. ADBC
+    /// prepares every query and rarely reads that schema, so it gets one only if it asks with [`PREPARED_SCHEMA`].
     pub(super) reads_prepared_schema: bool,
+    /// Whether the client accepts -1 as the number of changed rows of a prepared statement.
+    pub(super) accepts_unknown_count: bool,
+    /// Whether the client may be an ODBC driver. Its applications allocate a buffer of a column's length, and cut
+    /// longer values. But a `STRING` has no useful limit, and a `UNION` can exceed the length of a `VARCHAR`.
+    pub(super) allocates_by_length: bool,
     /// Whether the client reads all endpoints of a result. Some clients read only the first one.
     pub(super) reads_all_endpoints: bool,
     /// Whether the client may be a JDBC driver. This driver can cancel a query only while it reads the result.
@@ -58,6 +73,7 @@ pub(super) struct Call {
 impl Call {
     pub(super) fn new(
         services: Services,
+        vocabulary: Vocabulary,
         access: &Access,
         request: &Parts,
     ) -> Result<Self, ServiceError> {
@@ -77,11 +93,14 @@ impl Call {
             access: access.clone(),
             pool: named_pool(headers)?.unwrap_or_else(|| services.pools.default_pool(&caller)),
             services,
+            vocabulary,
             caller,
             tags: statement_tags(headers),
             cache: wants_cache(headers)?,
             trace: trace::extract(headers),
-            reads_prepared_schema: !is_adbc,
+            reads_prepared_schema: boolean_header(headers, PREPARED_SCHEMA)?.unwrap_or(!is_adbc),
+            accepts_unknown_count: is_adbc,
+            allocates_by_length: starts_with(b"grpc-c++"),
             reads_all_endpoints: is_adbc,
             cancels_only_reads: starts_with(b"grpc-java"),
             authority: request.uri.authority().map(ToString::to_string),

@@ -6,12 +6,13 @@
 //! - `call`: the caller and the session of a call. `service`: Flight's methods. `status`: errors.
 //! - `statements`, `messages`: run queries and send their results. `updates`: statements that change data.
 //! - `prepared`, `parameters`: prepared statements. `read_once`: results that are too large to be stored.
-//! - `metadata`, `table_schema`: lists of catalogs, schemas and tables. `capabilities`: what Spark supports.
+//! - `metadata`, `table_schema`: lists of catalogs, schemas and tables.
+//! - `capabilities`, `vocabulary`: what Spark supports. `types`: Spark's types, and the metadata of columns.
 //! - `options`: the settings of a session. `months`: converts intervals of years and months, which PyArrow cannot
 //!   read.
 //!
-//! **Invariant:** nothing is kept between two calls. Tickets and handles contain all that is needed, so any node can
-//! answer the next call.
+//! **Invariant:** nothing about a client is kept between two calls. Tickets and handles contain all that is needed, so
+//! any node can answer the next call.
 
 mod call;
 mod capabilities;
@@ -26,7 +27,9 @@ mod service;
 mod statements;
 mod status;
 mod table_schema;
+mod types;
 mod updates;
+mod vocabulary;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,6 +53,7 @@ use libra_service::{
     AuthService, Core, Limit, PoolService, ResultService, ServiceError, SessionService,
     StatementService,
 };
+use vocabulary::Vocabulary;
 
 /// Time for open calls to finish when the node stops.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
@@ -75,8 +79,14 @@ pub fn start(
     closing: CancellationToken,
 ) -> PortServer {
     let header_bytes = services.core.options().config.limits.header_bytes;
+    let vocabulary = Vocabulary::default();
     let routes = grpc_routes(FlightServiceServer::<Call>::NAME, move |request| {
-        handle(middleware.clone(), services.clone(), request)
+        handle(
+            middleware.clone(),
+            services.clone(),
+            vocabulary.clone(),
+            request,
+        )
     });
     let served = serve_grpc(
         Port::Flight,
@@ -93,22 +103,24 @@ pub fn start(
 async fn handle(
     middleware: Middleware,
     services: Services,
+    vocabulary: Vocabulary,
     request: Request<Body>,
 ) -> Response<Body> {
     let (parts, body) = request.into_parts();
     let access = middleware.driver_access(&parts).await;
-    let response = try_handle(services, &access, parts, body).await;
+    let response = try_handle(services, vocabulary, &access, parts, body).await;
     response.unwrap_or_else(|error| access.driver_status(error.into()).into_http())
 }
 
 /// Counts a call against the node's limits, and passes it to the Flight service.
 async fn try_handle(
     services: Services,
+    vocabulary: Vocabulary,
     access: &Access,
     parts: Parts,
     body: Body,
 ) -> Result<Response<Body>, ServiceError> {
-    let call = Call::new(services, access, &parts)?;
+    let call = Call::new(services, vocabulary, access, &parts)?;
     let limit = if parts.uri.path().ends_with("/DoGet") {
         Limit::Streams
     } else {

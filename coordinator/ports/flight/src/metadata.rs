@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use arrow_array::RecordBatch;
 use arrow_array::cast::AsArray as _;
+use arrow_flight::sql::metadata::SqlInfoDataBuilder;
 use arrow_flight::sql::{Command, CommandGetDbSchemas, CommandGetTables};
 use arrow_flight::{FlightDescriptor, FlightEndpoint, FlightInfo, Ticket};
 use arrow_schema::{DataType, Field, Schema, SchemaRef};
@@ -20,7 +21,8 @@ use tonic::{Code, Status};
 
 use super::call::Call;
 use super::messages::{Messages, batch_messages, schema_message};
-use super::{capabilities, table_schema};
+use super::table_schema;
+use super::types::{Source, type_info};
 
 /// Number of schemas whose tables are listed at the same time.
 const MAX_CONCURRENT_SCHEMAS: usize = 4;
@@ -31,7 +33,8 @@ const VIEW: &str = "VIEW";
 struct Table {
     name: String,
     kind: &'static str,
-    schema: Schema,
+    /// Spark's description with the columns. Empty if the client has not asked for them.
+    information: String,
 }
 
 impl Call {
@@ -78,12 +81,8 @@ impl Call {
                 builder.append(VIEW);
                 builder.build()
             }
-            Command::CommandGetSqlInfo(info) => {
-                info.into_builder(capabilities::sql_info()?).build()
-            }
-            Command::CommandGetXdbcTypeInfo(types) => {
-                types.into_builder(capabilities::types()?).build()
-            }
+            Command::CommandGetSqlInfo(info) => Ok(self.sql_info(info).await?),
+            Command::CommandGetXdbcTypeInfo(types) => types.into_builder(type_info()?).build(),
             other => Ok(RecordBatch::new_empty(schema(&other)?)),
         };
         Ok(batch_messages(batch.map_err(ServiceError::internal)?))
@@ -144,7 +143,8 @@ impl Call {
         };
         let mut builder = request.into_builder();
         for [catalog, schema, name, kind, columns] in rows {
-            let added = builder.append(catalog, schema, name, kind, &table_schema::read(&columns));
+            let columns = columns_of([&catalog, &schema, &name], &kind, &columns);
+            let added = builder.append(catalog, schema, name, kind, &columns);
             added.map_err(ServiceError::internal)?;
         }
         Ok(builder.build().map_err(ServiceError::internal)?)
@@ -204,8 +204,12 @@ impl Call {
         let mut builder = request.into_builder();
         for (catalog, schema, tables) in listed {
             for table in tables {
-                let added =
-                    builder.append(&catalog, &schema, &table.name, table.kind, &table.schema);
+                let columns = columns_of(
+                    [&catalog, &schema, &table.name],
+                    table.kind,
+                    &table.information,
+                );
+                let added = builder.append(&catalog, &schema, &table.name, table.kind, &columns);
                 added.map_err(ServiceError::internal)?;
             }
         }
@@ -225,7 +229,7 @@ impl Call {
         let tables = tables.into_iter().map(|name| Table {
             kind: if views.contains(&name) { VIEW } else { TABLE },
             name,
-            schema: Schema::empty(),
+            information: String::new(),
         });
         Ok(tables.collect())
     }
@@ -251,7 +255,7 @@ impl Call {
             Some(Table {
                 name: name.clone(),
                 kind: if is_view { VIEW } else { TABLE },
-                schema: table_schema::read(information),
+                information: information.clone(),
             })
         });
         Ok(tables.collect())
@@ -267,6 +271,17 @@ impl Call {
         let names = rows.filter_map(|row| Some(row.get(column)?.as_str()?.to_owned()));
         Ok(names.collect())
     }
+}
+
+/// The columns in Spark's description of a table.
+fn columns_of([catalog, schema, name]: [&str; 3], kind: &str, information: &str) -> Schema {
+    let table = Source::Table {
+        catalog,
+        schema,
+        name,
+        is_view: kind == VIEW,
+    };
+    table_schema::read(information, table)
 }
 
 fn described(sql: String) -> SubmitRequest {
@@ -297,8 +312,8 @@ pub(super) fn schema(command: &Command) -> Result<SchemaRef, Failure> {
         Command::CommandGetDbSchemas(schemas) => schemas.clone().into_builder().schema(),
         Command::CommandGetTables(tables) => tables.clone().into_builder().schema(),
         Command::CommandGetTableTypes(types) => types.into_builder().schema(),
-        Command::CommandGetSqlInfo(_) => capabilities::sql_info()?.schema(),
-        Command::CommandGetXdbcTypeInfo(_) => capabilities::types()?.schema(),
+        Command::CommandGetSqlInfo(_) => Arc::new(SqlInfoDataBuilder::schema().clone()),
+        Command::CommandGetXdbcTypeInfo(_) => type_info()?.schema(),
         Command::CommandGetPrimaryKeys(_) => Arc::new(Schema::new(vec![
             Field::new("catalog_name", DataType::Utf8, true),
             Field::new("db_schema_name", DataType::Utf8, true),

@@ -8,29 +8,17 @@ use arrow_cast::cast;
 use arrow_flight::decode::FlightRecordBatchStream;
 use arrow_flight::encode::FlightDataEncoderBuilder;
 use arrow_flight::error::FlightError;
-use arrow_ipc::convert::try_schema_from_ipc_buffer;
 use arrow_schema::{ArrowError, DataType, FieldRef, Fields, IntervalUnit, Schema, SchemaRef};
-use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, future};
-use libra_service::ServiceError;
 use libra_storage::Column;
 use tonic::Status;
 
-use super::messages::{Messages, schema_message};
+use super::messages::Messages;
 
 /// Whether a column has intervals of years and months, including nested ones.
 pub(super) fn are_in(columns: &[Column]) -> bool {
     let holds = |kind: &str| kind.contains("interval year") || kind.contains("interval month");
     columns.iter().any(|column| holds(&column.kind))
-}
-
-/// Converts the schema message of a result, to match the rows from [`readable`].
-pub(super) fn readable_schema(columns: &[Column], message: Bytes) -> Result<Bytes, ServiceError> {
-    if !are_in(columns) {
-        return Ok(message);
-    }
-    let schema = try_schema_from_ipc_buffer(&message).map_err(ServiceError::internal)?;
-    schema_message(&with_days(&schema))
 }
 
 /// Converts the intervals in all rows.
@@ -55,7 +43,8 @@ fn converted(batch: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch, Arr
     RecordBatch::try_new(Arc::clone(schema), columns.collect::<Result<_, _>>()?)
 }
 
-fn with_days(schema: &Schema) -> Schema {
+/// Converts a schema, to match the rows from [`readable`].
+pub(super) fn with_days(schema: &Schema) -> Schema {
     Schema::new(fields(schema.fields()))
 }
 

@@ -24,7 +24,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::call::Call;
 use super::messages::{Messages, schema_message};
 use super::prepared::{PrepareResult, Prepared};
-use super::statements::{POLL_WAIT, Until, parse_ticket, schema_of};
+use super::statements::{POLL_WAIT, Until, parse_ticket};
 use super::status::{is_about_sql, malformed};
 use super::{options, parameters};
 
@@ -110,7 +110,7 @@ impl Call {
     async fn query_schema(&self, prepared: &Prepared) -> Result<Bytes, Failure> {
         match prepared.for_schema() {
             None => Ok(schema_message(&Schema::empty())?),
-            Some(query) => Ok(schema_of(&self.result(query).await?).await?),
+            Some(query) => Ok(self.schema_of(&self.result(query).await?).await?),
         }
     }
 
@@ -167,7 +167,7 @@ impl Call {
                 let bound = parameters::read(first, messages, prepared.marker_count() > 0).await?;
                 let queries = prepared.with(&bound).queries();
                 let mut record_count = self.update_each(queries).await?;
-                if self.reads_prepared_schema {
+                if !self.accepts_unknown_count {
                     // After a count of -1, JDBC drivers treat the statement as a query, and would run it a second time
                     // to get rows.
                     record_count = record_count.max(0);

@@ -7,6 +7,7 @@ use arrow_flight::sql::{ProstMessageExt as _, TicketStatementQuery};
 use arrow_flight::{
     FlightData, FlightDescriptor, FlightEndpoint, FlightInfo, Location, PollInfo, Ticket,
 };
+use arrow_ipc::convert::try_schema_from_ipc_buffer;
 use arrow_schema::Schema;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
@@ -25,6 +26,7 @@ use tonic::Status;
 
 use super::call::Call;
 use super::messages::{Messages, schema_message, unframed};
+use super::types::{Source, described};
 use super::{months, status};
 
 /// How long one PollFlightInfo call waits for the statement.
@@ -284,7 +286,7 @@ impl Call {
                     .results
                     .columns_once(&self.caller, statement)
                     .await?;
-                info.schema = months::readable_schema(&columns, schema)?;
+                info.schema = self.described_message(&columns, &schema)?;
                 // This node forwards the rows, even if another node gets them from Spark.
                 info.endpoint = vec![endpoint(job, None, Vec::new())];
             }
@@ -295,7 +297,7 @@ impl Call {
             .results
             .open_result(&self.caller, statement)
             .await?;
-        info.schema = schema_of(&opened).await?;
+        info.schema = self.schema_of(&opened).await?;
         if let Some(reader) = &opened.reader {
             if reader.is_truncated() {
                 return Err(already_read(job).into());
@@ -331,12 +333,59 @@ impl Call {
             let message = "this node is shutting down: read the result from another one";
             return Err(ServiceError::new(ErrorCode::Draining, message).into());
         };
+        let messages = self.described_stream(columns.clone(), messages);
         let messages = self.access.stream_while_valid(has_submitted, messages);
         if months::are_in(&columns) {
             Ok(months::readable(messages).await?)
         } else {
             Ok(messages)
         }
+    }
+
+    /// The schema of a result, as an Arrow message.
+    pub(super) async fn schema_of(&self, opened: &OpenResult) -> Result<Bytes, ServiceError> {
+        let Some(reader) = &opened.reader else {
+            return schema_message(&Schema::empty());
+        };
+        let schema = reader.arrow_schema().await;
+        let schema = schema.map_err(|error| unreadable(opened.job, error))?;
+        self.described_message(reader.schema(), &schema)
+    }
+
+    fn result_source(&self) -> Source<'static> {
+        Source::Result {
+            with_lengths: !self.allocates_by_length,
+        }
+    }
+
+    /// Converts Spark's schema message to the one that the client gets with the rows.
+    fn described_message(
+        &self,
+        columns: &[Column],
+        message: &Bytes,
+    ) -> Result<Bytes, ServiceError> {
+        let schema = try_schema_from_ipc_buffer(message).map_err(ServiceError::internal)?;
+        let schema = described(&schema, columns, self.result_source());
+        schema_message(&months::with_days(&schema))
+    }
+
+    /// Adds the metadata of the columns to the first message, which is the schema. The rows are not decoded.
+    fn described_stream(&self, columns: Vec<Column>, messages: Messages) -> Messages {
+        let (source, access) = (self.result_source(), self.access.clone());
+        let describe = move |message: &FlightData| {
+            let schema = Schema::try_from(message).map_err(ServiceError::internal)?;
+            schema_message(&described(&schema, &columns, source))
+        };
+        let messages = messages
+            .enumerate()
+            .map(move |(at, message)| match message {
+                Ok(first) if at == 0 => match describe(&first) {
+                    Ok(schema) => Ok(unframed(&schema)),
+                    Err(error) => Err(access.driver_status(error.into())),
+                },
+                other => other,
+            });
+        messages.boxed()
     }
 
     async fn read_stored(
@@ -390,18 +439,6 @@ fn succeeded(statement: StatementSnapshot) -> Result<StatementSnapshot, Status> 
         return Err(status::failed(&statement.record));
     }
     Ok(statement)
-}
-
-/// The schema of a result, as an Arrow message.
-pub(super) async fn schema_of(opened: &OpenResult) -> Result<Bytes, ServiceError> {
-    match &opened.reader {
-        None => schema_message(&Schema::empty()),
-        Some(reader) => {
-            let schema = reader.arrow_schema().await;
-            let schema = schema.map_err(|error| unreadable(opened.job, error))?;
-            months::readable_schema(reader.schema(), schema)
-        }
-    }
 }
 
 pub(super) async fn rows_of(

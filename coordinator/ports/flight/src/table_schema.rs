@@ -3,29 +3,26 @@
 use std::iter::Peekable;
 use std::str::Lines;
 
-use arrow_schema::{Field, Schema};
+use arrow_schema::Schema;
 use libra_proto::spark::DataType;
 use libra_proto::spark::data_type::{self, Kind, StructField};
 use libra_storage::{arrow_schema, render};
 
-/// Metadata key of a column's type name, as drivers expect it.
-const TYPE_NAME: &str = "ARROW:FLIGHT:SQL:TYPE_NAME";
+use super::months;
+use super::types::{Source, described};
+
+/// The SRID of a geometry or geography type that allows all.
+const ANY_SRID: i32 = -1;
 
 /// Parses a table's columns. Returns an empty schema if the text has no columns.
-pub(super) fn read(information: &str) -> Schema {
+pub(super) fn read(information: &str, table: Source<'_>) -> Schema {
     let mut lines = information.lines();
     if !lines.any(|line| line == "Schema: root") {
         return Schema::empty();
     }
     let columns = columns(&mut lines.peekable(), " |-- ");
-    let schema = arrow_schema(&columns);
-    let fields = schema.fields().iter().zip(render::columns(&columns));
-    let fields = fields.map(|(field, column)| {
-        let mut metadata = field.metadata().clone();
-        metadata.insert(TYPE_NAME.to_owned(), column.kind);
-        Field::clone(field).with_metadata(metadata)
-    });
-    Schema::new(fields.collect::<Vec<_>>())
+    let schema = described(&arrow_schema(&columns), &render::columns(&columns), table);
+    months::with_days(&schema)
 }
 
 /// Parses the columns of one nesting level.
@@ -54,6 +51,7 @@ fn columns(lines: &mut Peekable<Lines<'_>>, indent: &str) -> Vec<StructField> {
 }
 
 fn data_type(name: &str, parts: Vec<StructField>) -> DataType {
+    let (name, collation) = name.split_once(" collate ").unwrap_or((name, ""));
     let (word, rest) = name.split_at(name.find(['(', ' ']).unwrap_or(name.len()));
     let numbers: Vec<i32> = rest
         .trim_matches(['(', ')'])
@@ -75,21 +73,38 @@ fn data_type(name: &str, parts: Vec<StructField>) -> DataType {
             precision: number(0),
             scale: number(1),
         }),
-        "string" | "char" | "varchar" => Kind::String(data_type::String::default()),
+        // Spark's protocol has no place for both a length and a collation.
+        "char" if collation.is_empty() => Kind::Char(data_type::Char {
+            length: number(0).unwrap_or_default(),
+        }),
+        "varchar" if collation.is_empty() => Kind::VarChar(data_type::VarChar {
+            length: number(0).unwrap_or_default(),
+        }),
+        "string" | "char" | "varchar" => Kind::String(data_type::String {
+            collation: collation.to_owned(),
+        }),
         "binary" => Kind::Binary(data_type::Binary::default()),
         "date" => Kind::Date(data_type::Date::default()),
         "timestamp" => Kind::Timestamp(data_type::Timestamp::default()),
-        "timestamp_ntz" => Kind::TimestampNtz(data_type::TimestampNtz::default()),
+        "timestamp_ntz" if rest.is_empty() => {
+            Kind::TimestampNtz(data_type::TimestampNtz::default())
+        }
+        "timestamp_ntz" => Kind::TimestampNtzNanos(data_type::TimestampNtzNanos {
+            precision: number(0),
+        }),
+        "timestamp_ltz" => Kind::TimestampLtzNanos(data_type::TimestampLtzNanos {
+            precision: number(0),
+        }),
         "time" => Kind::Time(data_type::Time {
             precision: number(0),
         }),
-        "interval" if rest.contains("year") || rest.contains("month") => {
-            Kind::YearMonthInterval(data_type::YearMonthInterval::default())
-        }
-        "interval" if rest.is_empty() => {
-            Kind::CalendarInterval(data_type::CalendarInterval::default())
-        }
-        "interval" => Kind::DayTimeInterval(data_type::DayTimeInterval::default()),
+        "interval" => interval(rest),
+        "geometry" => Kind::Geometry(data_type::Geometry {
+            srid: number(0).unwrap_or(ANY_SRID),
+        }),
+        "geography" => Kind::Geography(data_type::Geography {
+            srid: number(0).unwrap_or(ANY_SRID),
+        }),
         "variant" => Kind::Variant(data_type::Variant::default()),
         "array" => {
             let element = part();
@@ -109,14 +124,66 @@ fn data_type(name: &str, parts: Vec<StructField>) -> DataType {
         "struct" => Kind::Struct(data_type::Struct {
             fields: parts.collect(),
         }),
-        _ => Kind::Null(data_type::Null::default()),
+        "void" => Kind::Null(data_type::Null::default()),
+        _ => Kind::Unparsed(data_type::Unparsed {
+            data_type_string: name.to_owned(),
+        }),
     };
     DataType { kind: Some(kind) }
+}
+
+/// The interval type with these units, such as `day to second`.
+fn interval(units: &str) -> Kind {
+    let range = |all: &[&str]| {
+        let mut found = (0..).zip(all).filter(|(_, unit)| units.contains(**unit));
+        let start: i32 = found.next()?.0;
+        Some((Some(start), Some(found.last().map_or(start, |it| it.0))))
+    };
+    if let Some((start_field, end_field)) = range(&["year", "month"]) {
+        Kind::YearMonthInterval(data_type::YearMonthInterval {
+            start_field,
+            end_field,
+        })
+    } else if let Some((start_field, end_field)) = range(&["day", "hour", "minute", "second"]) {
+        Kind::DayTimeInterval(data_type::DayTimeInterval {
+            start_field,
+            end_field,
+        })
+    } else {
+        Kind::CalendarInterval(data_type::CalendarInterval::default())
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const TABLE: Source<'_> = Source::Table {
+        catalog: "c",
+        schema: "s",
+        name: "t",
+        is_view: false,
+    };
+
+    #[test]
+    fn a_column_keeps_the_parameters_of_its_type() {
+        for (kind, expected) in [
+            ("decimal(10,2)", "DECIMAL 10 0"),
+            ("varchar(7)", "VARCHAR 7 1"),
+            ("string collate UTF8_LCASE", "STRING 2147483647 0"),
+            ("timestamp_ltz(9)", "TIMESTAMP_LTZ 29 0"),
+            ("interval month", "INTERVAL MONTH 0 0"),
+            ("interval hour to second", "INTERVAL HOUR TO SECOND 0 0"),
+            ("geography(4326)", "GEOGRAPHY 0 0"),
+            ("vector", "vector 0 0"),
+        ] {
+            let information = format!("Schema: root\n |-- c: {kind} (nullable = true)");
+            let schema = read(&information, TABLE);
+            let found = ["TYPE_NAME", "PRECISION", "IS_CASE_SENSITIVE"]
+                .map(|key| &*schema.field(0).metadata()[&format!("ARROW:FLIGHT:SQL:{key}")]);
+            assert_eq!(found.join(" "), expected);
+        }
+    }
 
     #[test]
     fn a_nested_spark_schema_is_converted_to_arrow() {
@@ -135,7 +202,7 @@ Schema: root
  |-- last: timestamp_ntz (nullable = true)
 
 ";
-        let schema = read(information);
+        let schema = read(information, TABLE);
         let types = schema
             .fields()
             .iter()
@@ -149,7 +216,6 @@ Schema: root
         );
         assert_eq!(types[3], "last Timestamp(µs)");
         assert!(!schema.field(0).is_nullable() && schema.field(1).is_nullable());
-        assert_eq!(schema.field(1).metadata()[TYPE_NAME], "decimal(10,2)");
-        assert_eq!(read("Type: VIEW"), Schema::empty());
+        assert_eq!(read("Type: VIEW", TABLE), Schema::empty());
     }
 }

@@ -66,12 +66,20 @@ pub fn wants_cache(headers: &HeaderMap) -> Result<Option<bool>, ServiceError> {
             use_instead(NAME),
         ));
     }
+    boolean_header(headers, NAME)
+}
+
+/// Parses a header whose value is `true` or `false`. `None` if the request does not have this header.
+///
+/// # Errors
+/// When it has another value.
+pub fn boolean_header(headers: &HeaderMap, name: &str) -> Result<Option<bool>, ServiceError> {
     let value = headers
-        .get(NAME)
+        .get(name)
         .map(|it| String::from_utf8_lossy(it.as_bytes()));
     let parse = |value: &str| {
         let parsed = value.to_ascii_lowercase().parse();
-        parsed.map_err(|_| ServiceError::invalid(NAME, value, "true or false"))
+        parsed.map_err(|_| ServiceError::invalid(name, value, "true or false"))
     };
     value.as_deref().map(parse).transpose()
 }

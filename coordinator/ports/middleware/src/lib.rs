@@ -42,9 +42,9 @@ pub use access::Access;
 pub use bodies::{counted, read_body, until_sent};
 pub use grpc_server::{grpc_routes, serve_grpc};
 pub use headers::{
-    DO_AS, ForeignUsers, POOL, SESSION, USER, authorization, check_header_size, check_query,
-    claimed_user, login_name, named_pool, named_user, parse_header, parse_user, proxied_user,
-    statement_tags, wants_cache,
+    DO_AS, ForeignUsers, POOL, SESSION, USER, authorization, boolean_header, check_header_size,
+    check_query, claimed_user, login_name, named_pool, named_user, parse_header, parse_user,
+    proxied_user, statement_tags, wants_cache,
 };
 pub use http_server::{HttpServerOptions, serve_http};
 pub use port_server::PortServer;

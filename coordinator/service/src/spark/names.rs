@@ -1,4 +1,4 @@
-//! Names of tables and columns, for editors with completion.
+//! Names of tables and columns, for editors with completion. Keywords and functions, for drivers.
 //!
 //! **Invariant:** a query for names takes no slot and starts no Spark job, so it never delays statements, nor do
 //! statements delay it. The plug-in refuses the query if it needs a job.
@@ -118,7 +118,10 @@ async fn query_names(
             }
         }
     }
-    let mut found = show(session, user, names.to_sql()).await?;
+    let Some(sql) = names.to_sql() else {
+        return Ok(Vec::new());
+    };
+    let mut found = show(session, user, sql).await?;
     if let Some(views) = names.views_sql() {
         let views: BTreeSet<_> = match show(session, user, views).await {
             // Catalogs without views refuse the query.

@@ -77,6 +77,34 @@ def types(address):
         assert kind is None or column.type == kind, (sql, column.type)
 
 
+def described(field):
+    return [field.metadata.get(f"ARROW:FLIGHT:SQL:{key}".encode()) for key in ("TYPE_NAME", "PRECISION", "SCALE", "IS_SEARCHABLE")]
+
+
+def column_metadata(address):
+    """Each way to the schema of a result gives the metadata of its columns."""
+    expected = [b"DECIMAL", b"3", b"2", b"1"]
+    # Libra encodes the rows anew if they have an interval of months.
+    for query in ["SELECT 2.25 AS price", "SELECT 2.25 AS price, INTERVAL '1' YEAR"]:
+        with connect(address) as connection, connection.cursor() as cursor:
+            [partition], announced = cursor.adbc_execute_partitions(query)
+            cursor.adbc_read_partition(partition)
+            sent = cursor.fetch_arrow_table().schema
+            cursor.adbc_statement.set_sql_query(query)
+            unprepared = pyarrow.schema(cursor.adbc_statement.execute_schema())
+        with connect(address, x_libra_prepared_schema="true") as connection, connection.cursor() as cursor:
+            prepared = cursor.adbc_execute_schema(query)
+        for schema in [announced, sent, unprepared, prepared]:
+            assert described(schema.field("price")) == expected and schema == sent, schema
+
+    # This client uses gRPC for C++, as the ODBC driver does.
+    from flightsql import FlightSQLClient
+
+    host, port = address.split(":")
+    schema = FlightSQLClient(host=host, port=int(port), insecure=True).execute("SELECT 'a' AS text, 2.25 AS price").schema
+    assert [described(it) for it in schema] == [[b"STRING", b"0", None, b"1"], expected], schema
+
+
 def database(address, table):
     """The DB-API: parameters, errors, metadata, sessions and unsupported calls."""
     with connect(address, x_libra_pool="interactive") as connection, connection.cursor() as cursor:
@@ -175,11 +203,13 @@ def parameters(address):
 def long(address, query, count):
     """Reads a result that is too long to be stored. Libra returns all rows, but only once."""
     with connect(address) as connection, connection.cursor() as cursor:
-        partitions, _ = cursor.adbc_execute_partitions(query)
-        [partition] = partitions
+        [partition], announced = cursor.adbc_execute_partitions(query)
         cursor.adbc_read_partition(partition)
         total = 0
-        for batch in cursor.fetch_record_batch():
+        reader = cursor.fetch_record_batch()
+        for schema in [announced, reader.schema]:
+            assert described(schema.field("id")) == [b"BIGINT", b"19", b"0", b"1"], schema
+        for batch in reader:
             ids = batch.column(0)
             assert ids[0].as_py() == total and ids[-1].as_py() == total + len(ids) - 1
             total += len(ids)

@@ -43,6 +43,7 @@ async fn run_script(what: &str, node: &Libra, more: &[&str]) -> Result<()> {
 async fn real_flight_supports_every_type_in_results_and_parameters() -> Result<()> {
     let (_, libra) = coordinator().await?;
     run_script("types", &libra, &[]).await?;
+    run_script("column_metadata", &libra, &[]).await?;
     run_script("parameters", &libra, &[]).await
 }
 

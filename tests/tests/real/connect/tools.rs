@@ -1,13 +1,14 @@
-//! Database tools: the calls of DBeaver through both JDBC drivers, and Superset's own classes.
+//! Database tools: the calls of DBeaver through both JDBC drivers, Superset's own classes, Ibis and SQLMesh.
 //!
-//! Needs `LIBRA_TEST_FLIGHT_JDBC`, the jar of the Flight SQL driver, and `LIBRA_TEST_SUPERSET`, a Python environment.
+//! Needs `LIBRA_TEST_FLIGHT_JDBC`, the jar of the Flight SQL driver, and two Python environments: `LIBRA_TEST_SUPERSET`
+//! and `LIBRA_TEST_DATA_TOOLS`.
 
 use std::process::Command;
 
 use anyhow::Result;
 use libra_tests::harness::{
     ADMIN_TOKEN, Cluster, GroupProcess, Libra, Marker, SharedSpark, SparkServer, StatementList,
-    create_token, libra, until,
+    create_token, libra, tokens_of_users, until,
 };
 use libra_tests::scenarios::balancer::Balancer;
 use reqwest::Method;
@@ -105,4 +106,33 @@ async fn long_real_superset_impersonates_users_without_an_admin_token() -> Resul
     superset.arg(url);
     // Superset first installs itself.
     output_of(superset, 3 * TIME_LIMIT).await.map(drop)
+}
+
+#[tokio::test]
+async fn long_real_the_flight_jdbc_driver_describes_sparks_types_and_capabilities() -> Result<()> {
+    let node = Libra::on(&SharedSpark::find()?.address).start().await?;
+    let url = format!(
+        "jdbc:arrow-flight-sql://127.0.0.1:{}?useEncryption=false",
+        node.flight()
+    );
+    let mut java = java_with(variable("LIBRA_TEST_FLIGHT_JDBC")?.as_os_str());
+    java.arg(file("FlightMetadata.java"))
+        .args([url, format!("types_{}", Marker::new())]);
+    output_of(java, 3 * TIME_LIMIT).await.map(drop)
+}
+
+#[tokio::test]
+async fn long_real_ibis_and_sqlmesh_work_for_a_user_who_owns_only_a_schema() -> Result<()> {
+    let spark = SparkServer::builder().with_plugin().start().await?;
+    let node = Libra::on(&spark.address())
+        .with_logins()
+        .set("libra.authorization", "on");
+    let node = node.start().await?;
+    let mut script = python("LIBRA_TEST_DATA_TOOLS", "connect/data_tools.py")?;
+    script
+        .env_remove("SPARK_HOME")
+        .arg(node.api.base())
+        .args([node.connect(), node.flight()].map(|port| format!("127.0.0.1:{port}")))
+        .arg(tokens_of_users(&node, ADMIN_TOKEN).await?);
+    output_of(script, 3 * TIME_LIMIT).await.map(drop)
 }

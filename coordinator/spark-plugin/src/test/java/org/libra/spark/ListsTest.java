@@ -1,6 +1,7 @@
 package org.libra.spark;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeFalse;
@@ -95,6 +96,15 @@ class ListsTest {
   @Test
   void autocompletionOffersTheTablesAndViewsOfTheCurrentSchema() {
     assertEquals("[names,view][pay,table]", list("'what': 'current-names'"));
+  }
+
+  @Test
+  void builtInNamesHaveTheirGroupsAndIncludeNoOperators() {
+    String names = list("'what': 'built-in'");
+    for (String row : List.of("[UNPIVOT,keywords]", "[hypot,math_funcs]", "[lpad,string_funcs]")) {
+      assertTrue(names.contains(row), row + " in " + names);
+    }
+    assertFalse(names.contains("[+,"), names);
   }
 
   /** Spark Connect builds such plans, but SQL does not. */

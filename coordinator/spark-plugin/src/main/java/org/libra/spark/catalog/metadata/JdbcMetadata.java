@@ -10,11 +10,14 @@ import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.RowFactory;
 import org.apache.spark.sql.catalyst.FunctionIdentifier;
+import org.apache.spark.sql.catalyst.analysis.FunctionRegistry;
+import org.apache.spark.sql.catalyst.analysis.FunctionRegistry$;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedAttribute;
 import org.apache.spark.sql.catalyst.expressions.ExpressionInfo;
 import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.util.CharVarcharUtils;
+import org.apache.spark.sql.catalyst.util.SQLKeywordUtils;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.NumericType;
@@ -73,6 +76,7 @@ public final class JdbcMetadata {
           "stored-schemas", "CATALOG SCHEMA",
           "stored-tables", "CATALOG SCHEMA NAME TYPE",
           "stored-columns", "CATALOG SCHEMA NAME TYPE COLUMNS",
+          "built-in", "NAME GROUP",
           "names", "NAME TYPE",
           "current-names", "NAME TYPE");
 
@@ -120,6 +124,7 @@ public final class JdbcMetadata {
       case "stored-schemas" -> search.storedSchemas().forEach(it -> add(it.catalog(), it.name()));
       case "stored-tables" -> addStoredRelations(false);
       case "stored-columns" -> addStoredRelations(true);
+      case "built-in" -> addBuiltInNames();
       case "names" -> addNames();
       case "current-names" ->
           addNamesIn(
@@ -142,8 +147,22 @@ public final class JdbcMetadata {
   private void addStoredRelations(boolean withColumns) {
     for (Relation it :
         withColumns ? search.storedRelationsWithComments() : search.storedRelations()) {
-      String tree = withColumns ? "Schema: " + search.columnsOf(it).treeString() : null;
+      String tree =
+          withColumns
+              ? "Schema: " + CharVarcharUtils.getRawSchema(search.columnsOf(it)).treeString()
+              : null;
       add(it.schema().catalog(), it.schema().name(), it.name(), it.type(), tree);
+    }
+  }
+
+  /** Adds keywords and functions, but no operators. Nothing here depends on the session. */
+  private void addBuiltInNames() {
+    CollectionConverters.asJava(SQLKeywordUtils.keywords()).forEach(it -> add(it, "keywords"));
+    FunctionRegistry functions = FunctionRegistry$.MODULE$.builtin();
+    for (FunctionIdentifier function : CollectionConverters.asJava(functions.listFunction())) {
+      if (function.funcName().matches("\\w+")) {
+        add(function.funcName(), functions.lookupFunction(function).get().getGroup());
+      }
     }
   }
 
