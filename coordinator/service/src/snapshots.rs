@@ -134,7 +134,10 @@ impl StatementService {
         let resets = session.and_then(|s| s.resets.last()).map_or(0, |r| r.at_ms);
         let measured = || {
             let measured = self.measured_usage(&record.server, &record.operation_id);
-            measured.filter(|it| it.is_bound || it.has_tasks || it.usage.tasks > 0)
+            // The last report of Spark may be from before the first task's end. Its zeros are not the statement's usage.
+            let may_have_tasks = record.state() != StatementState::Succeeded;
+            measured
+                .filter(|it| it.is_bound || it.has_tasks && may_have_tasks || it.usage.tasks > 0)
         };
         let operation = self
             .servers

@@ -10,8 +10,8 @@ use libra_cli::EXIT_USAGE;
 use libra_raft::FATAL_EXIT_STATUS;
 
 /// After this many crashes within [`CRASH_WINDOW`], the watchdog exits too, so that the service manager notices.
-const MAX_CRASHES: usize = 5;
-const CRASH_WINDOW: Duration = Duration::from_secs(60);
+pub(super) const MAX_CRASHES: usize = 5;
+pub(super) const CRASH_WINDOW: Duration = Duration::from_secs(60);
 /// Delay before the second restart within [`CRASH_WINDOW`]. It doubles for each further restart; the first restart
 /// has no delay.
 const FIRST_RESTART_DELAY: Duration = Duration::from_millis(500);

@@ -22,7 +22,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use crashes::{Crashes, Next, Outcome};
+use crashes::{CRASH_WINDOW, Crashes, MAX_CRASHES, Next, Outcome};
 use futures::future::OptionFuture;
 use libra_cli::shutdown::Signals;
 use libra_config::Config;
@@ -71,6 +71,13 @@ pub(crate) async fn run(config: &Config) -> std::io::Result<u8> {
         let outcome = Outcome::of(status.code(), status.signal(), was_registered, was_stopped);
         match crashes.next(outcome, began.elapsed()) {
             Next::Exit(code) => {
+                if matches!(outcome, Outcome::Crashed(_)) {
+                    tracing::error!(
+                        %status,
+                        "the coordinator has crashed {MAX_CRASHES} times within {} s; the watchdog exits, and does not restart it",
+                        CRASH_WINDOW.as_secs()
+                    );
+                }
                 reported.await;
                 return Ok(code);
             }

@@ -189,6 +189,16 @@ async fn the_console_shows_the_outcome_of_each_statement() {
 }
 
 #[tokio::test]
+async fn the_overview_of_an_idle_cluster_shows_recent_statements() {
+    let node = TestNode::shared().await;
+    let job = node.client.submit("SELECT 4711").await;
+    node.succeed_without_rows(job).await;
+    let overview = page(&node.client, "/").await;
+    overview.assert_contains("Recently succeeded");
+    overview.assert_contains("SELECT 4711");
+}
+
+#[tokio::test]
 async fn the_overview_shows_system_failures_but_not_user_errors() {
     let node = TestNode::shared().await;
     let client = &node.client;
@@ -500,7 +510,7 @@ async fn the_overview_stays_consistent_while_statements_are_submitted() {
             let text = overview.text();
             let in_tile = text.contains("<dt>Running</dt><dd>1</dd>");
             assert_eq!(in_tile, text.contains("1 running and 0 waiting"), "{text}");
-            assert_eq!(in_tile, text.contains("/statements/job-"), "{text}");
+            assert_eq!(in_tile, text.contains("id=\"running\""), "{text}");
             assert!(
                 text.contains("<dt>Sessions of clients</dt><dd>0<span class=\"muted\"> of 1000<"),
                 "{text}"

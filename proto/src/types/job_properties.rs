@@ -1,5 +1,6 @@
 //! Spark settings that a session must not set, although Spark would accept them.
 
+use super::own_keys::{is_thrift_key, keys_set_by, refusal_of_own_key};
 use crate::registry::StatementError;
 use crate::renamed::{SPARK_KEYS, new_spark_key};
 use crate::sql::{is_one_of, words};
@@ -30,10 +31,27 @@ pub fn is_job_property(key: &str) -> bool {
     JOB_PROPERTIES.contains(&key)
 }
 
+/// The error for a statement that sets a key which its session must not have. `is_thrift` = it comes from the Thrift port.
+pub fn refusal_of_set(sql: &str, is_thrift: bool) -> Option<StatementError> {
+    forbidden_key_set_by(sql).map(cannot_set).or_else(|| {
+        let keys = keys_set_by(sql).into_iter();
+        keys.filter(|key| !(is_thrift && is_thrift_key(key)))
+            .find_map(|key| refusal_of_own_key(&key))
+    })
+}
+
+/// The error for a client of Spark Connect that sets this key; `None` if its session may have the key.
+pub fn refusal_of_key(key: &str) -> Option<StatementError> {
+    if is_job_property(key) || new_spark_key(key).is_some() {
+        return Some(cannot_set(key));
+    }
+    refusal_of_own_key(key)
+}
+
 /// The first setting in [`JOB_PROPERTIES`], or old key of the plug-in, that an SQL text sets. A SET inside a
 /// string counts too, because EXECUTE IMMEDIATE may run the string. Always `None` for queries, because queries cannot
 /// set anything.
-pub fn forbidden_key_set_by(sql: &str) -> Option<&'static str> {
+fn forbidden_key_set_by(sql: &str) -> Option<&'static str> {
     let first = words(sql).next().unwrap_or_default();
     if is_one_of(first, &["SELECT", "VALUES", "TABLE", "WITH", "FROM"]) {
         return None;
@@ -59,7 +77,7 @@ fn sets(sql: &str, at: usize, key: &str) -> bool {
 }
 
 /// The error with which Spark refuses to change a static setting.
-pub fn cannot_set(key: &str) -> StatementError {
+fn cannot_set(key: &str) -> StatementError {
     let reason = match new_spark_key(key) {
         Some(new) => format!("It was replaced by {new}"),
         None => "Spark sets it for each statement".to_owned(),

@@ -13,5 +13,5 @@ pub const FIRST_LEVEL: u32 = 1;
 /// The level of the fields and rules that version 1.0.0 lacks.
 pub const SECOND_LEVEL: u32 = 2;
 
-/// The level of express slots, and of a pool's limit on the time in its queue.
+/// The level of express slots, of a pool's limit on the time in its queue, and of displaced sessions.
 pub const THIRD_LEVEL: u32 = 3;

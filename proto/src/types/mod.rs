@@ -18,6 +18,7 @@ mod levels;
 mod limits;
 mod lineage;
 mod locks;
+mod own_keys;
 mod plugin;
 mod policies;
 mod pool_terms;
@@ -50,11 +51,12 @@ pub use ids::{
     BatchId, Epoch, FileName, InvalidId, JobId, NodeId, PoolName, ServerGroupName, SessionId,
     UserName,
 };
-pub use job_properties::{cannot_set, forbidden_key_set_by, is_job_property};
+pub use job_properties::{is_job_property, refusal_of_key, refusal_of_set};
 pub use levels::*;
 pub use limits::{MAX_STATEMENT_BYTES, admin_reserve, user_share};
 pub use lineage::{LineageRun, PARENT_TAG, ParentRun};
 pub use locks::{AbandonedCommit, LOCK_TIMEOUT, LockAnswer, LockReport, QueuedLock};
+pub use own_keys::{is_thrift_key, why_own_key_is_refused};
 pub use plugin::{PLUGIN_PROTOCOL, PREVIOUS_PLUGIN_PROTOCOL, PluginFeature};
 pub use policies::RANGER_DECIDES;
 pub use reservations::{fit_reservations, free_for_pool};

@@ -121,6 +121,12 @@ impl SessionRecord {
         self.state() == SessionState::Starting && self.server.starts_with(SUSPENDED_PREFIX)
     }
 
+    /// Whether the session is closing or closed only to make room for another one. Its client's next call resumes it.
+    pub fn is_displaced(&self) -> bool {
+        matches!(self.state(), SessionState::Closing | SessionState::Closed)
+            && self.client.as_ref().is_some_and(|it| it.is_displaced)
+    }
+
     /// Whether a call of its client that is no statement waits for a server.
     pub fn has_waiting_call(&self, now_ms: u64) -> bool {
         self.called_at_ms != 0 && now_ms < self.called_at_ms.saturating_add(CALL_COUNTS_FOR_MS)

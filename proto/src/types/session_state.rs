@@ -22,3 +22,10 @@ pub const CACHE_OBJECT: &str = "cache";
 
 /// The kind of a session's object that names a file that its client has uploaded.
 pub const UPLOAD_OBJECT: &str = "upload";
+
+impl crate::registry::SessionObject {
+    /// Whether the plug-in has encrypted the value with the key in its shared directory.
+    pub fn is_encrypted(&self) -> bool {
+        self.value.starts_with("encrypted:")
+    }
+}

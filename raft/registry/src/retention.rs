@@ -18,7 +18,7 @@ const MIN_CODE_RETENTION_MS: u64 = 3_600_000;
 
 /// Minimum time without calls from a client, in milliseconds, before its session can be closed to make room for
 /// another client.
-const MIN_ABANDONED_IDLE_MS: u64 = 600_000;
+pub(super) const MIN_ABANDONED_IDLE_MS: u64 = 600_000;
 
 /// A suspended session costs Spark nothing, so in SHARED mode it outlasts a night.
 const MIN_SUSPENDED_TIMEOUT_MS: u64 = 86_400_000;
@@ -188,10 +188,18 @@ impl Registry {
         let sessions = ended
             .take_while(|(position, (at, _))| is_due(*position, *at))
             .filter(|(_, (_, id))| !self.index.sessions.contains_key(id) && !self.owes_reset(id))
+            .filter(|(_, (_, id))| !self.awaits_client(id, now_ms))
             .filter_map(|(_, (_, id))| id.parse().ok())
             .take(limit)
             .collect();
         (jobs, sessions)
+    }
+
+    /// Whether the session is displaced, and would not have reached its idle timeout yet.
+    fn awaits_client(&self, id: &str, now_ms: u64) -> bool {
+        self.records.sessions.get(id).is_some_and(|it| {
+            it.is_displaced() && now_ms < it.last_activity_ms.saturating_add(it.idle_timeout_ms)
+        })
     }
 
     pub(super) fn retirable_jobs(

@@ -38,10 +38,10 @@ fn cases() -> Vec<(&'static str, Value)> {
         ("SELECT /* /*+ ; */ 1; SELECT 2;", json!([1, 2])),
         ("SELECT /*+ REPARTITION(1) */ 1; SELECT 2;", json!([1, 2])),
         (
-            "SET libra.test.path=abfss://a--b; SELECT 2;",
+            "SET my.test.path=abfss://a--b; SELECT 2;",
             json!(["abfss://a--b", 2]),
         ),
-        ("SET libra.test.note=it's; SELECT 3;", json!(["it's", 3])),
+        ("SET my.test.note=it's; SELECT 3;", json!(["it's", 3])),
         // Spaces.
         (
             "\u{feff}SELECT 1;\r\n\u{feff}SELECT\u{a0}2;\u{3000}\r\n",

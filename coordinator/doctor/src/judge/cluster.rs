@@ -254,7 +254,10 @@ fn limits(totals: Totals, findings: &mut Findings) {
     if max > 1 && live.saturating_mul(100) >= max.saturating_mul(LIMIT_WARN_PERCENT) {
         let setting = totals.session_setting();
         let (severity, what) = if live >= max {
-            (Severity::Problem, "new sessions are refused with 429")
+            (
+                Severity::Problem,
+                "new sessions are refused with 429, unless an idle client can make room",
+            )
         } else {
             (
                 Severity::Warning,

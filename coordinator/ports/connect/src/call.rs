@@ -168,7 +168,6 @@ impl Connect {
             return Ok(one_message(answer));
         }
         let new = NewClientSession {
-            spark_session_id: ids.session_id.clone(),
             host: parse_header(&parts.headers, SESSION)?,
             pool: named_pool(&parts.headers)?.unwrap_or_default(),
             ..NewClientSession::default()
@@ -277,6 +276,17 @@ impl Connect {
                     &call.ids.session_id,
                     &call.upstream,
                 ));
+            }
+            if matches!(&response, Err(Failure::Refused(error)) if error.code == ErrorCode::SessionClosed)
+                && self.services.sessions.can_resume(&call.upstream.id)
+                && Instant::now() < until
+            {
+                // The session was displaced after this call had found it open.
+                let (ids, new) = (&call.ids, NewClientSession::default());
+                let upstream = self.upstreams.find(&call.caller, call.method, ids, new);
+                call.upstream = upstream.await?;
+                call.caller = self.services.core.with_new_deadline(&call.caller);
+                continue;
             }
             let Some(loss) = loss_in(&response) else {
                 return response;
@@ -514,7 +524,6 @@ impl Connect {
             ..RequestIds::default()
         };
         let new = NewClientSession {
-            spark_session_id: ids.session_id.clone(),
             clone_of: Some(call.upstream.id.clone()),
             pool: named_pool(&call.headers)?.unwrap_or_default(),
             ..NewClientSession::default()

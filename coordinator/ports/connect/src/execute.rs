@@ -15,7 +15,7 @@ use libra_middleware::{Failure, named_pool, statement_tags};
 use libra_proto::registry::{StatementRecord, StatementState, Written};
 use libra_proto::spark::release_execute_request::Release;
 use libra_proto::spark::{ReattachExecuteRequest, ReleaseExecuteRequest, ReleaseExecuteResponse};
-use libra_proto::types::{ErrorClass, JobId, cannot_set, forbidden_key_set_by};
+use libra_proto::types::{ErrorClass, JobId, refusal_of_set};
 use libra_service::{Caller, ClientOperation, ErrorCode, InterruptTarget, ServiceError};
 use prost::Message as _;
 use tokio::sync::oneshot;
@@ -81,8 +81,8 @@ impl Connect {
             kind => kind,
         };
         let mut operation = self.operation(&call, execution, operation_id)?;
-        if let Some(key) = forbidden_key_set_by(&operation.code) {
-            operation.failed = Some(cannot_set(key));
+        if let Some(error) = refusal_of_set(&operation.code, false) {
+            operation.failed = Some(error);
             let refused = self
                 .services
                 .operations

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use libra_middleware::Failure;
 use libra_proto::registry::StatementRecord;
-use libra_proto::renamed::new_spark_key;
 use libra_proto::spark::ConfigRequest;
 use libra_proto::spark::config_request::operation::OpType;
-use libra_proto::types::{cannot_set, is_job_property};
+use libra_proto::types::refusal_of_key;
 use prost::Message as _;
 use tonic::body::Body;
 use tonic::{Code, Status};
@@ -135,7 +134,7 @@ impl Connect {
     }
 
     /// Forwards a call that reads or changes Spark settings. Refuses to set the properties that Spark itself sets for
-    /// each job.
+    /// each job, and Libra's own keys.
     pub(super) async fn configure(
         &self,
         call: &Call,
@@ -145,12 +144,9 @@ impl Connect {
         let operation = request.operation.and_then(|it| it.op_type);
         let is_change = matches!(operation, Some(OpType::Set(_) | OpType::Unset(_)));
         if let Some(OpType::Set(set)) = operation
-            && let Some(pair) = set
-                .pairs
-                .iter()
-                .find(|it| is_job_property(&it.key) || new_spark_key(&it.key).is_some())
+            && let Some(error) = set.pairs.iter().find_map(|it| refusal_of_key(&it.key))
         {
-            return Err(status::of_spark(&cannot_set(&pair.key)).into());
+            return Err(status::of_spark(&error).into());
         }
         let response = call.forward(message).await?;
         if is_change {

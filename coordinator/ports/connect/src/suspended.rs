@@ -34,7 +34,7 @@ pub(super) async fn release_session(
         && let Some(record) = services
             .sessions
             .client_session(&id)
-            .filter(|it| it.state().is_live())
+            .filter(|it| it.state().is_live() || it.is_displaced())
     {
         services.sessions.close_client_session(caller, &id).await?;
         let first = record
@@ -47,7 +47,7 @@ pub(super) async fn release_session(
     Ok(response.encode_to_vec())
 }
 
-/// The response to a call of a suspended session. `None` if the session is not suspended, or if the call needs a server.
+/// The response to a call of a suspended or displaced session. `None` for other sessions, or if the call needs a server.
 pub(super) async fn answer(
     services: &Services,
     caller: &Caller,
@@ -56,7 +56,7 @@ pub(super) async fn answer(
     message: &Bytes,
 ) -> Result<Option<Vec<u8>>, Failure> {
     let id = client_session_id(caller.user(), &ids.session_id);
-    let Some(id) = id.filter(|id| services.sessions.is_suspended(id)) else {
+    let Some(id) = id.filter(|id| services.sessions.lacks_spark_session(id)) else {
         return Ok(None);
     };
     let client = services

@@ -165,11 +165,15 @@ impl Upstreams {
         } else {
             let known = self.services.sessions.client_session(&id);
             let state = known.as_ref().map(SessionRecord::state);
+            let is_displaced = known.as_ref().is_some_and(SessionRecord::is_displaced);
             let record = match known.filter(|record| record.state() == SessionState::Open) {
                 Some(record) => record,
                 None => {
-                    may_open(state, ids, method)?;
+                    if !is_displaced {
+                        may_open(state, ids, method)?;
+                    }
                     let new = NewClientSession {
+                        spark_session_id: ids.session_id.clone(),
                         needs_server: true,
                         ..new
                     };

@@ -10,6 +10,7 @@ use prost::{Message, Oneof};
 use super::call::Call;
 use super::status::malformed;
 use libra_proto::sql::quoted;
+use libra_proto::types::why_own_key_is_refused;
 
 /// The request and the result of the actions `SetSessionOptions` and `GetSessionOptions`.
 #[derive(Clone, PartialEq, Message)]
@@ -77,8 +78,8 @@ pub(super) async fn set(call: &Call, body: &Bytes) -> Result<Vec<u8>, Failure> {
         };
         match call.result(SubmitRequest::sql(sql)).await {
             Ok(_) => {}
-            // Spark refuses the option.
-            Err(Failure::Status(_)) => {
+            // Spark refuses the option. The result has no room for a text, so a key of Libra fails the whole call.
+            Err(Failure::Status(_)) if why_own_key_is_refused(&name).is_none() => {
                 result.errors.insert(name, CANNOT_BE_SET);
             }
             Err(refused) => return Err(refused),
@@ -116,7 +117,7 @@ pub(super) async fn get(call: &Call) -> Result<Vec<u8>, Failure> {
 pub(super) async fn close(call: &Call) -> Result<Vec<u8>, Failure> {
     let id = call.session_id()?;
     let known = call.services.sessions.client_session(&id);
-    if known.is_some_and(|known| known.state().is_live()) {
+    if known.is_some_and(|known| known.state().is_live() || known.is_displaced()) {
         let caller = call.caller_now();
         call.services.sessions.close_session(&caller, &id).await?;
     }

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use http::{HeaderMap, HeaderValue, Uri, header};
 use libra_proto::renamed::{OLD_CACHE_HEADER, use_instead};
-use libra_proto::types::{InvalidId, PoolName, UserName};
+use libra_proto::types::{InvalidId, PoolName, UserName, why_own_key_is_refused};
 use libra_service::{Caller, ErrorCode, ServiceError, name_and_password};
 
 /// Selects the pool in which the client's statements run.
@@ -121,8 +121,19 @@ pub fn check_header_size(headers: &HeaderMap, max: usize) -> Result<(), ServiceE
 /// The pool that the client selects with the header [`POOL`].
 ///
 /// # Errors
-/// When the name is not allowed.
+/// When the name is not allowed, or a header has a key of the Thrift port, such as `libra.pool`. Drivers send the unknown
+/// parameters of their URL as headers.
 pub fn named_pool(headers: &HeaderMap) -> Result<Option<String>, ServiceError> {
+    for (name, value) in headers.iter().filter(|it| it.0.as_str().contains("libra.")) {
+        if let Some(reason) = why_own_key_is_refused(name.as_str()) {
+            let value = String::from_utf8_lossy(value.as_bytes());
+            return Err(ServiceError::invalid(
+                name.as_str(),
+                value,
+                format!("none. {reason}"),
+            ));
+        }
+    }
     Ok(parse_header::<PoolName>(headers, POOL)?.map(|it| it.to_string()))
 }
 

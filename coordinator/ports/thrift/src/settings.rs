@@ -10,6 +10,7 @@ use libra_middleware::gateway_keys::{
 };
 use libra_proto::registry::{SessionRecord, SessionStateRecord};
 use libra_proto::sql::quoted;
+use libra_proto::types::is_thrift_key;
 use libra_service::{ErrorCode, ServiceError};
 
 use crate::call::invalid_request;
@@ -127,6 +128,14 @@ pub(crate) fn apply(
         match meaning(key, value)? {
             Meaning::User => check_same_user(key, value, &session.user)?,
             Meaning::Timeout => drop(seconds(key, value)?),
+            // Only the plug-in reports the settings of a session.
+            _ if is_thrift_key(plain_key(key))
+                && session.incarnation.is_some()
+                && !session.keeps_state =>
+            {
+                let allowed = "none in SET, because this Spark server lacks Libra's plug-in; set the key when the session opens";
+                return Err(ServiceError::invalid(plain_key(key), value, allowed));
+            }
             _ => {}
         }
         if let Some(key) = renamed(plain_key(key)) {

@@ -282,13 +282,15 @@ impl ServiceError {
             "you have reached your share of {setting}: {share} of {value}{}",
             next.unwrap_or_default()
         );
-        let allowed = "reduce your usage, or raise libra.limits.user-share";
+        let allowed = format!(
+            "{share} of these for one user; reduce your usage, or raise libra.limits.user-share"
+        );
         Self {
             limit: Some(limit),
             retry_after_seconds,
             ..Self::new(code, message).with_fields(vec![FieldError::new(
                 setting,
-                share.to_string(),
+                value.to_string(),
                 allowed,
             )])
         }

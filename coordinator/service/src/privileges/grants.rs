@@ -288,7 +288,20 @@ impl PrivilegeService {
                 _ => Ok(review.grant(asked)),
             }
         });
-        let reviewed = reviewed.map_err(|why| ServiceError::new(ErrorCode::NotRevoked, why))?;
+        let mut reviewed = reviewed.map_err(|why| ServiceError::new(ErrorCode::NotRevoked, why))?;
+        // CODE can count for batches while authorization is off.
+        if change == GrantChange::Grant
+            && asked
+                .iter()
+                .any(|it| it.grant.privilege() != Privilege::Code)
+            && matches!(
+                self.core.view(Registry::authorization_mode),
+                AuthorizationMode::Off | AuthorizationMode::Unspecified
+            )
+        {
+            let off = "The grant is stored, but the setting `authorization` is `off`, so all users have access without it.";
+            reviewed.warnings.push(off.to_owned());
+        }
         Ok(GrantOutcome {
             changed: self
                 .propose_grants(caller, reviewed.changes, change)

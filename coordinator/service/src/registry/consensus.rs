@@ -4,7 +4,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use libra_actors::ports::RegistryPort as _;
-use libra_proto::registry::{Command, Rejection, RejectionCode, Unreachable, applied, command};
+use libra_proto::registry::{Command, Rejection, Unreachable, applied, command};
 use libra_proto::types::NodeId;
 use libra_raft::registry::Registry;
 use libra_raft::{Outcome, ProposeError};
@@ -93,10 +93,7 @@ impl Core {
         kind: command::Kind,
     ) -> Result<applied::Result, ServiceError> {
         let outcome = self.try_propose(caller, kind).await?;
-        outcome.map_err(|rejection| match rejection.code() {
-            RejectionCode::TooManySessions => self.too_many_sessions(caller, &rejection),
-            _ => refused(&rejection),
-        })
+        outcome.map_err(|rejection| refused(&rejection))
     }
 
     /// Proposes a change of tokens, users or groups, and waits until it counts on all nodes. Returns whether something

@@ -9,7 +9,7 @@ use libra_proto::registry::{
     ResetSession, SessionRecord, SessionState, SessionStateRecord, Sharing, ThriftSession,
     TouchSession, command,
 };
-use libra_proto::types::{SessionId, UserName};
+use libra_proto::types::{SessionId, UserName, session_of_server};
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
@@ -102,6 +102,14 @@ impl SessionService {
         })
     }
 
+    /// Whether the session is suspended or displaced, according to this node's copy of the registry.
+    pub fn lacks_spark_session(&self, id: &SessionId) -> bool {
+        self.core.view(|registry| {
+            let session = registry.session(id);
+            session.is_some_and(|it| it.is_suspended() || it.is_displaced())
+        })
+    }
+
     /// Whether the session is open, and its Spark session is still `lives_in`.
     pub fn is_client_session(&self, id: &SessionId, lives_in: &Incarnation) -> bool {
         self.core.view(|registry| {
@@ -130,23 +138,19 @@ impl SessionService {
         let until = Instant::now() + OPEN_TIMEOUT;
         let mut waiter = self.core.waiters.session_waiter(id);
         let needs_server = new.needs_server;
-        let mut create = self.client_session_command(caller, id, new).await?;
-        while let Err(error) = self
-            .core
-            .propose(caller, command::Kind::CreateSession(create.clone()))
-            .await
-        {
-            // The server may have been drained after it was chosen.
-            if error.code != ErrorCode::ServerNotFound || !self.servers.place(&mut create)? {
-                return Err(error);
-            }
-        }
+        self.create_client_session(caller, id, new.clone()).await?;
         loop {
             let found = self.client_session(id);
             let found = found.ok_or_else(|| ServiceError::unknown_session(id))?;
             match found.state() {
                 SessionState::Open => return Ok(found),
                 SessionState::Failed => return Err(session_failed(&found)),
+                SessionState::Closing if found.is_displaced() => {}
+                SessionState::Closed if found.is_displaced() && Instant::now() < until => {
+                    let caller = self.core.with_new_deadline(caller);
+                    Box::pin(self.create_client_session(&caller, id, new.clone())).await?;
+                    continue;
+                }
                 SessionState::Closing | SessionState::Closed => {
                     let message = format!("session `{id}` was closed");
                     return Err(ServiceError::new(ErrorCode::SessionClosed, message));
@@ -164,6 +168,46 @@ impl SessionService {
         }
     }
 
+    async fn create_client_session(
+        &self,
+        caller: &Caller,
+        id: &SessionId,
+        new: NewClientSession,
+    ) -> Result<(), ServiceError> {
+        let mut create = self.client_session_command(caller, id, new).await?;
+        loop {
+            let kind = || command::Kind::CreateSession(create.clone());
+            match self.core.propose_when_room(caller, kind).await {
+                // The server may have been drained after it was chosen.
+                Err(error)
+                    if error.code == ErrorCode::ServerNotFound
+                        && self.servers.place(&mut create)? => {}
+                created => return created.map(drop),
+            }
+        }
+    }
+
+    /// Whether a client can go on in a session that has just refused it as closed: the session is displaced, or another
+    /// call has resumed it since.
+    pub fn can_resume(&self, id: &SessionId) -> bool {
+        self.client_session(id)
+            .is_some_and(|it| it.is_displaced() || it.client.is_some() && it.state().is_live())
+    }
+
+    /// Reopens a session for which [`Self::can_resume`] holds.
+    pub(crate) async fn resume(&self, caller: &Caller, id: &SessionId) -> Result<(), ServiceError> {
+        let session = self.client_session(id);
+        if session.is_none_or(|it| it.user != caller.user.as_str()) {
+            return Err(ServiceError::unknown_session(id).hidden());
+        }
+        let new = NewClientSession {
+            spark_session_id: Uuid::new_v4().to_string(),
+            ..NewClientSession::default()
+        };
+        let opened = Box::pin(self.open_client_session(caller, id, new)).await;
+        opened.map(drop)
+    }
+
     /// The command that creates the session of a client.
     pub(crate) async fn client_session_command(
         &self,
@@ -174,7 +218,13 @@ impl SessionService {
         let is_shared = self.mode(caller).await? != Mode::Isolated;
         let config = self.core.config();
         // A call that only wakes its session need not name a pool.
-        let live = self.client_session(id).filter(|it| it.state().is_live());
+        let live = self
+            .client_session(id)
+            .filter(|it| it.state().is_live() || it.is_displaced());
+        let earlier_host = live.as_ref().filter(|it| it.is_displaced()).and_then(|it| {
+            let host = session_of_server(&it.server).filter(|host| *host != id.as_str())?;
+            host.parse().ok()
+        });
         let is_open = live
             .as_ref()
             .is_some_and(|it| it.state() == SessionState::Open);
@@ -190,6 +240,7 @@ impl SessionService {
         let errors = check_client_conf(
             &new.conf,
             chooses_launch.then_some(&config.for_group(&group).spark),
+            new.thrift.is_some(),
         );
         if !errors.is_empty() {
             return Err(ServiceError::invalid_fields(errors));
@@ -204,7 +255,7 @@ impl SessionService {
         } else if new.thrift.is_some() && chooses_launch {
             let (name, conf) = host_of_thrift_session(&group, &mut create.conf)?;
             Some(self.host_session(caller, &name, &group, conf).await?)
-        } else if let Some(name) = new.host.filter(|_| !is_shared) {
+        } else if let Some(name) = new.host.or(earlier_host).filter(|_| !is_shared) {
             Some(
                 self.host_session(caller, &name, &group, BTreeMap::new())
                     .await?,
@@ -247,6 +298,7 @@ impl SessionService {
             pool: new.pool,
             livy: new.livy,
             thrift: new.thrift,
+            is_displaced: false,
             connection: new.is_first_connection.map(|is_first| ClientConnection {
                 node_id: self.core.options.node_id.0,
                 boot_id: self.core.options.process.identity.boot_id(),

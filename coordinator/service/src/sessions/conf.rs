@@ -10,7 +10,9 @@ use std::collections::BTreeMap;
 use libra_config::{BatchKey, Config, Launch, Spark, ignored_commit_protocol};
 use libra_proto::registry::Sharing;
 use libra_proto::renamed::{new_spark_key, use_instead};
-use libra_proto::types::{DEFAULT_CATALOG_KEY, is_job_property};
+use libra_proto::types::{
+    DEFAULT_CATALOG_KEY, is_job_property, is_thrift_key, why_own_key_is_refused,
+};
 
 use crate::{Caller, FieldError, SessionService};
 
@@ -114,9 +116,11 @@ pub(crate) fn check_conf(
 }
 
 /// As [`check_conf`], for a client of Thrift or Livy. The names of its variables can have the letters of any language.
+/// `is_thrift` = the client's port obeys Libra's own keys.
 pub(crate) fn check_client_conf(
     conf: &BTreeMap<String, String>,
     launched: Option<&Spark>,
+    is_thrift: bool,
 ) -> Vec<FieldError> {
     let is_variable = |key: &str| {
         key.len() <= 256
@@ -124,7 +128,8 @@ pub(crate) fn check_client_conf(
             && key.chars().all(|it| it.is_alphanumeric() || it == '_')
     };
     let mut errors = check_conf(conf, launched);
-    errors.retain(|it| !it.field.strip_prefix("conf.").is_some_and(is_variable));
+    let is_allowed = |key: &str| is_variable(key) || is_thrift && is_thrift_key(key);
+    errors.retain(|it| !it.field.strip_prefix("conf.").is_some_and(is_allowed));
     errors
 }
 
@@ -174,6 +179,8 @@ fn check_each(
             "a key of 1 to 256 visible ASCII characters".to_owned()
         } else if let Some(new) = new_spark_key(key) {
             use_instead(new)
+        } else if let Some(reason) = why_own_key_is_refused(key) {
+            format!("none. {reason}")
         } else {
             refusal(key, value)?
         };
@@ -230,6 +237,7 @@ mod tests {
             ("spark.default.parallelism", true),
             ("spark.hadoop.fs.s3a.endpoint", true),
             ("spark.yarn.queue", true),
+            ("libra.pool", true),
             ("fs.s3a.endpoint", false),
             ("spark.sql.shuffle.partitions", false),
             ("spark.sql.ansi.enabled", false),

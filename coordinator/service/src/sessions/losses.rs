@@ -10,9 +10,6 @@ use libra_proto::registry::{SessionRecord, SessionStateRecord, StatementRecord};
 use libra_proto::types::{CACHE_OBJECT, JobId, LOST_OBJECT};
 use libra_raft::registry::Registry;
 
-/// The plug-in puts this before a value whose key is in its shared directory.
-const ENCRYPTED: &str = "encrypted:";
-
 /// What a session with this state and these running statements would lose if its Spark server went away.
 pub fn losses<'a>(
     session: &SessionRecord,
@@ -92,7 +89,7 @@ pub fn move_blockers(
         );
     }
     if server.is_elastic()
-        && objects.any(|it| it.value.starts_with(ENCRYPTED))
+        && objects.any(|it| it.is_encrypted())
         && !has_shared_directory(config, &server.conf)
     {
         add(

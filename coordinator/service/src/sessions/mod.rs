@@ -142,8 +142,8 @@ impl SessionService {
         create.idempotency_key = key;
         let mut has_waited = false;
         let applied = loop {
-            let kind = command::Kind::CreateSession(create.clone());
-            match self.core.propose(caller, kind).await {
+            let kind = || command::Kind::CreateSession(create.clone());
+            match self.core.propose_when_room(caller, kind).await {
                 // The session is closing, or has been closed since the proposal. Once it is closed, it can be opened
                 // again.
                 Err(error)
@@ -190,7 +190,7 @@ impl SessionService {
         let found = self.session_here(&self.resolve_session(caller, id));
         let mut session = found.map_err(|_| self.unknown_session(id))?;
         if !caller.sees_session(&session.record) {
-            return Err(ServiceError::unknown_session(id).hidden());
+            return Err(self.no_such_session(id).hidden());
         }
         session
             .active
@@ -239,12 +239,25 @@ impl SessionService {
     /// The error for a session that the caller cannot find. The error is marked as hidden if the session exists, but
     /// belongs to somebody else.
     pub(crate) fn unknown_session(&self, id: &SessionId) -> ServiceError {
-        let error = ServiceError::unknown_session(id);
+        let error = self.no_such_session(id);
         if self.core.view(|registry| registry.session(id).is_some()) {
             error.hidden()
         } else {
             error
         }
+    }
+
+    /// Says that there is no such session, and in SHARED mode which one to use. The text is the same for a hidden session.
+    pub(crate) fn no_such_session(&self, id: &SessionId) -> ServiceError {
+        let mut error = ServiceError::unknown_session(id);
+        let mode = self.core.view(|it| it.settings().map(|it| it.mode()));
+        if mode == Some(Mode::Shared) && !is_shared_default(id.as_str()) {
+            error.message.push_str(
+                ". The cluster runs in SHARED mode, where REST requests use the session `default`. Sessions with other \
+                 names need libra.session.mode: ISOLATED",
+            );
+        }
+        error
     }
 
     pub(crate) fn session_here(&self, id: &SessionId) -> Result<SessionSnapshot, ServiceError> {
@@ -376,7 +389,8 @@ impl SessionService {
         if matches!(
             found.record.state(),
             SessionState::Closing | SessionState::Closed
-        ) {
+        ) && !found.record.is_displaced()
+        {
             return Ok(());
         }
         let id = found.record.session_id;

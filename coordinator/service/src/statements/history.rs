@@ -226,7 +226,7 @@ impl StatementService {
                 .view(|it| it.session(&id).map(|it| caller.sees_session(it)))
             {
                 Some(true) => *name = id,
-                Some(false) => return Err(ServiceError::unknown_session(name).hidden()),
+                Some(false) => return Err(self.sessions.no_such_session(name).hidden()),
                 // The caller has not used `default` yet, so the list is empty.
                 None if self.core.view(|registry| names_default(registry, name)) => *name = id,
                 None => return Err(self.sessions.unknown_session(name)),

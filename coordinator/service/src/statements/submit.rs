@@ -9,7 +9,7 @@ use libra_proto::parameters::{InvalidParameter, with_parameters};
 use libra_proto::registry::{Mode, StatementSource, Submit, applied, command};
 use libra_proto::sql::{may_add_to_session, only_reads};
 use libra_proto::trace::{self, TraceContext};
-use libra_proto::types::{JobId, SECOND_LEVEL, SessionId, cannot_set, forbidden_key_set_by};
+use libra_proto::types::{JobId, SECOND_LEVEL, SessionId, refusal_of_set};
 use libra_raft::registry::{Registry, SHARED_SESSION};
 use serde_json::Value;
 use tokio::time::Instant;
@@ -199,10 +199,21 @@ impl StatementService {
         mut submit: Submit,
     ) -> Result<applied::Result, ServiceError> {
         let until = caller.leader_deadline();
+        let mut renewed = None;
         loop {
+            let caller = renewed.as_ref().unwrap_or(caller);
             let session = submit.session_id.parse::<SessionId>();
-            let kind = command::Kind::Submit(submit.clone());
-            match (self.core.propose(caller, kind).await, &session) {
+            let kind = || command::Kind::Submit(submit.clone());
+            match (self.core.propose_when_room(caller, kind).await, &session) {
+                // The session was displaced after its port had found it open.
+                (Err(error), Ok(session))
+                    if error.code == ErrorCode::SessionClosed
+                        && submit.create_if_missing.is_none()
+                        && self.sessions.can_resume(session) =>
+                {
+                    self.sessions.resume(caller, session).await?;
+                    renewed = Some(self.core.with_new_deadline(caller));
+                }
                 (Err(error), Ok(session))
                     if error.code == ErrorCode::SessionClosed
                         && submit.create_if_missing.is_some()
@@ -339,7 +350,7 @@ impl StatementService {
                     .sessions
                     .means_default(caller, &submission.session, &group) =>
             {
-                return Err(ServiceError::unknown_session(submission.session));
+                return Err(self.sessions.no_such_session(&submission.session));
             }
             (Some(client @ (Client::Program(program) | Client::Describer(program))), _) => {
                 let id = client_session_id(&caller.user, &program.to_string());
@@ -386,7 +397,8 @@ impl StatementService {
             }
             (None, Mode::Shared | Mode::Unspecified) => (submission.session, None),
         };
-        let refused = forbidden_key_set_by(&request.code);
+        let is_thrift = submission.source == StatementSource::Thrift;
+        let refused = refusal_of_set(&request.code, is_thrift);
         let mut access = self.privileges.statement_access(caller);
         access.is_reader |= caller.only_reads;
         if self.core.view(Registry::feature_level) < SECOND_LEVEL {
@@ -394,7 +406,7 @@ impl StatementService {
             access.own_groups.clear();
         }
         let mut submit = Submit {
-            failed: refused.map(|key| Box::new(cannot_set(key))),
+            failed: refused.map(Box::new),
             session_id: session.to_string(),
             changes_session: may_add_to_session(&request.code),
             only_reads: only_reads(&request.code),

@@ -25,6 +25,10 @@ impl Step<'_> {
         {
             return Err(reject(RejectionCode::ModeShared, id));
         }
+        if session.is_displaced() && command.if_idle_since_ms == 0 {
+            self.forget_displaced(id, command.by_its_user);
+            return Ok(done(true));
+        }
         if !session.state().is_live() {
             return Ok(done(false));
         }

@@ -9,6 +9,7 @@ mod batches;
 mod clients;
 mod closing;
 mod coordinator_cache;
+mod displacement;
 mod ends;
 mod express;
 mod files;

@@ -9,12 +9,13 @@ use libra_proto::types::{ErrorClass, JobId, SessionId, group_name};
 
 use super::ends::End;
 use super::limits::Need;
+use super::session_state::reset_of;
 use super::{Outcome, Step, done, malformed, stale};
 use crate::error::reject;
 use crate::indexes::Target;
 use crate::lost_state;
 use crate::records::{MAX_RESETS, SHARED_SESSION, has_ended, split_session_key};
-use crate::session_kinds::{default_session_name, is_of_thrift, is_user_default};
+use crate::session_kinds::{default_session_name, is_user_default};
 
 impl Step<'_> {
     pub(super) fn create_session(&mut self, command: &CreateSession) -> Outcome {
@@ -93,9 +94,7 @@ impl Step<'_> {
         {
             return Err(reject(RejectionCode::SessionTaken, id));
         }
-        if !shared && !is_for_thrift(command) {
-            self.check_sessions(command, settings.max_sessions)?;
-        }
+        self.check_sessions(command)?;
         match &command.new_server {
             Some(new_server) => {
                 if self.registry.server(&new_server.id).is_some() {
@@ -124,22 +123,13 @@ impl Step<'_> {
                 && is_user_default(&command.session_id)
     }
 
-    fn check_sessions(&self, command: &CreateSession, limit: u32) -> Result<(), Rejection> {
-        let taken = self.registry.live_session_count() + self.registry.lost_exclusive_servers();
-        let user = command.user.as_str();
-        let need = Need {
-            code: RejectionCode::TooManySessions,
-            subject: &command.session_id,
-            user,
-            limit: limit.into(),
-            taken: taken as u64,
-            amount: 1,
-        };
-        self.check_limit(&need, || {
-            let live = self.registry.live_sessions();
-            live.filter(|session| session.user == user && !is_of_thrift(session))
-                .count() as u64
-        })
+    /// Refuses the command if the limit of sessions in ISOLATED mode is reached, and no idle session can make room.
+    fn check_sessions(&self, command: &CreateSession) -> Result<Vec<String>, Rejection> {
+        let settings = self.settings()?;
+        if settings.mode() == Mode::Shared || is_for_thrift(command) {
+            return Ok(Vec::new());
+        }
+        self.sessions_to_displace(command, settings.max_sessions)
     }
 
     /// Refuses the command if the limit of client sessions in SHARED mode is reached, and no abandoned session can make
@@ -221,13 +211,25 @@ impl Step<'_> {
         if self.is_for_client(command) {
             self.make_room_for_client(command);
         }
+        for other in self.check_sessions(command).unwrap_or_default() {
+            self.displace(&other);
+        }
+        let displaced = self.session(id).ok().filter(|it| it.is_displaced());
+        let resumes = displaced.map(|it| command.client.is_some() && it.user == command.user);
+        if resumes == Some(false) {
+            self.forget_displaced(id, false);
+        }
         let lost_state = self.lost_with_connection(command);
         let client = self.client_of(command);
         if let Some(session) = self.registry.records.sessions.get(id) {
             let epoch = session.epoch.saturating_add(1);
             self.set_session_state(id, SessionState::Starting, |session| {
-                begin(session, command, mode, now);
-                session.client = client;
+                if resumes == Some(true) {
+                    resume(session, command, now);
+                } else {
+                    begin(session, command, mode, now);
+                    session.client = client;
+                }
                 session.owner_node = owner;
                 session.epoch = epoch;
             });
@@ -472,7 +474,9 @@ impl Step<'_> {
             self.session_changed(id);
             if matches!(next, SessionState::Closed | SessionState::Failed) {
                 self.release_uploads(id);
-                self.registry.remove_session_state(id);
+                if !self.session(id).is_ok_and(SessionRecord::is_displaced) {
+                    self.registry.remove_session_state(id);
+                }
                 self.release_server(id, "its session has ended");
             }
         }
@@ -520,6 +524,22 @@ fn begin(session: &mut SessionRecord, command: &CreateSession, mode: Mode, now: 
     session.untold_reset_ms = 0;
     if !command.idempotency_key.is_empty() {
         session.idempotency_key.clone_from(&command.idempotency_key);
+    }
+}
+
+/// Reopens a displaced session. It keeps its state, and the ids that its client knows.
+fn resume(session: &mut SessionRecord, command: &CreateSession, now: u64) {
+    // A client of Spark Connect names its first Spark session, and Spark refuses an id that it has closed.
+    session.spark_session_id = reset_of(session, "").new_spark_session_id;
+    session.server_group.clone_from(&command.server_group);
+    session.server.clone_from(&command.server);
+    session.incarnation = None;
+    session.last_activity_ms = now;
+    session.closed_at_ms = 0;
+    session.close_reason.clear();
+    session.closed_by = None;
+    if let Some(client) = &mut session.client {
+        client.is_displaced = false;
     }
 }
 

@@ -9,6 +9,7 @@ mod cluster_moves;
 mod coordinator_cache;
 mod default_sessions;
 mod demand;
+mod displacement;
 mod events;
 mod exclusive_servers;
 mod express;

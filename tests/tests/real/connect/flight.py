@@ -157,12 +157,12 @@ def database(address, table):
             assert [it["table_name"] for schema in schemas for it in schema["db_schema_tables"]] == expected
 
         # Settings and temporary views belong to one connection, and end with it.
-        cursor.execute("SET libra.test=mine")
+        cursor.execute("SET my.test=mine")
         cursor.execute("CREATE TEMPORARY VIEW own AS SELECT 7 AS seven")
         assert rows(connection, "SELECT * FROM own") == [(7,)]
         assert connection.adbc_current_db_schema == "default"
         with connect(address) as other:
-            assert rows(other, "SET libra.test") == [("libra.test", "<undefined>")]
+            assert rows(other, "SET my.test") == [("my.test", "<undefined>")]
             refused(dbapi.ProgrammingError, "own", lambda: rows(other, "SELECT * FROM own"))
 
 

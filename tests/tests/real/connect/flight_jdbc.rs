@@ -185,7 +185,7 @@ async fn real_the_call_sequence_of_the_flight_jdbc_driver_succeeds() -> Result<(
     };
     let answer = driver
         .inner_mut()
-        .get_flight_info(query("SET libra.test=kept")?)
+        .get_flight_info(query("SET my.test=kept")?)
         .await?;
     let cookie = answer
         .metadata()
@@ -194,7 +194,7 @@ async fn real_the_call_sequence_of_the_flight_jdbc_driver_succeeds() -> Result<(
         .to_str()?;
     let mut again = connect(&node).await?;
     again.set_header("cookie", cookie);
-    let info = again.execute("SET libra.test".to_owned(), None).await?;
+    let info = again.execute("SET my.test".to_owned(), None).await?;
     let kept = read(&mut again, info).await?;
     assert_eq!(kept[0].column(1).as_string::<i32>().value(0), "kept");
     Ok(())

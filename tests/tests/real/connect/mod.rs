@@ -6,6 +6,7 @@
 //!
 //! **Invariant:** clients are unmodified releases. Spark itself counts what it ran.
 
+mod abandoned;
 mod clients;
 mod everyday;
 mod failover;

@@ -128,10 +128,10 @@ def the_cache_key_includes_views_variables_parameters_and_settings():
 
 
 @long_only
-def the_cache_key_ignores_comments_labels_and_unused_variables():
+def the_cache_key_ignores_comments_and_unused_variables():
     sql = "SELECT id + 5 AS n, '-- a' FROM one"
     is_new(f"-- Metabase:: userID: 1\n{sql}", [[6, "-- a"]], "alice")
-    for setting in ("libra.tags = b", "libra.pool = default", "viewer = 2", "hivevar:other = 2"):
+    for setting in ("viewer = 2", "hivevar:other = 2"):
         run(f"SET {setting}", "bob")
     run("DECLARE unused = 2", "bob")
     assert run(f"/* userID: 2 */ {sql} -- end", "bob")["cache"]["hit"]
@@ -336,7 +336,7 @@ def cases():
         external_and_shared_directory_writes_invalidate_results,
         a_write_to_an_unread_partition_keeps_the_cached_result,
         the_cache_key_includes_views_variables_parameters_and_settings,
-        the_cache_key_ignores_comments_labels_and_unused_variables,
+        the_cache_key_ignores_comments_and_unused_variables,
         the_miss_reason_names_differing_hints_and_settings,
         nondeterministic_queries_are_not_cached,
         caching_skips_scripts_and_does_not_change_errors,

@@ -74,7 +74,7 @@ pub(super) async fn section(
     let note = "statements, on average";
     Ok(html! {
         section.charts #load aria-label="Load by pool" {
-            (chart("With a slot", note, Shape::StackedAreas, Unit::Count, &|it, at| average(it.running_ms, at)))
+            (chart("Running", note, Shape::StackedAreas, Unit::Count, &|it, at| average(it.running_ms, at)))
             (chart("Queued", note, Shape::StackedAreas, Unit::Count, &|it, at| average(it.waiting_ms, at)))
             (chart("Queue time", "the longest", Shape::Lines, Unit::Milliseconds, &|it, _| it.longest_wait_ms as f64))
         }

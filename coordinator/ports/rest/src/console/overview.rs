@@ -59,7 +59,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         (load::section(&visit, period, &overview.pools).await?)
         div.columns {
             div {
-                @if running + waiting == 0 { p.card.empty { "No statement is running or waiting." } }
+                @if running + waiting == 0 { p.card.empty { "No statement is running or waiting." } (recent(&visit).await?) }
                 @if let Some(others) = others { p.muted #others { "You see only your own statements. Across all \
                     users, " (others) "." } }
                 (statements("running", "Running", "/statements?state=running", running, &overview.running))
@@ -146,6 +146,27 @@ fn statement_row(statement: &StatementSnapshot) -> Markup {
             } }
         }
     }
+}
+
+/// The newest statements that have succeeded. They take the place of the running and waiting ones while there are none.
+async fn recent(visit: &Visit) -> Result<Markup, ServiceError> {
+    let filter = StatementFilter {
+        states: vec![StatementState::Succeeded],
+        ..StatementFilter::default()
+    };
+    let services = visit.api.services();
+    let page = services
+        .statements
+        .statements(&visit.caller, &filter, None, STATEMENT_ROWS);
+    let recent = page.await?.statements;
+    let path = "/statements?state=succeeded";
+    Ok(statements(
+        "recent",
+        "Recently succeeded",
+        path,
+        recent.len(),
+        &recent,
+    ))
 }
 
 /// The statements that a fault has ended since `since_ms`. Users' own mistakes are only in the history.

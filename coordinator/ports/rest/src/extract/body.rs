@@ -4,11 +4,11 @@ use axum::extract::{FromRequest, Request};
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
-use libra_service::{Caller, ErrorCode, FieldError, Limit, ServiceError, body_hash};
+use libra_service::{Caller, ErrorCode, FieldError, Limit, body_hash};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
-use super::explain::{explain, shown};
+use super::explain::{refusal, shown};
 use super::headers::{idempotency_key, text_of};
 use crate::Api;
 use crate::extract::accept::JSON;
@@ -215,7 +215,7 @@ pub fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<JsonBody<T>, Problem> 
     let mut reader = serde_json::Deserializer::from_slice(bytes);
     match serde_path_to_error::deserialize(&mut reader) {
         Ok(value) => Ok(JsonBody { value, parsed }),
-        Err(error) => Err(ServiceError::invalid_fields(vec![explain(&error, &parsed)]).into()),
+        Err(error) => Err(refusal(&error, &parsed).into()),
     }
 }
 

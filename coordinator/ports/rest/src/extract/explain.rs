@@ -1,14 +1,28 @@
 //! Converts serde's error messages to a field, its value and the allowed values.
 
-use libra_service::{Allowed, FieldError};
+use libra_service::{Allowed, ErrorCode, FieldError, ServiceError};
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-/// Explains a deserialization error. `parsed` is the input.
-pub(crate) fn explain(
+const UNKNOWN_FIELD: &str = "unknown field `";
+
+/// The error for a body that cannot be deserialized. `parsed` is the input.
+pub(crate) fn refusal(
     error: &serde_path_to_error::Error<serde_json::Error>,
     parsed: &Value,
-) -> FieldError {
+) -> ServiceError {
+    let explained = explain(error, parsed);
+    let message = if error.inner().to_string().starts_with(UNKNOWN_FIELD) {
+        // The name is wrong here, not the value.
+        let FieldError { field, allowed, .. } = &explained;
+        format!("the request has the unknown field `{field}`; allowed: {allowed}")
+    } else {
+        explained.to_string()
+    };
+    ServiceError::new(ErrorCode::InvalidRequest, message).with_fields(vec![explained])
+}
+
+fn explain(error: &serde_path_to_error::Error<serde_json::Error>, parsed: &Value) -> FieldError {
     let message = error.inner().to_string();
     // Remove " at line 1 column 12": the path of the field is clearer.
     let message = message
@@ -16,7 +30,7 @@ pub(crate) fn explain(
         .map_or(message.as_str(), |(start, _)| start);
     let path = error.path().to_string();
     let path = if path == "." { String::new() } else { path };
-    if let Some(name) = between(message, "unknown field `") {
+    if let Some(name) = between(message, UNKNOWN_FIELD) {
         let parent = path.strip_suffix(&name).unwrap_or(&path);
         let parent = parent.strip_suffix('.').unwrap_or(parent);
         let field = join(parent, &name);
@@ -183,6 +197,8 @@ mod tests {
             let mut reader = serde_json::Deserializer::from_str(text);
             let error = serde_path_to_error::deserialize::<_, Sample>(&mut reader).unwrap_err();
             let explained = explain(&error, &parsed);
+            let message = refusal(&error, &parsed).message;
+            assert_eq!(message.contains("unknown field"), field == "x", "{message}");
             assert_eq!(
                 explained,
                 FieldError::new(field, value, allowed),

@@ -114,15 +114,20 @@ fn submission(
     let path = format!("/api/v1/sessions/{session}/statements");
     let (idempotency_key, body_hash) = body.idempotency(head.headers(), &path)?;
     let user = super::sessions::user(body.value.user.clone())?;
+    // The headers of the other ports count here too. A field of the body overrides its header.
+    let mut request = body.value;
+    request.cache = request
+        .cache
+        .or(libra_middleware::wants_cache(head.headers())?);
+    request.pool = request
+        .pool
+        .or(libra_middleware::named_pool(head.headers())?);
+    if request.tags.is_empty() {
+        request.tags = libra_middleware::statement_tags(head.headers());
+    }
     let submission = Submission {
         session,
-        request: SubmitRequest {
-            cache: body
-                .value
-                .cache
-                .or(libra_middleware::wants_cache(head.headers())?),
-            ..body.value
-        },
+        request,
         idempotency_key,
         body_hash,
         source: headers::source(head.headers()),

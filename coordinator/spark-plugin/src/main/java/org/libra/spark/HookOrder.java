@@ -40,6 +40,7 @@ import org.libra.spark.authorization.policies.rules.ApplyPolicies;
 import org.libra.spark.authorization.policies.rules.OptimizeBarriers;
 import org.libra.spark.authorization.policies.rules.ReadUnderPolicies;
 import org.libra.spark.authorization.policies.rules.VerifyBarriers;
+import org.libra.spark.authorization.privileges.AnswerForExistingSchema;
 import org.libra.spark.authorization.privileges.CheckProcedurePrivileges;
 import org.libra.spark.authorization.privileges.CheckTableFormatPrivileges;
 import org.libra.spark.authorization.privileges.FilterTableLists;
@@ -179,6 +180,7 @@ final class HookOrder {
         resolution("ProbeGuard", ProbeGuard::new),
         resolution("EarlyCheck", EarlyCheck::new),
         afterAnalysis("KeepIcebergMetadata", KeepIcebergMetadata::installer),
+        afterAnalysis("AnswerForExistingSchema", AnswerForExistingSchema::new),
         afterAnalysis("RecordSchemaOwner", session -> new RecordSchemaOwner()),
         afterAnalysis("FilterTableLists", FilterTableLists::new),
         checkAnalysis("ReloadKeptTables", ReloadKeptTables::noteLoads),

@@ -1,5 +1,6 @@
 package org.libra.spark;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.libra.spark.ServerWithAuthorization.DENIED;
 
@@ -8,6 +9,7 @@ import java.util.List;
 import java.util.Map;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -171,5 +173,58 @@ class StatementKindsTest {
       })
   void aStatementThatAccessesNoStoredDataNeedsNoGrant(String statements) {
     bob.run(statements.split("; "));
+  }
+
+  @ParameterizedTest(name = "{0}")
+  @ValueSource(
+      strings = {
+        "SELECT * FROM `SPARK`.sales.orders",
+        "SELECT * FROM spark_catalog.a.sales.orders",
+        "SELECT * FROM sales.orders.id",
+        "DESCRIBE a.sales.orders",
+        "SHOW COLUMNS IN a.sales.orders",
+        "INSERT INTO a.sales.orders VALUES (1, 2)",
+        "ALTER TABLE a.sales.orders ADD COLUMNS (more INT)",
+        "DROP TABLE a.sales.orders",
+        "DROP VIEW a.sales.cheap",
+        "CREATE TABLE a.sales.made (id INT) USING parquet",
+        "CREATE TABLE a.sales.made USING parquet AS SELECT 1 AS id",
+        "CREATE TABLE a.sales.made LIKE sales.of_bob",
+        "CREATE VIEW a.sales.made AS SELECT 1 AS id",
+        "CREATE FUNCTION a.sales.made() RETURNS INT RETURN 1",
+        "ALTER TABLE sales.of_bob RENAME TO a.sales.made",
+        "CREATE SCHEMA a.sales",
+        "DROP SCHEMA a.sales",
+        "ALTER SCHEMA a.sales SET DBPROPERTIES (a = 'b')"
+      })
+  void aNameWithTooManyPartsGetsTheErrorThatAnAdministratorGets(String statement) {
+    String error = admin.attempt(statement);
+    assertTrue(error.startsWith("ERROR"), error);
+    assertEquals(error, bob.attempt(statement));
+  }
+
+  @ParameterizedTest(name = "{0}")
+  @ValueSource(strings = {"OWN", "CREATE", "SELECT"})
+  void onlyAUserOfASchemaLearnsFromCreateSchemaThatItExists(String privilege) {
+    String refusal = bob.attempt("CREATE SCHEMA IF NOT EXISTS absent");
+    assertDenied(refusal);
+    assertEquals(refusal, bob.attempt("CREATE SCHEMA IF NOT EXISTS sales"));
+
+    admin.run("GRANT " + privilege + " ON SCHEMA sales TO bob");
+    server.grant(privilege, "absent", "bob");
+    try {
+      bob.run("CREATE SCHEMA IF NOT EXISTS Sales");
+      String error = bob.attempt("CREATE SCHEMA sales");
+      assertTrue(error.contains("SCHEMA_ALREADY_EXISTS"), error);
+      assertEquals(refusal, bob.attempt("CREATE SCHEMA IF NOT EXISTS absent"));
+    } finally {
+      admin.run("REVOKE " + privilege + " ON SCHEMA sales FROM bob");
+    }
+  }
+
+  @Test
+  void theOwnerOfASchemaNeedsNoGrantForCreateSchemaIfNotExists() {
+    admin.run("CREATE SCHEMA lab", "ALTER SCHEMA lab OWNER TO bob");
+    bob.run("CREATE SCHEMA IF NOT EXISTS lab");
   }
 }

@@ -10,6 +10,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.apache.commons.lang3.StringUtils;
+import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.SubqueryAlias;
@@ -113,7 +114,12 @@ public final class Catalogs {
    * found" error proves that it does not exist.
    */
   public static boolean mayExist(Exception error) {
-    return !SparkClasses.NOT_FOUND_ERRORS.contains(error.getClass().getSimpleName());
+    // The session catalog cannot have an object whose name has too many parts.
+    boolean isImpossible =
+        error instanceof AnalysisException it
+            && "REQUIRES_SINGLE_PART_NAMESPACE".equals(it.getCondition());
+    return !isImpossible
+        && !SparkClasses.NOT_FOUND_ERRORS.contains(error.getClass().getSimpleName());
   }
 
   /** Returns the catalog of the object that a command changes; null if the command has none. */
