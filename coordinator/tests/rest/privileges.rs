@@ -42,7 +42,13 @@ async fn the_rest_api_supports_the_lifecycle_of_a_grant() {
         json!({"privilege": "PYTHON", "to": "group:analysts"}),
     ] {
         let granted = node.client.post(PRIVILEGES, &grant.to_string()).await;
-        assert_eq!((granted.status.as_u16(), &granted.json), (201, &grant));
+        let mut expected = grant.clone();
+        if grant["privilege"] != "CODE" {
+            expected["warnings"] = json!([
+                "The grant is stored, but the setting `authorization` is `off`, so all users have access without it."
+            ]);
+        }
+        assert_eq!((granted.status.as_u16(), &granted.json), (201, &expected));
     }
     let (select, path) = (
         "SELECT ice.sales.orders user:bob",

@@ -7,16 +7,16 @@ use std::collections::BTreeSet;
 
 use libra_proto::events::{SessionWasReset, event};
 use libra_proto::registry::{
-    NoteSessionState, RejectionCode, ResetSession, SessionRecord, SessionState, SessionStateChange,
+    NoteSessionState, RejectionCode, ResetSession, SessionState, SessionStateChange,
     SessionStateRecord, StatementRecord, StatementSource,
 };
 use libra_proto::types::{CACHE_OBJECT, ErrorClass, JobId, LOST_OBJECT, MAX_SESSION_STATE_BYTES};
 use prost::Message as _;
-use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::ends::End;
 use super::limits::Need;
-use super::sessions::replace_spark_session;
+use super::sessions::{replace_spark_session, reset_of};
 use super::{Outcome, Step, done};
 use crate::error::reject;
 use crate::express::forget_express_slot;
@@ -369,20 +369,6 @@ impl Step<'_> {
             // This cannot fail: the session is live, and stays on its server.
             let _ = self.continue_session(&reset_of(session, reason));
         }
-    }
-}
-
-/// The command that gives a session its next Spark session on the same server.
-pub(super) fn reset_of(session: &SessionRecord, reason: &str) -> ResetSession {
-    // `apply` has no random numbers.
-    let next = uuid::Uuid::from_u128(xxh3_128(session.spark_session_id.as_bytes()));
-    ResetSession {
-        session_id: session.session_id.clone(),
-        epoch: session.epoch,
-        old_spark_session_id: session.spark_session_id.clone(),
-        new_spark_session_id: next.to_string(),
-        reason: reason.to_owned(),
-        ..ResetSession::default()
     }
 }
 

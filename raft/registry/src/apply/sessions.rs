@@ -6,10 +6,10 @@ use libra_proto::registry::{
     SessionRecord, SessionReset, SessionState, Settings, StatementRecord, StatementState, applied,
 };
 use libra_proto::types::{ErrorClass, JobId, SessionId, group_name};
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::ends::End;
 use super::limits::Need;
-use super::session_state::reset_of;
 use super::{Outcome, Step, done, malformed, stale};
 use crate::error::reject;
 use crate::indexes::Target;
@@ -579,6 +579,20 @@ fn has_found_ui(known: &Incarnation, reported: &Incarnation) -> bool {
         ..reported.clone()
     };
     !known.silent_ui.is_empty() && *known == before
+}
+
+/// The command that gives a session its next Spark session on the same server.
+pub(super) fn reset_of(session: &SessionRecord, reason: &str) -> ResetSession {
+    // `apply` has no random numbers.
+    let next = uuid::Uuid::from_u128(xxh3_128(session.spark_session_id.as_bytes()));
+    ResetSession {
+        session_id: session.session_id.clone(),
+        epoch: session.epoch,
+        old_spark_session_id: session.spark_session_id.clone(),
+        new_spark_session_id: next.to_string(),
+        reason: reason.to_owned(),
+        ..ResetSession::default()
+    }
 }
 
 /// Gives the session a new Spark session on this server. The owner still has to open the new Spark session.

@@ -9,8 +9,7 @@ use libra_proto::types::{
 };
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::session_state::reset_of;
-use super::sessions::refuse_ended;
+use super::sessions::{refuse_ended, reset_of};
 use super::{Outcome, Step, done};
 use crate::error::reject;
 use crate::lost_state;
