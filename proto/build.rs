@@ -314,6 +314,10 @@ fn main() -> Result<(), Box<dyn Error>> {
         .message_attribute(".libra.registry.v1.ErrorCause", FROM_PLUGIN)
         .message_attribute(".libra.registry.v1.CacheEntryTerms", FROM_PLUGIN)
         .message_attribute(".libra.registry.v1.WriteRequest", FROM_PLUGIN)
+        .field_attribute(
+            ".libra.registry.v1.WriteRequest.reruns",
+            "#[serde(default)]",
+        )
         .message_attribute(".libra.registry.v1.Lock", FROM_PLUGIN)
         .field_attribute(".libra.registry.v1.Lock.job", "#[serde(skip)]")
         .field_attribute(".libra.registry.v1.Lock.requested_at_ms", "#[serde(skip)]")

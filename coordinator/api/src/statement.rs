@@ -51,7 +51,8 @@ pub struct Statement {
     /// and for a statement that cannot write, such as a query or `SET`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub written: Option<Written>,
-    /// Number of the statement's runs in Spark. It is 2 if the statement has run again after the loss of its server.
+    /// Number of the statement's runs in Spark. A statement can run again after the loss of its server, and a
+    /// write also after it has lost a conflict.
     #[serde(default)]
     pub attempts: u32,
     /// True if the server of a write was lost, and its commit was then found in the table's log. The result has no rows.
@@ -337,7 +338,7 @@ impl Statement {
             proxy: non_empty(&record.proxy),
             state: record.state().into(),
             written: Written::of(record.written()),
-            attempts: record.attempts,
+            attempts: record.runs(),
             recovered: record.recovered.then_some(true),
             waiting_for: None,
             spark_busy: None,

@@ -40,6 +40,11 @@ impl StatementRecord {
         write.is_some_and(|it| !it.has_grant || it.has_receipt())
     }
 
+    /// Number of runs in Spark: the attempts on Spark servers, and the runs after a conflict.
+    pub fn runs(&self) -> u32 {
+        self.attempts.saturating_add(self.conflict_reruns)
+    }
+
     /// The write, if its server is lost and the leader has not decided yet how it continues.
     pub fn lost_write(&self) -> Option<&GuardedWrite> {
         self.write.as_deref().filter(|it| it.lost_at_ms != 0)

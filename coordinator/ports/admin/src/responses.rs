@@ -109,7 +109,7 @@ pub(super) fn statement(services: &Services, snapshot: &StatementSnapshot) -> St
         source: record.source().label().to_owned(),
         spark_busy: snapshot.is_spark_busy,
         written: record.written().label().to_owned(),
-        attempts: record.attempts,
+        attempts: record.runs(),
         recovered: record.recovered,
     }
 }

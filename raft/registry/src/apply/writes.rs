@@ -8,7 +8,7 @@ use libra_proto::registry::{
 };
 use libra_proto::safety::{self, Safety};
 use libra_proto::sql::may_change_session;
-use libra_proto::types::{ErrorClass, JobId};
+use libra_proto::types::{ErrorClass, JobId, THIRD_LEVEL};
 
 use super::ends::{End, timeout_error};
 use super::{Outcome, Step, done, malformed};
@@ -34,8 +34,14 @@ impl Step<'_> {
         }
         let locks = owner.locks.iter();
         let locks = locks.filter(|it| it.attempt == request.attempt && !it.name.is_empty());
+        let counts_reruns = self.registry.feature_level() >= THIRD_LEVEL;
         self.registry.update_statement(job, |statement| {
             let write = statement.write.get_or_insert_default();
+            if counts_reruns && request.reruns > write.reruns {
+                let new = request.reruns - write.reruns;
+                statement.conflict_reruns = statement.conflict_reruns.saturating_add(new);
+                write.reruns = request.reruns;
+            }
             write.attempt.clone_from(&request.attempt);
             write.process.clone_from(&owner.process);
             if request.asks_for_grant && !safety::is_off(Safety::WriteGate) {

@@ -52,8 +52,13 @@ fn guarded(receipt: Option<&str>) -> Bench {
 impl Bench {
     /// Reports an attempt with a lock, from a process of the same name. With a receipt, asks for its grant.
     fn asks(&mut self, attempt: &str, receipt: Option<&str>) -> bool {
+        self.reports(attempt, receipt, 0)
+    }
+
+    fn reports(&mut self, attempt: &str, receipt: Option<&str>, reruns: u32) -> bool {
         let writes = vec![WriteRequest {
             id: 1,
+            reruns,
             attempt: attempt.to_owned(),
             asks_for_grant: receipt.is_some(),
             receipt: receipt.unwrap_or_default().to_owned(),
@@ -115,6 +120,18 @@ fn repeat() -> Outcome {
 fn termination() -> Kind {
     let (process, evidence) = (attempt("spark-a"), "exit code 137".to_owned());
     Kind::RecordTermination(RecordTermination { process, evidence })
+}
+
+#[test]
+fn each_run_after_a_conflict_counts_once_and_leaves_the_second_attempt() {
+    let mut bench = guarded(None);
+    for reruns in [1, 1, 0, 2] {
+        bench.reports(&attempt("spark-a"), None, reruns);
+    }
+    assert_eq!(bench.statement(1).runs(), 3);
+    bench.loses_server();
+    assert!(bench.resolves(1, repeat()));
+    assert_eq!(bench.statement(1).state(), StatementState::Running);
 }
 
 #[test]

@@ -92,7 +92,7 @@ class Series:
             counts.update(["pairs", f"pairs on {self.format}"])
         counts.update({
             "pairs whose first statement wrote no file": not was_held, "waits for a lock": has_waited,
-            "LIBRA_WRITE_CONFLICT": "LIBRA_WRITE_CONFLICT" in errors[0],
+            "LIBRA_WRITE_CONFLICT": "LIBRA_WRITE_CONFLICT" in errors[0], "second runs": ended[0]["attempts"] > 1,
             "pairs with two successes": not any(errors), "unknown outcomes": sum(written == "unknown" for _, written in outcomes),
         })
 
@@ -105,8 +105,15 @@ class Series:
         # Without these checks, a plug-in that refuses or delays all writes would pass.
         if errors[1] or (errors[0] and (has_waited or not was_held)):
             broken.append(f"a statement has failed without a concurrent commit: {description}")
-        if are_independent(first, second) and (has_waited or any(errors)):
+        if errors[0] and not (may_lose(first, second) and "LIBRA_WRITE_CONFLICT" in errors[0] and ended[0]["written"] == "no"):
+            broken.append(f"a statement has neither run again nor failed with a conflict that allows no second run: {description}")
+        if are_independent(first, second) and (has_waited or any(errors) or ended[0]["attempts"] > 1):
             broken.append(f"backfills of different partitions did not run in parallel: {description}")
+
+
+def may_lose(first, second):
+    """A procedure is never repeated, and no write runs again on a table that was replaced."""
+    return first.kind.sql.startswith("CALL") or second.kind.sql.startswith(model.REPLACE)
 
 
 def are_independent(first, second):

@@ -111,6 +111,9 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
         (progress(&statement, others, sees_all))
         (sender(record))
         @if record.attempts > 1 { p #attempts { "Its first Spark server was lost. This is the second attempt." } }
+        @if record.conflict_reruns > 0 {
+            p #reruns { "The write has lost a conflict with another write. It has run " (record.runs()) " times." }
+        }
         @if record.recovered {
             p #recovered { "Its Spark server was lost, but the table's log shows that the write was committed." }
         }

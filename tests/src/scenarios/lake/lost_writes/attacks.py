@@ -10,8 +10,8 @@ import time
 
 from libra_kit import equal, fetch_json
 from writes import (
-    CANCELLED, COMMIT, CTAS, DATA_FILE, HEALED, INSERT, LOST, MERGE, NOT_WRITTEN, OVERWRITE, RAN_AGAIN, RECOVERED, ROWS, SETUP,
-    SUCCEEDED, TIME_LIMIT, UNKNOWN, Hold, Table, User, Write, control, new_name, threads, until,
+    CANCELLED, COMMIT, CTAS, DATA_FILE, HEALED, INSERT, LOST, MERGE, NOT_WRITTEN, OVERWRITE, RAN_AGAIN, RECOVERED, REWRITING_MERGE,
+    ROWS, SETUP, SUCCEEDED, TIME_LIMIT, UNKNOWN, Hold, Table, User, Write, control, new_name, threads, until,
 )
 
 # For each case: its fault, its function, and its arguments.
@@ -20,7 +20,11 @@ AFTER_COMMIT = {"parquet": ["PUT /_SUCCESS"], "delta": [COMMIT["delta"], "PUT .c
 
 
 def attack(fault, *variants):
-    return lambda case: ATTACKS.extend((fault, case, it.split()) for it in variants or [""])
+    def add(case):
+        ATTACKS.extend((fault, case, it.split()) for it in variants or [""])
+        return case
+
+    return add
 
 
 def new_write(user, format, code=INSERT, clauses="", **options):
@@ -252,6 +256,58 @@ def attack_19_a_late_delta_commit_and_a_concurrent_write_both_succeed(loss):
     equal(other.end(), SUCCEEDED)
     write.table.rows[other.marker] = ROWS
     write.check(RECOVERED)
+
+
+def write_with_the_turn(user, format):
+    """Returns a MERGE that has lost a conflict, and is held at a data file of its second run."""
+    write = new_write(user, format, REWRITING_MERGE).run_to(DATA_FILE)
+    Write(user, write.table).start().check(SUCCEEDED)
+    while not has_turn(write.table):
+        write.run_to(DATA_FILE)
+    return write
+
+
+def has_turn(table):
+    return any("turn of " in it and table.id in it for it in control("admin", "locks list").splitlines())
+
+
+@attack("kill", "delta computation", "iceberg computation", "delta lands", "iceberg lost")
+@attack("kill with leader", "delta lost", "iceberg lands")
+@attack("pause", "delta computation", "iceberg computation")
+def attack_20_a_server_is_lost_during_a_turn(loss, format, moment):
+    write = write_with_the_turn(loss.user, format)
+    if moment != "computation":
+        write.run_to(COMMIT[format])
+    yield LOST
+    # Waits until the session has moved. An earlier write could count as sent to the dead server.
+    loss.user.sql("SELECT 1")
+    other = Write(loss.user, write.table).start()
+    if moment == "computation":
+        # The turn ends although the termination of its server is not confirmed.
+        until("the end of the turn", other.client.done)
+        write.hold.deliver()
+    else:
+        land_or_lose(write, moment)
+    yield HEALED
+    equal(other.end(), SUCCEEDED)
+    write.table.rows[other.marker] = ROWS
+    write.check(RECOVERED if moment == "lands" else RAN_AGAIN)
+    until("no turn is left", lambda: not has_turn(write.table))
+
+
+@attack("coordinators", "delta", "iceberg")
+def attack_21_a_turn_outlasts_each_coordinator(loss, format):
+    write = write_with_the_turn(loss.user, format)
+    yield LOST
+    other = Write(loss.user, write.table).start()
+    until("the append names the holder of the turn",
+          lambda: loss.user.current(other.statement).get("waitingFor", {}).get("jobIds") == [write.statement["jobId"]])
+    equal(loss.user.current(write.statement)["attempts"], 2)
+    write.hold.deliver()
+    equal(other.end(), SUCCEEDED)
+    write.table.rows[other.marker] = ROWS
+    write.check(RAN_AGAIN)
+    equal(write.statement["attempts"], 2)
 
 
 @attack("kill", "error", "ignore")

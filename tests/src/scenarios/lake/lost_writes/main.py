@@ -14,6 +14,7 @@ import traceback
 from pathlib import Path
 
 from attacks import ATTACKS
+from contention import eight_merges
 from libra_kit import fetch_json
 from writes import (
     COMMIT, CTAS, DATA_FILE, HEALED, INSERT, LOST, MERGE, NOT_WRITTEN, OVERWRITE, PREPARED, RAN_AGAIN, RECOVERED, SETUP, SUCCEEDED,
@@ -162,6 +163,9 @@ class Loss:
         counted.append(f"faults: {self.fault}")
         if self.fault in ("pause", "fence"):
             os.kill(self.pid, signal.SIGSTOP)
+        elif self.fault == "coordinators":
+            for node in range(len(SETUP["nodes"])):
+                control("restart_node", node + 1)
         else:
             os.kill(self.pid, signal.SIGTERM if self.fault == "SIGTERM" else signal.SIGKILL)
             self.restart_node(self.node)
@@ -181,7 +185,7 @@ class Loss:
             until("the fence command has killed the server", self.has_exited)
         elif self.fault == "two kills":
             control("restart_server", 1 - self.server)
-        else:
+        elif self.fault != "coordinators":
             control("restart_server", self.server)
         if self.fault == "SIGTERM":
             # In the middle of the recovery.
@@ -214,6 +218,9 @@ def main():
         if cases := [it for it in cases if re.search(SETUP["only"], it[0])]:
             Loss(fault, next(servers)).run(cases)
 
+    for format in ("delta", "iceberg"):
+        if re.search(SETUP["only"], f"eight_merges {format}"):
+            log(eight_merges(format, counted, broken))
     for turn, fault in enumerate(itertools.cycle(FAULTS)):
         missing = SETUP["count"] - counted.count(HIT)
         if turn >= len(FAULTS) and (missing <= 0 or broken or SETUP["only"]):
@@ -221,6 +228,7 @@ def main():
         # Some more, because a write can end before its moment.
         run(fault, math.ceil(1.1 * max(missing, 1) / max(len(FAULTS) - turn, 1)))
     run("two kills", 0)
+    run("coordinators", 0)
     if counted.count(f"{IN_COMMIT}, that succeeded") < 0.9 * counted.count(IN_COMMIT):
         broken.append(f"less than 90 % have succeeded of the {IN_COMMIT}")
     print(json.dumps({"counts": collections.Counter(counted), "broken": broken}), flush=True)

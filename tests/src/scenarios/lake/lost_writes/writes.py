@@ -160,6 +160,8 @@ INSERT = "INSERT INTO {table.name} {query}"
 OVERWRITE = "INSERT OVERWRITE {table.name} {query}"
 CTAS = "CREATE TABLE {table.name} {table.using} AS {query}"
 MERGE = "MERGE INTO {table.name} t USING ({query}) s ON t.marker = s.marker + 1000000 WHEN NOT MATCHED THEN INSERT *"
+# Unlike MERGE, it loses a conflict with each concurrent commit. It deletes nothing either.
+REWRITING_MERGE = MERGE.replace("WHEN NOT", "WHEN MATCHED THEN DELETE WHEN NOT")
 
 
 class Write:
@@ -221,7 +223,7 @@ class Write:
         it = self.statement = self.user.ended(self.statement)
         equal(error is None, it["state"] == "succeeded", f"the client got {error!r:.600} for {it}")
         if it["state"] == "succeeded":
-            return RECOVERED if it.get("recovered") else RAN_AGAIN if it.get("attempts") == 2 else SUCCEEDED
+            return RECOVERED if it.get("recovered") else RAN_AGAIN if it.get("attempts", 1) > 1 else SUCCEEDED
         assert not callable(self.code) or ("written: no" in str(error)) == (it["written"] == "no"), f"{error} for {it}"
         return CANCELLED if it["state"] == "cancelled" else it["error"]["errorClass"]
 

@@ -44,6 +44,7 @@ import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.files.IgnoreCommitProtocolSetting;
 import org.libra.spark.write.files.TableSettings;
 import org.libra.spark.write.locks.registry.LockRegistries;
+import org.libra.spark.write.reruns.ConflictReportingCall;
 import org.libra.spark.write.streams.RunningStreams;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -164,8 +165,9 @@ final class ConnectInterceptor implements ServerInterceptor {
     RedactingServerCall<Q, A> redactingCall = new RedactingServerCall<>(hidingCall);
     CauseRecordingCall<Q, A> recordingCall = new CauseRecordingCall<>(redactingCall);
     RefusalReportingCall<Q, A> refusalCall = new RefusalReportingCall<>(recordingCall);
+    ConflictReportingCall<Q, A> conflictCall = new ConflictReportingCall<>(refusalCall);
     IgnoreCommitProtocolSetting.WarningServerCall<Q, A> notingCall =
-        new IgnoreCommitProtocolSetting.WarningServerCall<>(refusalCall);
+        new IgnoreCommitProtocolSetting.WarningServerCall<>(conflictCall);
     return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
       private Q received;
       private ExecutePlanRequest execution;
@@ -187,6 +189,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         WriteAttempts.onRequest(message, operation);
         redactingCall.onRequest(message, operation);
         refusalCall.onRequest(message, operation);
+        conflictCall.onRequest(operation, operationCall.key());
         RequestContext.clearThread();
         if (user == null && pool == null && caller == Caller.ANONYMOUS) {
           stream = RunningStreams.ofRequest(message).orElse(null);

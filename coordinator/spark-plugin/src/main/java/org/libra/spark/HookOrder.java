@@ -89,6 +89,7 @@ import org.libra.spark.write.formats.IcebergCommits;
 import org.libra.spark.write.load.FullOverwrite;
 import org.libra.spark.write.load.UploadedFiles;
 import org.libra.spark.write.locks.AddTableLocks;
+import org.libra.spark.write.reruns.RerunAfterConflict;
 import org.libra.spark.write.rules.GuardSchemaEvolution;
 import org.libra.spark.write.rules.GuardWrites;
 import org.libra.spark.write.rules.PassSaveModeToCommit;
@@ -116,6 +117,7 @@ final class HookOrder {
       hooks.add(afterOptimization("ReloadKeptTables", ReloadKeptTables::checkTimeTravelSubquery));
     }
     hooks.addAll(forLocks());
+    hooks.add(beforeExecution("RerunAfterConflict", RerunAfterConflict::new));
     hooks.add(beforeExecution("RecheckOwnership", RecheckOwnership::new));
     hooks.add(beforeExecution("RecordOwners", RecordOwners::new));
     hooks.addAll(forSharedTables());
@@ -162,6 +164,8 @@ final class HookOrder {
         parser("CatalogGate", CatalogGate::wrapParser),
         beforeAnalysis("RequireLiveCaller", RequireLiveCaller::new),
         beforeAnalysis("ProbeGuard", ProbeGuard::new),
+        beforeAnalysis(
+            "RerunAfterConflict", session -> observer(RerunAfterConflict::beforeAnalysis)),
         beforeAnalysis("StreamLog", it -> observer(plan -> StreamLog.beforeAnalysis(plan, it))),
         beforeAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
         beforeAnalysis("CatalogGate", CatalogGate::new),

@@ -44,6 +44,7 @@ import org.libra.spark.write.files.UndoableFiles;
 import org.libra.spark.write.files.WrittenPartitions;
 import org.libra.spark.write.locks.ClusterLock;
 import org.libra.spark.write.locks.LockedCommand;
+import org.libra.spark.write.locks.TableTurn;
 import org.libra.spark.write.rules.PassSaveModeToCommit;
 import org.libra.spark.write.rules.RefuseHiddenWrites;
 import org.libra.spark.write.streams.StreamLog;
@@ -94,6 +95,9 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
 
   /** The lock on the changed directories. It is exclusive for a commit that deletes files. */
   private transient ClusterLock lock;
+
+  /** Is held as long as {@link #lock}. */
+  private transient TableTurn turn;
 
   /** The job's committer, if it is Hadoop's or Parquet's. */
   private transient FileOutputCommitter fileCommitter;
@@ -323,9 +327,9 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
               || reads.stream().anyMatch(it -> it.overwrite().usesHiveWriter()))) {
         // The metastore creates the directory of a partition that Spark adds. That must not happen
         // while the next job replaces it. Hive's writer moves its files only after this commit.
-        command.runAfterStatement(lock::close);
+        command.runAfterStatement(this::releaseLock);
       } else {
-        lock.close();
+        releaseLock();
       }
     }
   }
@@ -381,6 +385,7 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
   }
 
   private void takeLock(Path root, Set<Path> changed, boolean isExclusive) {
+    turn = TableTurn.shareForCommit(root);
     try {
       List<String> names = new ArrayList<>();
       for (Path path : changed) {
@@ -389,7 +394,16 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
       lock = ClusterLock.takeDirectories(Directories.nameInRegistry(root), names, isExclusive);
     } catch (IOException error) {
       throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
+    } finally {
+      if (lock == null) {
+        turn.close();
+      }
     }
+  }
+
+  private void releaseLock() {
+    lock.close();
+    turn.close();
   }
 
   private void deleteReplaced(Path root, Configuration conf, UndoableFiles files)

@@ -20,7 +20,6 @@ import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.common.proof.HookProof;
 import org.libra.spark.common.proof.UnprovenHooks;
 import org.libra.spark.compat.SparkThreads;
-import org.libra.spark.compat.delta.DeltaLogStore;
 import org.libra.spark.scheduling.CoreScheduler;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
 import org.libra.spark.scheduling.usage.OperationTracker;
@@ -158,7 +157,7 @@ final class LibraExtensions {
     HomeDirectories.configure(context);
     StoreCredentials.redact(context.conf());
     ListingHook.install(context.conf(), ReadsInAnalysis::list);
-    DeltaLogStore.install(context.conf(), DeltaCommits::beginLogFileWrite);
+    DeltaCommits.install(context.conf());
     context.hadoopConfiguration().setIfUnset(VECTORED_READS, "false");
     RecordUserInTableFormats.configureDeltaUserMetadata(context.conf());
   }

@@ -62,6 +62,11 @@ final class OperationCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
     this.headers = headers;
   }
 
+  /** Returns how the request names its operation; null if it has no plan, and does not reattach. */
+  Key key() {
+    return key;
+  }
+
   /** Returns {@link Operation#NONE} if the request has no plan, and does not reattach. */
   Operation operation() {
     return operation;

@@ -49,6 +49,9 @@ public final class DriverContext {
    */
   public static final String OPERATION_START_PROPERTY = "libra.operation.started";
 
+  /** Like {@link #OPERATION_START_PROPERTY}, for the present run of a write that runs again. */
+  public static final String RERUN_START_PROPERTY = "libra.rerun.started";
+
   /** The local property with the id of the Spark Connect session that a thread works for. */
   public static final String SESSION_ID_PROPERTY = "libra.session";
 
@@ -93,6 +96,7 @@ public final class DriverContext {
           OPERATION_ID_PROPERTY,
           UNNAMED_OPERATION_PROPERTY,
           OPERATION_START_PROPERTY,
+          RERUN_START_PROPERTY,
           GUARDED_PROPERTY,
           STATEMENT_PROPERTY,
           ANALYSIS_PROPERTY,
@@ -188,11 +192,13 @@ public final class DriverContext {
   }
 
   /**
-   * Returns when this thread's operation began, as a value of {@link System#nanoTime}. Without an
-   * operation, and in a streaming query, it returns the current time.
+   * Returns when this thread's operation began, or its present run after a conflict, as a value of
+   * {@link System#nanoTime}. Without an operation, and in a streaming query, it returns the current
+   * time.
    */
   public static long operationStartNanos() {
-    String started = localProperty(OPERATION_START_PROPERTY);
+    String started = localProperty(RERUN_START_PROPERTY);
+    started = started == null ? localProperty(OPERATION_START_PROPERTY) : started;
     return started == null || localProperty(STREAM_ID_PROPERTY) != null
         ? System.nanoTime()
         : Long.parseLong(started);

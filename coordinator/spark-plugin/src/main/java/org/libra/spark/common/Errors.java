@@ -109,19 +109,26 @@ public final class Errors {
   /** Fails a gRPC call before it reaches Spark. The client sees an ordinary SparkException. */
   public static void failCall(
       ServerCall<?, ?> call, String errorClass, String sqlState, String message) {
-    ErrorInfo info =
-        ErrorInfo.newBuilder()
-            .setReason(SparkException.class.getName())
-            .setDomain("org.apache.spark")
-            .putMetadata("classes", "[\"" + SparkException.class.getName() + "\"]")
-            .putMetadata("errorClass", errorClass)
-            .putMetadata("sqlState", sqlState)
-            .build();
+    failCall(call, describe(errorClass, sqlState), "[" + errorClass + "] " + message);
+  }
+
+  /** Returns the description that Spark sends with a SparkException of this class. */
+  public static ErrorInfo.Builder describe(String errorClass, String sqlState) {
+    return ErrorInfo.newBuilder()
+        .setReason(SparkException.class.getName())
+        .setDomain("org.apache.spark")
+        .putMetadata("classes", "[\"" + SparkException.class.getName() + "\"]")
+        .putMetadata("errorClass", errorClass)
+        .putMetadata("sqlState", sqlState);
+  }
+
+  /** Fails a gRPC call as Spark does. The message begins with the error class. */
+  public static void failCall(ServerCall<?, ?> call, ErrorInfo.Builder info, String message) {
     Status status =
         Status.newBuilder()
             .setCode(Code.INTERNAL_VALUE)
-            .setMessage("[" + errorClass + "] " + message)
-            .addDetails(Any.pack(info))
+            .setMessage(message)
+            .addDetails(Any.pack(info.build()))
             .build();
     StatusRuntimeException error = StatusProto.toStatusRuntimeException(status);
     call.close(error.getStatus(), error.getTrailers());

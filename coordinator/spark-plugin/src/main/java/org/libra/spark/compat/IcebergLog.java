@@ -6,6 +6,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
+import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.internal.SQLConf;
@@ -27,6 +28,18 @@ public final class IcebergLog {
   /** Returns what a write knows of its table, without a call to the catalog. */
   public static IcebergLog ofWrite(Object write) {
     return new IcebergLog(Reflection.read(write, "table"), "current");
+  }
+
+  /** Returns what a table knows, without a call to the catalog. Null for a metadata table. */
+  public static IcebergLog knownTo(Table table) {
+    Object base = callGetterChain(table, "table");
+    return TableFormats.isIcebergMetadataTable(base) ? null : new IcebergLog(base, "current");
+  }
+
+  /** Returns the directory of the table of a write. */
+  public static Path directoryOf(Object write) {
+    return new Path(
+        Reflection.<String>callGetterChain(Reflection.read(write, "table"), "location"));
   }
 
   /** Returns what the catalog has now. */
@@ -94,6 +107,28 @@ public final class IcebergLog {
     callGetterChain(overwrite, "validateNoConflictingData", "validateNoConflictingDeletes");
     Object head = Reflection.call(metadata, "snapshot", headOf(branch));
     Reflection.callProtected(overwrite, "validate", metadata, head);
+  }
+
+  /**
+   * Returns whether this is a later state of the same table, with the same schema. REPLACE TABLE
+   * keeps the id, but begins a new history.
+   */
+  public boolean continues(IcebergLog earlier) {
+    Object columns = callGetterChain(metadata, "schema", "asStruct");
+    if (!Objects.equals(uuid(), earlier.uuid())
+        || !columns.equals(callGetterChain(earlier.metadata, "schema", "asStruct"))) {
+      return false;
+    }
+    return earlier.headOf("main") == null
+        || (headOf("main") != null && earlier.firstSnapshots().containsAll(firstSnapshots()));
+  }
+
+  /** Returns the ids of the snapshots without a parent. */
+  private List<Long> firstSnapshots() {
+    return snapshots().stream()
+        .filter(it -> callGetterChain(it, "parentId") == null)
+        .<Long>map(it -> callGetterChain(it, "snapshotId"))
+        .toList();
   }
 
   public String location() {

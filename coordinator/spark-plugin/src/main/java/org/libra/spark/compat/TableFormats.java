@@ -5,11 +5,13 @@ import static org.libra.spark.compat.Reflection.callGetterChain;
 import java.lang.reflect.Array;
 import java.lang.reflect.Field;
 import java.util.ArrayList;
+import java.util.ConcurrentModificationException;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.TreeMap;
+import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.apache.commons.lang3.exception.ExceptionUtils;
 import org.apache.hadoop.fs.Path;
@@ -48,7 +50,27 @@ public final class TableFormats {
           DELTA + "stats.DeletedRecordCountsHistogramUtils$",
           DELTA + "stats.FileSizeHistogramUtils$");
 
+  /**
+   * Matches the messages with which Iceberg's validation rejects a commit because of a concurrent
+   * one. The same class of error also rejects a write that is wrong in itself.
+   */
+  private static final Pattern ICEBERG_CONFLICT =
+      Pattern.compile(
+          "Found (new )?conflicting|Found concurrently added|Missing required files to delete"
+              + "|Cannot commit, (missing data files|found new)|Cannot determine history between"
+              + "|Deleted manifest .* could not be found");
+
   private TableFormats() {}
+
+  /** Returns whether Delta or Iceberg says with this error that a concurrent commit has won. */
+  public static boolean isConflict(Throwable error) {
+    String type = error.getClass().getName();
+    return (type.startsWith("io.delta.exceptions.")
+            && error instanceof ConcurrentModificationException)
+        || type.equals(ICEBERG + "exceptions.CommitFailedException")
+        || (type.equals(ICEBERG + "exceptions.ValidationException")
+            && ICEBERG_CONFLICT.matcher(String.valueOf(error.getMessage())).lookingAt());
+  }
 
   public static boolean isDeltaObject(Object object) {
     return object.getClass().getName().startsWith(DELTA);
@@ -200,7 +222,7 @@ public final class TableFormats {
     return new Path(callGetterChain(table, "table", "location").toString());
   }
 
-  private static boolean isIcebergMetadataTable(Object table) {
+  static boolean isIcebergMetadataTable(Object table) {
     return Stream.<Class<?>>iterate(table.getClass(), type -> type != null, Class::getSuperclass)
         .anyMatch(type -> type.getName().equals(ICEBERG + "BaseMetadataTable"));
   }

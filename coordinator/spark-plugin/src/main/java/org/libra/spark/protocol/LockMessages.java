@@ -30,6 +30,7 @@ public final class LockMessages {
    * @param receipt with this text, another server finds the commit in the table's log; or empty
    * @param directory the attempt changes only rows of the table in this directory; or empty
    * @param isStream a streaming query is not guarded, and only reports its directory
+   * @param reruns how often the attempt has run again after a conflict; or 0
    */
   public record WriteRequest(
       long id,
@@ -37,7 +38,8 @@ public final class LockMessages {
       boolean asksForGrant,
       String receipt,
       String directory,
-      boolean isStream) {}
+      boolean isStream,
+      int reruns) {}
 
   /**
    * A lock that this process holds or waits for.

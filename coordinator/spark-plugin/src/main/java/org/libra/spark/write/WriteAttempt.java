@@ -1,6 +1,7 @@
 package org.libra.spark.write;
 
 import java.lang.ref.WeakReference;
+import java.time.Duration;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
@@ -139,6 +140,15 @@ public final class WriteAttempt {
   /** The number of changes that were sent to such a catalog, and that it has not rejected. */
   private int userCatalogChanges;
 
+  /** Whether the command that Spark is planning is the whole operation, and is repeatable. */
+  private boolean mayRerun;
+
+  /** Whether the operation is one procedure that changes a table only by a single commit. */
+  private boolean isAtomicProcedure;
+
+  private int reruns;
+  private Duration turnWait = Duration.ZERO;
+
   /** Creates an attempt whose earlier changes are unknown. */
   WriteAttempt() {
     isComplete = false;
@@ -233,6 +243,43 @@ public final class WriteAttempt {
         state = before;
       }
     };
+  }
+
+  /** Throws if the write was cancelled before its commit. */
+  public synchronized void stopIfCancelled() {
+    if (cancelledAt != null && state != State.COMMITTING) {
+      throw LockWaits.failAsCancelled();
+    }
+  }
+
+  /** Lets the command that Spark is planning run again after a conflict. */
+  public synchronized void permitRerun() {
+    mayRerun = true;
+  }
+
+  /** Returns true once after {@link #permitRerun}, so that no nested plan gets the permission. */
+  public synchronized boolean takePermissionToRerun() {
+    boolean isPermitted = mayRerun;
+    mayRerun = false;
+    return isPermitted;
+  }
+
+  synchronized int beginRerun() {
+    return ++reruns;
+  }
+
+  /** Returns how often the write has run again after a conflict. */
+  public synchronized int reruns() {
+    return reruns;
+  }
+
+  /** Returns how long the operation's commits have waited for the turns of their tables. */
+  public synchronized Duration turnWait() {
+    return turnWait;
+  }
+
+  public synchronized void addTurnWait(Duration time) {
+    turnWait = turnWait.plus(time);
   }
 
   /** Records the cancellation of a single write. Returns the state that it has met. */
@@ -378,6 +425,22 @@ public final class WriteAttempt {
       mayHaveChanged = false;
       isInUnseenCommand = false;
     }
+  }
+
+  /** Records that the whole operation is one procedure with a single commit. */
+  public synchronized void noteAtomicProcedure() {
+    isAtomicProcedure = true;
+  }
+
+  /** Call this when the operation has ended because a table format has rejected its commit. */
+  public synchronized void endWithConflict() {
+    if (isAtomicProcedure) {
+      isScript = false;
+      isInCommit = false;
+      mayHaveChanged = false;
+    }
+    // The rejected commit was the only change of a command such as ALTER TABLE.
+    isInUnseenCommand &= isScript;
   }
 
   private boolean hasEffects() {

@@ -119,6 +119,14 @@ public final class WriteAttempts {
     }
   }
 
+  /** Counts a run that follows a conflict, and tells the registry. Does not wait for the answer. */
+  public static void beginRerun() {
+    int reruns = current().beginRerun();
+    if (gate() != null) {
+      LockRegistries.OF_PROCESS.current().reportReruns(reruns);
+    }
+  }
+
   /** Returns null if this thread's operation is not guarded. */
   private static Gate gate() {
     // The property keeps the gate closed if the attempt is no longer known.

@@ -129,7 +129,8 @@ public final class StatementLookups {
     };
   }
 
-  private static boolean mayBeCommand(LogicalPlan unresolved) {
+  /** Returns whether a node of a parsed plan is a command, or may become one. */
+  public static boolean mayBeCommand(LogicalPlan unresolved) {
     return unresolved instanceof Command
         || unresolved instanceof ParsedStatement
         || unresolved instanceof PlanWithUnresolvedIdentifier;

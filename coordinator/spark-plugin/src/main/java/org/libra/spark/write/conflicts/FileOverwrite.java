@@ -30,7 +30,7 @@ public record FileOverwrite(
     String name, Path directory, Map<String, String> options, boolean usesHiveWriter) {
 
   /** Returns null for all other commands. */
-  static FileOverwrite of(LogicalPlan command) {
+  public static FileOverwrite of(LogicalPlan command) {
     FileInsert insert = FileInsert.of(command);
     if (insert != null) {
       Path directory = insert.directory();

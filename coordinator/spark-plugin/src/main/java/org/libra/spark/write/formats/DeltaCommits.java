@@ -5,12 +5,15 @@ import java.util.List;
 import java.util.function.Consumer;
 import java.util.regex.Pattern;
 import org.apache.hadoop.fs.Path;
+import org.apache.spark.SparkConf;
+import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.delta.DeltaLogStore;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.files.Directories;
 import org.libra.spark.write.locks.ClusterLock;
 import org.libra.spark.write.locks.LockedCommand;
+import org.libra.spark.write.locks.TableTurn;
 
 /**
  * Keeps servers from overwriting each other's Delta commits, and tells {@link WriteAttempts} when a
@@ -28,7 +31,21 @@ public final class DeltaCommits {
    */
   private static final Pattern COMMIT_FILE = Pattern.compile("[0-9]{20}([.][^.]+)?[.]json");
 
+  /**
+   * With this setting, a commit holds a lock that all readers and writers of the table in this
+   * process need. The commit must then not wait for another write's turn.
+   */
+  private static final String COMMIT_LOCK_KEY = "spark.databricks.delta.commitLock.enabled";
+
   private DeltaCommits() {}
+
+  /** Makes Delta commit through this class. Does nothing if Delta is absent. */
+  public static void install(SparkConf conf) {
+    DeltaLogStore.install(conf, DeltaCommits::beginLogFileWrite);
+    if (DeltaLogStore.isInstalled()) {
+      conf.setIfMissing(COMMIT_LOCK_KEY, "false");
+    }
+  }
 
   /**
    * Called before Delta writes a file to a table's log. Returns a callback to run after the write.
@@ -38,6 +55,31 @@ public final class DeltaCommits {
     if (!COMMIT_FILE.matcher(file.getName()).matches()) {
       return DeltaCommits::rethrow;
     }
+    if (!SQLConf.get().getConfString(COMMIT_LOCK_KEY, "true").equalsIgnoreCase("false")) {
+      return beginCommit(log);
+    }
+    TableTurn turn = TableTurn.shareForCommit(tableOf(file));
+    try {
+      Consumer<Throwable> endCommit = beginCommit(log);
+      return failure -> {
+        try (turn) {
+          endCommit.accept(failure);
+        }
+      };
+    } catch (Throwable error) {
+      turn.close();
+      throw error;
+    }
+  }
+
+  /** A commit file is in {@code _delta_log}, or in a directory below it. */
+  private static Path tableOf(Path file) {
+    Path parent = file.getParent();
+    return (parent.getName().equals("_delta_log") ? parent : parent.getParent()).getParent();
+  }
+
+  private static Consumer<Throwable> beginCommit(DeltaLogStore.LogFile log) {
+    Path file = log.path();
     String name =
         Errors.orThrow(() -> Directories.nameInRegistry(file.getParent())) + file.getName();
     List<ClusterLock> locks =

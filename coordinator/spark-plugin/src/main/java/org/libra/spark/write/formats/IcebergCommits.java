@@ -27,6 +27,7 @@ import org.libra.spark.write.conflicts.SnapshotRead;
 import org.libra.spark.write.files.TableSettings;
 import org.libra.spark.write.locks.ClusterLock;
 import org.libra.spark.write.locks.LockedCommand;
+import org.libra.spark.write.locks.TableTurn;
 import org.sparkproject.guava.collect.MapMaker;
 import scala.Option;
 import scala.Some;
@@ -103,19 +104,23 @@ public final class IcebergCommits extends SparkStrategy {
   private record Commit(
       Object write, DataSourceV2Relation relation, SnapshotRead read, ReplacedTable replaced) {
 
+    @SuppressWarnings("try")
     Object run(ForwardingProxy.OriginalCall original) throws Throwable {
       String table = replaced == null ? relation.table().name() : replaced.name();
       String name = "commit of " + table.toLowerCase(Locale.ROOT);
       try {
-        ClusterLock lock = ClusterLock.take(name, true);
+        TableTurn turn = TableTurn.shareForCommit(IcebergLog.directoryOf(write));
         LockedCommand command = LockedCommand.current();
         if (replaced != null && command != null) {
-          // This commit is only staged. Spark publishes it afterwards, and that needs the lock too.
-          command.runAfterStatement(lock::close);
+          // This commit is only staged. Spark publishes it afterwards, and that needs the locks
+          // too.
+          command.runAfterStatement(turn::close);
+          command.runAfterStatement(ClusterLock.take(name, true)::close);
           command.checkLocksStillHeld();
           return runLocked(original, name);
         }
-        try (lock) {
+        try (turn;
+            ClusterLock lock = ClusterLock.take(name, true)) {
           return runLocked(original, name);
         }
       } catch (SparkException refused) {
@@ -136,6 +141,7 @@ public final class IcebergCommits extends SparkStrategy {
         return result;
       } catch (RuntimeException error) {
         if (REFUSALS.contains(error.getClass().getName())) {
+          WriteAttempts.endCommit(false);
           undo.run();
         }
         throw read == null || replaced != null

@@ -20,7 +20,7 @@ import org.libra.spark.write.locks.registry.LockWaits;
  * for it.
  */
 public final class ClusterLock implements AutoCloseable {
-  private static final InProcessLocks IN_PROCESS = new InProcessLocks();
+  static final InProcessLocks IN_PROCESS = new InProcessLocks();
 
   /**
    * The maximum length of a lock name. Coordinators reject a batch's request for a longer name, so
@@ -78,7 +78,7 @@ public final class ClusterLock implements AutoCloseable {
     return cover(table, names, limit);
   }
 
-  private static boolean isTooLong(String name) {
+  static boolean isTooLong(String name) {
     return name.getBytes(StandardCharsets.UTF_8).length > MAX_NAME_BYTES;
   }
 
@@ -115,7 +115,7 @@ public final class ClusterLock implements AutoCloseable {
   @SuppressWarnings("try")
   private void acquire(List<String> names, boolean isExclusive, LockRegistryClient registry)
       throws IOException, InterruptedException {
-    inProcess.awaitAcquired();
+    inProcess.awaitAcquired(Long.MAX_VALUE);
     if (registry != null) {
       inRegistry = registry.requestLocks(names, isExclusive);
     }

@@ -2,6 +2,7 @@ package org.libra.spark.write.locks;
 
 import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.TimeUnit;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.scheduling.usage.OperationTracker;
 
@@ -53,14 +54,21 @@ final class InProcessLocks {
           .toList();
     }
 
+    /** Returns false if the lock is not free within {@code nanos}. */
     @SuppressWarnings("try")
-    void awaitAcquired() throws InterruptedException {
+    boolean awaitAcquired(long nanos) throws InterruptedException {
+      long began = System.nanoTime();
       try (OperationTracker.LockWaitScope wait =
           OperationTracker.beginLockWait(names.get(0), this::waitsFor)) {
         synchronized (InProcessLocks.this) {
           while (!waitsFor().isEmpty()) {
-            InProcessLocks.this.wait();
+            long left = nanos - (System.nanoTime() - began);
+            if (left <= 0) {
+              return false;
+            }
+            TimeUnit.NANOSECONDS.timedWait(InProcessLocks.this, left);
           }
+          return true;
         }
       }
     }

@@ -19,6 +19,7 @@ import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentLinkedDeque;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicReference;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
@@ -113,9 +114,15 @@ public final class LockedCommand implements Plans.Wrapper {
   /** Guarded by {@link #atEnd}. */
   private boolean hasEnded;
 
-  LockedCommand(SparkSession session, LogicalPlan plan) {
+  /** Creates a command that needs no locks so far. */
+  public LockedCommand(SparkSession session, LogicalPlan plan) {
     this.session = session;
     this.plan = plan;
+  }
+
+  /** Returns the analyzed plan of the statement. */
+  public LogicalPlan plan() {
+    return plan;
   }
 
   void needs(String lock, boolean isExclusive) {
@@ -293,14 +300,17 @@ public final class LockedCommand implements Plans.Wrapper {
 
   @Override
   public String[] executeCommand(String name, CaseInsensitiveStringMap options) {
+    withLocks(() -> run(plan));
+    return new String[0];
+  }
+
+  /** Takes the statement's locks, and holds them during an action that calls {@link #run}. */
+  public void withLocks(Runnable action) {
     String key = UUID.randomUUID().toString();
     boolean hasBegun = false;
     try {
-      Configuration conf = session.sessionState().newHadoopConf();
       for (String table : needed.keySet()) {
-        ClusterLock lock = take(table, needed.get(table));
-        runAfterStatement(lock::close);
-        held.add(lock);
+        held.add(take(table, needed.get(table)));
       }
       RUNNING.put(key, this);
       session.sparkContext().setLocalProperty(PROPERTY, key);
@@ -308,8 +318,7 @@ public final class LockedCommand implements Plans.Wrapper {
         checkTablesStillMatchPlan();
       }
       hasBegun = true;
-      run(conf);
-      return new String[0];
+      action.run();
     } catch (IOException error) {
       throw hasBegun
           ? Errors.throwUnchecked(error)
@@ -320,14 +329,31 @@ public final class LockedCommand implements Plans.Wrapper {
       synchronized (atEnd) {
         hasEnded = true;
       }
-      while (!atEnd.isEmpty()) {
-        atEnd.pop().run();
-      }
+      endRun();
+      held.forEach(ClusterLock::close);
       held.clear();
     }
   }
 
-  private void run(Configuration conf) throws IOException {
+  /** Frees and forgets all that a run has left, apart from the table locks. */
+  public void endRun() {
+    while (!atEnd.isEmpty()) {
+      atEnd.pop().run();
+    }
+    filesRead.clear();
+    writtenPartitions = null;
+  }
+
+  /**
+   * Runs the statement once, and returns its result.
+   *
+   * @param analyzed {@link #plan}, or a new analysis of it with the same targets
+   */
+  public LogicalPlan run(LogicalPlan analyzed) {
+    return Errors.orThrow(() -> run(analyzed, session.sessionState().newHadoopConf()));
+  }
+
+  private LogicalPlan run(LogicalPlan analyzed, Configuration conf) throws IOException {
     Set<Path> changed = directories();
     for (Path directory : changedDirectories) {
       changed.add(directory.getFileSystem(conf).makeQualified(directory));
@@ -337,8 +363,12 @@ public final class LockedCommand implements Plans.Wrapper {
       awaitGrant();
     }
     Runnable undo = WriteAttempts.current().undoOfNextCommit();
+    AtomicReference<LogicalPlan> result = new AtomicReference<>();
     try {
-      TableVersions.runAndBumpVersions(changed, conf, () -> Dataset$.MODULE$.ofRows(session, plan));
+      TableVersions.runAndBumpVersions(
+          changed,
+          conf,
+          () -> result.set(Dataset$.MODULE$.ofRows(session, analyzed).logicalPlan()));
     } catch (Exception error) {
       if (hiveInsert != null && hiveInsert.areTargetsUnchanged(conf)) {
         undo.run();
@@ -348,6 +378,7 @@ public final class LockedCommand implements Plans.Wrapper {
     if (hiveInsert != null) {
       hiveInsert.checkOldFilesAreDeleted(conf);
     }
+    return result.get();
   }
 
   /**

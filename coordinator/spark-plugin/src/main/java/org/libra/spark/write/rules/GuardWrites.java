@@ -22,6 +22,7 @@ public record GuardWrites() implements PlanRule {
         && canBeGuarded(commands.get(0))
         && RegisterCancellableWrites.isWholeOperation()
         && WriteAttempts.current().isRepeatable(CallStack::isInClientsRelation)) {
+      WriteAttempts.current().permitRerun();
       WriteAttempts.guard(
           commands.get(0) instanceof V2CreateTableAsSelectPlan create
                   && create.name() instanceof ResolvedIdentifier table

@@ -4,10 +4,12 @@ import java.util.Collections;
 import java.util.Locale;
 import java.util.Set;
 import java.util.WeakHashMap;
+import java.util.regex.Pattern;
 import org.apache.spark.sql.catalyst.SqlScriptingContextManager$;
 import org.apache.spark.sql.catalyst.analysis.LeafNodeWithoutStats;
 import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
 import org.apache.spark.sql.catalyst.analysis.ResolvedNamespace;
+import org.apache.spark.sql.catalyst.analysis.UnresolvedProcedure;
 import org.apache.spark.sql.catalyst.catalog.CreateTableEvent;
 import org.apache.spark.sql.catalyst.catalog.DropTableEvent;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalogEvent;
@@ -37,12 +39,14 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
+import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.delta.DeltaLogStore;
 import org.libra.spark.write.WriteAttempt.State;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.files.TableSettings;
 import org.libra.spark.write.locks.AddTableLocks;
+import org.libra.spark.write.reruns.RepeatableWrite;
 import scala.Option;
 
 /**
@@ -54,6 +58,12 @@ public record RecordVisibleChanges(SparkSession session) implements PlanRule {
   /** The formats that a table's commit protocol writes. */
   private static final Set<String> FILE_FORMATS =
       Set.of("avro", "csv", "json", "orc", "parquet", "text", "xml");
+
+  /** Matches Iceberg's procedures that have changed no row if one of their commits is rejected. */
+  private static final Pattern ATOMIC_PROCEDURES =
+      Pattern.compile(
+          "(?i)rewrite_(data_files|manifests|position_delete_files)|expire_snapshots|fast_forward"
+              + "|(cherrypick|rollback_to|set_current)_snapshot|rollback_to_timestamp|publish_changes");
 
   private static final Set<ExternalCatalogWithListener> WATCHED =
       Collections.newSetFromMap(new WeakHashMap<>());
@@ -75,9 +85,20 @@ public record RecordVisibleChanges(SparkSession session) implements PlanRule {
       WriteAttempts.current().noteScript();
     }
     if (plan.exists(node -> node instanceof Call call && call.execute())) {
+      if (isAtomicProcedure(plan)
+          && RegisterCancellableWrites.isWholeOperation()
+          && WriteAttempts.current().isRepeatable(CallStack::isInClientsRelation)) {
+        WriteAttempts.current().noteAtomicProcedure();
+      }
       WriteAttempts.current().noteScript();
       WriteAttempts.beginChange();
     }
+  }
+
+  private static boolean isAtomicProcedure(LogicalPlan plan) {
+    return plan instanceof Call call
+        && call.procedure() instanceof UnresolvedProcedure name
+        && ATOMIC_PROCEDURES.matcher(name.nameParts().last()).matches();
   }
 
   @Override
@@ -100,6 +121,9 @@ public record RecordVisibleChanges(SparkSession session) implements PlanRule {
   private static boolean changesNothing(LogicalPlan command) {
     if (command instanceof ExternalCommandExecutor external) {
       return external.runner() instanceof Plans.Wrapper;
+    }
+    if (command instanceof RepeatableWrite) {
+      return true;
     }
     if (command instanceof CreateViewCommand view) {
       return view.viewType().toString().contains("TempView");

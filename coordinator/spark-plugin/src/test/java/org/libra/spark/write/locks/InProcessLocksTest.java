@@ -2,6 +2,7 @@ package org.libra.spark.write.locks;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.List;
 import org.junit.jupiter.api.Test;
@@ -33,10 +34,10 @@ class InProcessLocksTest {
       throws Exception {
     InProcessLocks.Request earlier = request(first);
     InProcessLocks.Request later = request(second);
-    earlier.awaitAcquired();
+    assertTrue(earlier.awaitAcquired(0));
     assertEquals(ahead, later.waitsFor().size());
     earlier.release();
-    later.awaitAcquired();
+    assertTrue(later.awaitAcquired(0));
   }
 
   @Test
@@ -44,6 +45,6 @@ class InProcessLocksTest {
     request("exclusive orders");
     InProcessLocks.Request waiting = request("shared orders");
     Thread.currentThread().interrupt();
-    assertThrows(InterruptedException.class, waiting::awaitAcquired);
+    assertThrows(InterruptedException.class, () -> waiting.awaitAcquired(Long.MAX_VALUE));
   }
 }

@@ -178,7 +178,12 @@ public final class LockRegistryClient {
 
   /** Asks for a lock, without waiting. The caller must release it. */
   public synchronized Lock requestLock(String name, boolean isExclusive) {
-    return new Lock(name, isExclusive, List.of());
+    return new Lock(name, isExclusive, List.of(), DriverContext.attempt());
+  }
+
+  /** Like {@link #requestLock}, for a lock that the registry does not count as a write's target. */
+  public synchronized Lock requestAdvisoryLock(String name, boolean isExclusive) {
+    return new Lock(name, isExclusive, List.of(), "");
   }
 
   /**
@@ -200,13 +205,19 @@ public final class LockRegistryClient {
    * #versionOf} returns null for the directories. Releasing it gives them a new version.
    */
   public synchronized Lock announceDirectoryChanges(List<String> directories) {
-    return new Lock("", false, directories);
+    return new Lock("", false, directories, DriverContext.attempt());
   }
 
   /** Tells the registry that this thread's operation is a guarded write, without waiting. */
   public synchronized void reportGuarded(String directory) {
     writes.add(
-        new WriteRequest(nextSequence(), DriverContext.attempt(), false, "", directory, false));
+        new WriteRequest(nextSequence(), DriverContext.attempt(), false, "", directory, false, 0));
+  }
+
+  /** Tells the registry how often this thread's write has run again, without waiting. */
+  public synchronized void reportReruns(int reruns) {
+    writes.add(
+        new WriteRequest(nextSequence(), DriverContext.attempt(), false, "", "", false, reruns));
   }
 
   /**
@@ -214,7 +225,7 @@ public final class LockRegistryClient {
    */
   public synchronized void reportStream(String directory) {
     writes.add(
-        new WriteRequest(nextSequence(), DriverContext.attempt(), false, "", directory, true));
+        new WriteRequest(nextSequence(), DriverContext.attempt(), false, "", directory, true, 0));
   }
 
   /**
@@ -233,7 +244,7 @@ public final class LockRegistryClient {
     }
     if (receipt != null) {
       WriteRequest request =
-          new WriteRequest(nextSequence(), DriverContext.attempt(), true, receipt, "", false);
+          new WriteRequest(nextSequence(), DriverContext.attempt(), true, receipt, "", false, 0);
       writes.add(request);
       try {
         await(() -> answeredSequence >= request.id(), Long.MAX_VALUE);
@@ -273,7 +284,7 @@ public final class LockRegistryClient {
   public final class Lock {
     private final long id = nextSequence();
     private final String operation = DriverContext.clientOperationId();
-    private final String attempt = DriverContext.attempt();
+    private final String attempt;
     private final String name;
     private final boolean isExclusive;
     private final List<String> changes;
@@ -287,7 +298,8 @@ public final class LockRegistryClient {
     private volatile boolean isLost;
     private volatile List<String> waitsFor = List.of();
 
-    private Lock(String name, boolean isExclusive, List<String> changes) {
+    private Lock(String name, boolean isExclusive, List<String> changes, String attempt) {
+      this.attempt = attempt;
       this.name = name;
       this.isExclusive = isExclusive;
       this.changes = changes;
@@ -332,6 +344,21 @@ public final class LockRegistryClient {
         await(() -> ticket != 0 && answeredSequence >= changedIn, Long.MAX_VALUE);
       }
       checkStillHeld();
+    }
+
+    /** Returns whether the lock is held within {@code nanos}, even if the coordinators are down. */
+    public boolean awaitAcquired(long nanos) throws InterruptedException {
+      synchronized (LockRegistryClient.this) {
+        return await(() -> ticket != 0, nanos);
+      }
+    }
+
+    /** Like {@link #release}, but does not wait. A lock without a grant also ends by a timeout. */
+    public void releaseSoon() {
+      synchronized (LockRegistryClient.this) {
+        locks.remove(this);
+        nextSequence();
+      }
     }
 
     /** Lets the lock outlast the termination of this process. Call this before the grant. */

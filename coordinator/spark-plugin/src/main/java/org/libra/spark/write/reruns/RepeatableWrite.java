@@ -1,0 +1,214 @@
+package org.libra.spark.write.reruns;
+
+import java.util.List;
+import org.apache.spark.sql.AnalysisException;
+import org.apache.spark.sql.Row;
+import org.apache.spark.sql.catalyst.CatalystTypeConverters;
+import org.apache.spark.sql.catalyst.expressions.Attribute;
+import org.apache.spark.sql.catalyst.plans.logical.CollectMetrics;
+import org.apache.spark.sql.catalyst.plans.logical.CommandResult;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.Statistics;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.CommandExecutionMode;
+import org.apache.spark.sql.execution.command.RunnableCommand;
+import org.apache.spark.sql.execution.datasources.v2.V2TableRefreshUtil;
+import org.libra.spark.authorization.RequestContext;
+import org.libra.spark.authorization.privileges.RequestGrants;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Plans;
+import org.libra.spark.write.WriteAttempts;
+import org.libra.spark.write.conflicts.WriteConflict;
+import org.libra.spark.write.locks.LockedCommand;
+import org.libra.spark.write.locks.TableTurn;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import scala.Enumeration;
+import scala.collection.immutable.IndexedSeq;
+import scala.collection.immutable.Seq;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Runs a guarded write, and runs it again with the {@link TableTurn} if it has lost a conflict.
+ *
+ * <p><b>Invariant:</b> another run follows only if the operation has had no effect. That run is a
+ * new statement: Spark analyzes it again, and it passes all checks of privileges and policies. Only
+ * its table locks are those of the first run.
+ */
+public final class RepeatableWrite extends LogicalPlan implements RunnableCommand {
+  private static final Logger LOG = LoggerFactory.getLogger(RepeatableWrite.class);
+  private static final int MAX_RUNS = 3;
+  private static final String REDEFINED =
+      "the table was replaced, or the schema of a table in the statement has changed";
+
+  private final SparkSession session;
+  private final LogicalPlan unresolved;
+  private final LockedCommand command;
+  private final WriteTarget target;
+
+  /** The analyzed plan of the present run. */
+  private LogicalPlan plan;
+
+  private CommandResult result;
+
+  RepeatableWrite(
+      SparkSession session, LogicalPlan unresolved, LockedCommand command, WriteTarget target) {
+    this.session = session;
+    this.unresolved = unresolved;
+    this.command = command;
+    this.target = target;
+    plan = command.plan();
+  }
+
+  @Override
+  public Seq<Row> run(org.apache.spark.sql.SparkSession unused) {
+    command.withLocks(
+        () -> {
+          RuntimeException conflict = conflictIn(this::runCheckedPlan);
+          if (conflict != null) {
+            runAgain(conflict);
+          }
+        });
+    var toRow = CatalystTypeConverters.createToScalaConverter(result.schema());
+    return Plans.seq(
+        CollectionConverters.asJava(result.rows()).stream()
+            .map(it -> (Row) toRow.apply(it))
+            .toList());
+  }
+
+  /**
+   * The plans that a wrapper runs are exempt from the check of privileges. The first run needs
+   * that: its plan has been checked, and now has the tables of policies too.
+   */
+  private void runCheckedPlan() {
+    Plans.Wrapper wrapper =
+        (name, options) -> {
+          runOnce();
+          return new String[0];
+        };
+    ((RunnableCommand) Plans.wrapper(nodeName(), wrapper)).run(session);
+  }
+
+  private void runOnce() {
+    result = (CommandResult) command.run(plan);
+  }
+
+  /** Returns null if the run has succeeded. Throws each other error. */
+  private RuntimeException conflictIn(Runnable run) {
+    try {
+      run.run();
+      return null;
+    } catch (Exception error) {
+      RuntimeException conflict = WriteConflict.in(error);
+      if (conflict == null) {
+        throw error;
+      }
+      return conflict;
+    }
+  }
+
+  @SuppressWarnings("try")
+  private void runAgain(RuntimeException first) {
+    discardRun(first);
+    try (TableTurn turn = TableTurn.take(target.directory())) {
+      RuntimeException conflict = first;
+      for (int run = 2; run <= MAX_RUNS; run++) {
+        plan = analyzeAgain(conflict);
+        WriteAttempts.beginRerun();
+        conflict = conflictIn(this::runOnce);
+        if (conflict == null) {
+          return;
+        }
+        discardRun(conflict);
+      }
+      throw WriteConflict.notRepeated(conflict, "it has lost " + MAX_RUNS + " conflicts in a row");
+    }
+  }
+
+  /** Throws the conflict of a run that must not be repeated. */
+  private void discardRun(RuntimeException conflict) {
+    command.endRun();
+    if (Plans.allNodes(plan).stream().anyMatch(CollectMetrics.class::isInstance)) {
+      throw WriteConflict.notRepeated(conflict, "its observation has the metrics of this run");
+    } else if (!WriteAttempts.current().isRepeatable(() -> false)) {
+      throw WriteConflict.notRepeated(conflict, "it may have had other effects");
+    }
+  }
+
+  private LogicalPlan analyzeAgain(RuntimeException conflict) {
+    // Cached file lists are otherwise only as new as the start of the operation.
+    DriverContext.setLocalProperty(
+        DriverContext.RERUN_START_PROPERTY, String.valueOf(System.nanoTime()));
+    RequestGrants.advance(RequestContext.ofThread());
+    try {
+      target.refresh();
+      LogicalPlan analyzed =
+          session.sessionState().executePlan(unresolved, CommandExecutionMode.SKIP()).analyzed();
+      // A DataFrame or a temporary view keeps the snapshots with which it was made.
+      analyzed = V2TableRefreshUtil.refresh(session, analyzed, true);
+      WriteTarget present = WriteTarget.of(analyzed, session);
+      if (present != null
+          && Plans.commands(analyzed).get(0).getClass() == Plans.commands(plan).get(0).getClass()
+          && present.continues(target)) {
+        return analyzed;
+      }
+    } catch (Exception error) {
+      if (!(error instanceof AnalysisException)) {
+        throw error;
+      }
+      LOG.debug("the write cannot be analyzed again", error);
+    }
+    throw WriteConflict.notRepeated(conflict, REDEFINED);
+  }
+
+  @Override
+  public Seq<Attribute> output() {
+    return command.plan().output();
+  }
+
+  @Override
+  public String argString(int maxFields) {
+    return command.plan().nodeName();
+  }
+
+  // Scala would generate the other methods for a case class without children.
+
+  @Override
+  public Seq<LogicalPlan> children() {
+    return Plans.seq(List.of());
+  }
+
+  @Override
+  public LogicalPlan withNewChildrenInternal(IndexedSeq<LogicalPlan> none) {
+    return this;
+  }
+
+  @Override
+  public LogicalPlan clone() {
+    return this;
+  }
+
+  @Override
+  public int productArity() {
+    return 0;
+  }
+
+  @Override
+  public Object productElement(int index) {
+    throw new IndexOutOfBoundsException(index);
+  }
+
+  @Override
+  public boolean canEqual(Object other) {
+    return other == this;
+  }
+
+  @Override
+  public Statistics stats() {
+    return RunnableCommand.super.stats();
+  }
+
+  @Override
+  public void org$apache$spark$sql$catalyst$plans$logical$Command$_setter_$nodePatterns_$eq(
+      Seq<Enumeration.Value> patterns) {}
+}

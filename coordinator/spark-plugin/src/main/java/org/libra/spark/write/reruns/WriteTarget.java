@@ -1,0 +1,145 @@
+package org.libra.spark.write.reruns;
+
+import java.util.List;
+import java.util.Map;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
+import org.apache.spark.sql.catalyst.analysis.ResolvedTable;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.ReplaceTableAsSelect;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.Table;
+import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.execution.datasources.SaveIntoDataSourceCommand;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.libra.spark.catalog.commands.CommandTable;
+import org.libra.spark.common.NodeField;
+import org.libra.spark.common.Plans;
+import org.libra.spark.compat.IcebergLog;
+import org.libra.spark.compat.TableFormats;
+import org.libra.spark.compat.delta.DeltaSnapshot;
+import org.libra.spark.write.conflicts.FileOverwrite;
+import scala.jdk.javaapi.CollectionConverters;
+
+/** The table that a write changes, as it was when Spark analyzed the write. */
+sealed interface WriteTarget {
+  Path directory();
+
+  /** Makes the caches of the table's format see the commits of other writers. */
+  default void refresh() {}
+
+  /** Returns whether this is the same table as an earlier one, with the same schema. */
+  boolean continues(WriteTarget earlier);
+
+  /** Returns null if the plan's one command cannot lose a conflict, or has no known target. */
+  static WriteTarget of(LogicalPlan plan, SparkSession session) {
+    List<LogicalPlan> commands = Plans.commands(plan);
+    if (commands.size() != 1) {
+      return null;
+    }
+    LogicalPlan command = commands.get(0);
+    if (FileOverwrite.readsItsTarget(plan)) {
+      return Files.of(command);
+    } else if (command instanceof ReplaceTableAsSelect replace) {
+      return ofReplaced((ResolvedIdentifier) replace.name());
+    } else if (command instanceof SaveIntoDataSourceCommand save) {
+      Map<String, String> options = CollectionConverters.asJava(save.options());
+      return TableFormats.isDeltaObject(save.dataSource()) && save.options().contains("path")
+          ? new Delta(DeltaSnapshot.ofPath(save.options().apply("path"), options, session))
+          : null;
+    }
+    LogicalPlan relation = CommandTable.writtenRelation(command);
+    if (relation != null) {
+      return ofObject(relation.collectLeaves().head());
+    }
+    // Delta's OPTIMIZE and RESTORE have their table in their first field.
+    return TableFormats.isDeltaObject(command) ? ofObject(command.productElement(0)) : null;
+  }
+
+  private static WriteTarget ofReplaced(ResolvedIdentifier name) {
+    try {
+      return ofObject(((TableCatalog) name.catalog()).loadTable(name.identifier()));
+    } catch (Exception missingOrBroken) {
+      // The statement can replace such a table all the same.
+      return null;
+    }
+  }
+
+  private static WriteTarget ofObject(Object source) {
+    if (source instanceof DataSourceV2Relation relation) {
+      return ofObject(relation.table());
+    } else if (source instanceof ResolvedTable resolved) {
+      return ofObject(resolved.table());
+    } else if (source instanceof LogicalRelation it
+        && it.relation() instanceof HadoopFsRelation files) {
+      return ofObject(files.location());
+    } else if (source instanceof Table table && TableFormats.isIcebergTable(table)) {
+      IcebergLog log = IcebergLog.knownTo(table);
+      return log == null ? null : new Iceberg(table, log);
+    }
+    DeltaSnapshot snapshot = DeltaSnapshot.knownTo(source);
+    return snapshot == null ? null : new Delta(snapshot);
+  }
+
+  record Delta(DeltaSnapshot snapshot) implements WriteTarget {
+    @Override
+    public Path directory() {
+      return snapshot.directory();
+    }
+
+    @Override
+    public void refresh() {
+      snapshot.updateLog();
+    }
+
+    @Override
+    public boolean continues(WriteTarget earlier) {
+      return earlier instanceof Delta it && snapshot.definition().equals(it.snapshot.definition());
+    }
+  }
+
+  record Iceberg(Table table, IcebergLog log) implements WriteTarget {
+    @Override
+    public Path directory() {
+      return new Path(log.location());
+    }
+
+    @Override
+    public void refresh() {
+      TableFormats.refreshIcebergTable(table);
+    }
+
+    @Override
+    public boolean continues(WriteTarget earlier) {
+      return earlier instanceof Iceberg it && log.continues(it.log);
+    }
+  }
+
+  /**
+   * A directory of plain files.
+   *
+   * @param definition empty unless the write names a table
+   */
+  record Files(Path directory, List<Object> definition) implements WriteTarget {
+    static Files of(LogicalPlan command) {
+      Object entry = NodeField.CATALOG_TABLE.of(command);
+      entry =
+          entry instanceof scala.Option<?> it
+              ? it.getOrElse(() -> null)
+              : NodeField.TABLE.of(command);
+      return new Files(
+          FileOverwrite.of(command).directory(),
+          entry instanceof CatalogTable table
+              ? List.of(table.createTime(), table.schema(), table.partitionColumnNames())
+              : List.of());
+    }
+
+    @Override
+    public boolean continues(WriteTarget earlier) {
+      return equals(earlier);
+    }
+  }
+}
