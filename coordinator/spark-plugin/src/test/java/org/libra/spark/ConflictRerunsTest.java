@@ -424,7 +424,7 @@ class ConflictRerunsTest {
     create("iceberg");
     String update = "UPDATE $t SET id = meanwhile(id) + 10 WHERE p = 1";
     beforeEachCommit(() -> commitWithoutTurn(INSERT));
-    send(UUID.randomUUID().toString(), update).assertFails("may have had other effects", 1);
+    send(UUID.randomUUID().toString(), update).assertFails(ERROR_CLASS, 1);
     SEEN_RUNS.clear();
     client.sql("SET " + UserCode.REPEAT_KEY + " = true");
     send(UUID.randomUUID().toString(), update).assertFails("3 conflicts in a row", 3);
