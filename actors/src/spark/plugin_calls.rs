@@ -77,6 +77,7 @@ pub struct SparkOperation {
     pub core_ms: u64,
     pub read_bytes: u64,
     pub written_bytes: u64,
+    pub written_files: u64,
     pub shuffle_bytes: u64,
     pub spill_bytes: u64,
     /// Number of ended tasks, including the failed ones.

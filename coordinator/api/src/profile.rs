@@ -59,8 +59,8 @@ impl QueryPath {
 /// Something that has made a statement slow. Names and SQL in its texts are in backticks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Insight {
-    /// `skew`, `spill`, `small-files`, `all-partitions`, `exploding-join`, `queue-wait`, `core-wait`, `lock-wait`, `shared-work` or
-    /// `planning`. Later versions can add kinds.
+    /// `skew`, `spill`, `small-files`, `small-files-written`, `all-partitions`, `exploding-join`, `queue-wait`, `core-wait`,
+    /// `lock-wait`, `shared-work` or `planning`. Later versions can add kinds.
     #[schema(example = "skew")]
     pub kind: String,
     /// What was measured.

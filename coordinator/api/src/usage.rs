@@ -14,6 +14,9 @@ pub struct Usage {
     pub read_bytes: u64,
     /// Bytes written to tables and files.
     pub written_bytes: u64,
+    /// Number of data files that the writes have created.
+    #[serde(default)]
+    pub written_files: u64,
     /// Bytes that the tasks have written for other tasks, in a shuffle.
     pub shuffle_bytes: u64,
     /// Bytes that were written to disk because they did not fit into memory.
@@ -39,6 +42,7 @@ impl From<registry::Usage> for Usage {
             core_seconds: usage.core_ms as f64 / 1_000.0,
             read_bytes: usage.read_bytes,
             written_bytes: usage.written_bytes,
+            written_files: usage.written_files,
             shuffle_bytes: usage.shuffle_bytes,
             spill_bytes: usage.spill_bytes,
             tasks: usage.tasks,
@@ -56,6 +60,7 @@ impl From<Usage> for registry::Usage {
             core_ms: (usage.core_seconds * 1_000.0) as u64,
             read_bytes: usage.read_bytes,
             written_bytes: usage.written_bytes,
+            written_files: usage.written_files,
             shuffle_bytes: usage.shuffle_bytes,
             spill_bytes: usage.spill_bytes,
             tasks: usage.tasks,

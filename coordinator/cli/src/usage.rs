@@ -70,6 +70,10 @@ fn row(by: UsageBy, sum: &UsageSum) -> Fields {
         ("READ", Cell::number(bytes(usage.read_bytes))),
         ("WRITTEN", Cell::number(bytes(usage.written_bytes))),
         (
+            "FILES WRITTEN",
+            Cell::number(usage.written_files).optional(),
+        ),
+        (
             "SHUFFLED",
             Cell::number(bytes(usage.shuffle_bytes)).optional(),
         ),
@@ -94,6 +98,7 @@ mod tests {
             core_seconds: 412.5,
             read_bytes: 1 << 30,
             written_bytes: 0,
+            written_files: 3,
             shuffle_bytes: 1_536,
             spill_bytes: 0,
             tasks: 640,
@@ -122,8 +127,8 @@ mod tests {
         };
         let shown = |format| render(&report, format, style, true, Utc::now()).unwrap();
         let expected = "\
-TAG      STATEMENTS  CORE SECONDS     READ  WRITTEN  SHUFFLED  SPILLED  TASKS  FAILED  CACHE HITS
-nightly          17         412.5  1.0 GiB      0 B   1.5 KiB      0 B    640       1           9";
+TAG      STATEMENTS  CORE SECONDS     READ  WRITTEN  FILES WRITTEN  SHUFFLED  SPILLED  TASKS  FAILED  CACHE HITS
+nightly          17         412.5  1.0 GiB      0 B              3   1.5 KiB      0 B    640       1           9";
         assert_eq!(shown(OutputFormat::Table), expected);
         let json = shown(OutputFormat::Json);
         assert!(

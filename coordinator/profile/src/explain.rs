@@ -29,6 +29,8 @@ pub struct Report {
     /// How long it has waited for work that other statements had begun.
     shared_work_wait_ms: Option<u64>,
     path: Option<QueryPath>,
+    /// The write that has created the most files.
+    write: Option<insights::Write>,
     /// The time before its first stage, without the waits for locks.
     planning_ms: Option<u64>,
     /// The plug-in of protocol 8 does not say so, but also leaves out what a policy hides.
@@ -113,6 +115,9 @@ pub fn explain(statement: &Statement<'_>, report: Report) -> Profile {
         }
     }
     steps.extend(outside_plan(&steps, &stages));
+    let mut shown = insights::largest_first(findings, statement.queue_ms + time_ms);
+    let write = report.write.filter(|_| !has_policies);
+    shown.extend(write.and_then(insights::small_files_written));
     Profile {
         job_id: statement.job.to_string(),
         time_ms,
@@ -121,7 +126,7 @@ pub fn explain(statement: &Statement<'_>, report: Report) -> Profile {
             false => slowest_step(&steps, &stages, core_wait_ms, time_ms),
         },
         path: report.path.filter(|_| !has_policies),
-        insights: insights::largest_first(findings, statement.queue_ms + time_ms),
+        insights: shown,
         plan: steps,
         stages,
     }
@@ -385,6 +390,12 @@ mod tests {
         let mut example: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
         let report = Report::deserialize(&example).unwrap();
         assert_eq!(report.plans[0][0].rows, Some(94));
+        assert!(
+            report
+                .write
+                .and_then(insights::small_files_written)
+                .is_some()
+        );
         assert!(report.is_of_others("eve") && !report.is_of_others("ann"));
         assert!(
             report.has_policies
@@ -569,7 +580,7 @@ mod tests {
     #[rustfmt::skip]
     fn a_scan_gets_advice_only_if_its_files_or_partitions_matter() {
         for (plan, scan_ms, total_ms, expected, advice) in [
-            (with_scan(150, 900, 3, false), 9_000, 10_000, "small-files", "Compact"),
+            (with_scan(150, 900, 3, false), 9_000, 10_000, "small-files", "`REBALANCE(day)`"),
             (with_scan(150, 900, 150, true), 9_000, 10_000, "small-files", "fewer partitions"),
             (with_scan(150, 1 << 27, 30, false), 9_000, 10_000, "all-partitions", "on `day`"),
             (with_scan(150, 1 << 27, 30, true), 9_000, 10_000, "", ""),
@@ -582,6 +593,37 @@ mod tests {
             assert_eq!(kinds(&profile), expected, "{}", plan[7]);
             assert!(profile.insights.iter().all(|it| it.advice.contains(advice)));
         }
+    }
+
+    #[test]
+    fn a_write_of_many_small_files_gets_the_advice_that_fits_its_table() {
+        let insights = |files: u64, file_bytes: u64, partitions: Option<u64>, has_policies| {
+            let write =
+                json!({"files": files, "bytes": files * file_bytes, "partitions": partitions});
+            let report = json!({"plans": [], "coreWaitMs": 0, "write": write});
+            let statement = Statement {
+                has_policies,
+                ..STATEMENT
+            };
+            explain(&statement, serde_json::from_value(report).unwrap()).insights
+        };
+        for (partitions, advice) in [
+            (Some(100), "spark.libra.write.rebalance"),
+            (Some(4_000), "fewer partitions, for example"),
+            (Some(1), "Use the hint `REBALANCE`"),
+            (Some(0), "Use the hint `REBALANCE`"),
+            (None, "write.distribution-mode"),
+        ] {
+            let found = insights(5_000, 900, partitions, false);
+            assert_eq!(
+                found[0].message,
+                "A write created 5,000 files of 900 B on average."
+            );
+            assert!(found[0].advice.contains(advice), "{found:?}");
+        }
+        assert_eq!(insights(99, 900, Some(3), false), []);
+        assert_eq!(insights(5_000, 1 << 20, Some(100), false), []);
+        assert_eq!(insights(5_000, 900, Some(100), true), []);
     }
 
     #[test]

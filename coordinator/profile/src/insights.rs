@@ -5,6 +5,7 @@
 use std::cmp::Reverse;
 
 use libra_api::{Insight, PlanStep, SparkStage, readable_bytes, readable_count, readable_duration};
+use serde::Deserialize;
 
 use super::plan::Operator;
 use super::step::{MUCH, Step, reads_much_more, what_it_does};
@@ -24,6 +25,17 @@ const SMALL_FILE_BYTES: u64 = 1 << 20;
 /// A generous time to open a file of an object store. So a few small files are not blamed for a long computation.
 const MAX_MS_PER_FILE: u64 = 100;
 const MIN_PARTITIONS: u64 = 10;
+const FEWER_PARTITIONS: &str =
+    "Rewrite the table with fewer partitions, for example by month instead of by day.";
+
+/// The files that one write has created.
+#[derive(Debug, Clone, Copy, Deserialize)]
+pub(super) struct Write {
+    files: u64,
+    bytes: u64,
+    /// 0 if the table has none. `None` for Iceberg, which does not count them.
+    partitions: Option<u64>,
+}
 
 /// An insight, with the time that it concerns. That time can be an estimate, so it only selects and orders.
 pub(super) struct Finding {
@@ -187,7 +199,7 @@ fn skew(step: &Step<'_>, stage: &SparkStage, what: &str) -> Option<Finding> {
         "Add a column to `PARTITION BY`, filter out the most frequent keys, or replace the window with `GROUP BY`."
     } else {
         "Filter out the most frequent keys, such as NULL, or add a column to the key. For a write, use the hint \
-         `REBALANCE`."
+         `REBALANCE` with the partition columns."
     };
     Some(Finding::new("skew", delay_ms, message, advice))
 }
@@ -237,26 +249,58 @@ fn all_partitions(operator: &Operator, time_ms: u64) -> Option<Finding> {
 
 fn small_files(operator: &Operator, time_ms: u64) -> Option<Finding> {
     let scan = operator.scan.as_ref();
-    let scan = scan.filter(|it| it.files >= MIN_FILES && it.bytes / it.files < SMALL_FILE_BYTES)?;
+    let scan = scan.filter(|it| are_many_and_small(it.files, it.bytes))?;
     let message = format!(
         "{} covers {} files of {} on average.",
         scan_title(operator),
         readable_count(scan.files),
         readable_bytes(scan.bytes / scan.files)
     );
-    // Compaction leaves a file in each partition.
-    let advice = if scan
-        .partitions
-        .as_ref()
-        .is_some_and(|it| it.count > scan.files / 2)
-    {
-        "Rewrite the table with fewer partitions, for example by month instead of by day."
-    } else {
-        "Compact the files: use `OPTIMIZE` in Delta Lake, `rewrite_data_files` in Iceberg, or write the table again \
-         with the hint `REBALANCE`."
+    let advice = match &scan.partitions {
+        // Compaction leaves a file in each partition.
+        Some(it) if it.count > scan.files / 2 => FEWER_PARTITIONS.to_owned(),
+        // Without the partition columns, the hint would give each task a file in each partition.
+        Some(it) => compact(&format!("REBALANCE({})", it.columns.join(", "))),
+        None => compact("REBALANCE"),
     };
     let time_ms = time_ms.min(scan.files.saturating_mul(MAX_MS_PER_FILE));
-    Some(Finding::new("small-files", time_ms, message, advice))
+    Some(Finding::new("small-files", time_ms, message, &advice))
+}
+
+fn compact(hint: &str) -> String {
+    format!(
+        "Compact the files: use `OPTIMIZE` in Delta Lake, or `rewrite_data_files` in Iceberg. Copy any other table \
+         into a new one, with the hint `{hint}`."
+    )
+}
+
+/// Many small files slow down each later reader, so this insight does not depend on the statement's own time.
+pub(super) fn small_files_written(write: Write) -> Option<Insight> {
+    if !are_many_and_small(write.files, write.bytes) {
+        return None;
+    }
+    let message = format!(
+        "A write created {} files of {} on average.",
+        readable_count(write.files),
+        readable_bytes(write.bytes / write.files)
+    );
+    let advice = match write.partitions {
+        None => {
+            "If the table has partitions, set its `write.distribution-mode` to `hash`, or give it fewer partitions. \
+             Otherwise, use the hint `REBALANCE`."
+        }
+        Some(0 | 1) => "Use the hint `REBALANCE` in the query that writes.",
+        Some(count) if count > write.files / 2 => FEWER_PARTITIONS,
+        Some(_) => {
+            "Run `SET spark.libra.write.rebalance = true` before the write. If the query sorts or repartitions its \
+             rows, or the table has buckets, repartition by the partition columns yourself."
+        }
+    };
+    Some(Finding::new("small-files-written", 0, message, advice).insight)
+}
+
+fn are_many_and_small(files: u64, bytes: u64) -> bool {
+    files >= MIN_FILES && bytes / files < SMALL_FILE_BYTES
 }
 
 fn scan_title(scan: &Operator) -> String {

@@ -190,7 +190,7 @@ async fn a_program_runs_once_though_two_drivers_start() {
         json!({
             "driver": driver, "phase": "ended", "exitCode": 0, "logLength": 14, "replicasWithFullLog": replicas,
             "usage": {"coreSeconds": 1.5, "readBytes": 1, "writtenBytes": 2, "shuffleBytes": 3,
-                "spillBytes": 4, "tasks": 5, "failedTasks": 0},
+                "writtenFiles": 6, "spillBytes": 4, "tasks": 5, "failedTasks": 0},
         })
     };
     // The driver stays until node 1 has its log. It may repeat its last report.
@@ -207,6 +207,7 @@ async fn a_program_runs_once_though_two_drivers_start() {
         json!({ "length": 14, "truncated": false })
     );
     assert_eq!(shown.json["usage"]["coreSeconds"], 1.5);
+    assert_eq!(shown.json["usage"]["writtenFiles"], 6);
     let log = node.client.get(&format!("{BATCHES}/{id}/log?from=7")).await;
     assert_eq!(log.text(), "line 2\n");
     let lines = [("accept", "application/x-ndjson")];

@@ -17,6 +17,7 @@ async fn end(node: &TestNode, jobs: u64) {
         usage: Some(Usage {
             core_ms: job * 1_500,
             read_bytes: 10,
+            written_files: 3,
             tasks: 2,
             core_wait_ms: 250,
             preempted_tasks: 1,
@@ -43,7 +44,7 @@ async fn usage_is_aggregated_as_json_and_csv() {
     end(&node, 2).await;
     let statement = node.client.statement(1).await.json;
     let expected = json!({
-        "coreSeconds": 1.5, "readBytes": 10, "writtenBytes": 0, "shuffleBytes": 0, "spillBytes": 0,
+        "coreSeconds": 1.5, "readBytes": 10, "writtenBytes": 0, "writtenFiles": 3, "shuffleBytes": 0, "spillBytes": 0,
         "tasks": 2, "failedTasks": 0, "coreWaitSeconds": 0.25, "preemptedTasks": 1, "preemptedCoreSeconds": 0.5,
     });
     assert_eq!(statement["usage"], expected);
@@ -86,10 +87,10 @@ async fn usage_is_aggregated_as_json_and_csv() {
     );
     let csv = node.client.get_with("/api/v1/usage?by=tag", &csv).await;
     let lines = [
-        "name,statements,coreSeconds,readBytes,writtenBytes,shuffleBytes,spillBytes,tasks,failedTasks,coreWaitSeconds,preemptedTasks,preemptedCoreSeconds,cacheHits,savedCoreSeconds",
-        "all,2,4.5,20,0,0,0,4,0,0.5,2,1.0,0,0.0",
-        "\"a,b\",1,3.0,10,0,0,0,2,0,0.25,1,0.5,0,0.0",
-        "nightly,1,1.5,10,0,0,0,2,0,0.25,1,0.5,0,0.0",
+        "name,statements,coreSeconds,readBytes,writtenBytes,writtenFiles,shuffleBytes,spillBytes,tasks,failedTasks,coreWaitSeconds,preemptedTasks,preemptedCoreSeconds,cacheHits,savedCoreSeconds",
+        "all,2,4.5,20,0,6,0,0,4,0,0.5,2,1.0,0,0.0",
+        "\"a,b\",1,3.0,10,0,3,0,0,2,0,0.25,1,0.5,0,0.0",
+        "nightly,1,1.5,10,0,3,0,0,2,0,0.25,1,0.5,0,0.0",
         "",
     ];
     assert_eq!(csv.text(), lines.join("\r\n"));

@@ -41,6 +41,7 @@ impl BatchRecord {
             (&mut usage.core_ms, earlier.core_ms),
             (&mut usage.read_bytes, earlier.read_bytes),
             (&mut usage.written_bytes, earlier.written_bytes),
+            (&mut usage.written_files, earlier.written_files),
             (&mut usage.shuffle_bytes, earlier.shuffle_bytes),
             (&mut usage.spill_bytes, earlier.spill_bytes),
             (&mut usage.tasks, earlier.tasks),

@@ -13,5 +13,5 @@ pub const FIRST_LEVEL: u32 = 1;
 /// The level of the fields and rules that version 1.0.0 lacks.
 pub const SECOND_LEVEL: u32 = 2;
 
-/// The level of express slots, of a pool's limit on the time in its queue, and of displaced sessions.
+/// The level of express slots, of a pool's limit on the time in its queue, of displaced sessions, and of written files.
 pub const THIRD_LEVEL: u32 = 3;

@@ -119,10 +119,11 @@ impl Usage {
     }
 
     /// Each count, with the field that hides it.
-    fn counts(&mut self) -> [(&mut u64, &mut u64); 7] {
+    fn counts(&mut self) -> [(&mut u64, &mut u64); 8] {
         [
             (&mut self.read_bytes, &mut self.hidden_read_bytes),
             (&mut self.written_bytes, &mut self.hidden_written_bytes),
+            (&mut self.written_files, &mut self.hidden_written_files),
             (&mut self.shuffle_bytes, &mut self.hidden_shuffle_bytes),
             (&mut self.spill_bytes, &mut self.hidden_spill_bytes),
             (&mut self.tasks, &mut self.hidden_tasks),

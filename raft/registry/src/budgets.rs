@@ -7,7 +7,7 @@
 
 use libra_proto::registry::{Rejection, RejectionCode, StatementSource, Submit, Usage};
 use libra_proto::sql::is_connection_setup;
-use libra_proto::types::{BatchId, JobId, SECOND_LEVEL};
+use libra_proto::types::{BatchId, JobId, SECOND_LEVEL, THIRD_LEVEL};
 
 use super::error::over_limit;
 use super::records::DAY_MS;
@@ -66,7 +66,18 @@ impl Registry {
         };
         let more_ms = core_ms(usage).saturating_sub(core_ms(batch.usage));
         self.charge(batch.pool.clone(), more_ms, now_ms);
+        let usage = self.storable_usage(usage);
         self.update_batch(id, |it| it.usage = usage);
+    }
+
+    /// Removes the counts of written files while a node may not know them.
+    pub(super) fn storable_usage(&self, mut usage: Option<Usage>) -> Option<Usage> {
+        if let Some(usage) = &mut usage
+            && self.feature_level() < THIRD_LEVEL
+        {
+            (usage.written_files, usage.hidden_written_files) = (0, 0);
+        }
+        usage
     }
 
     fn charge(&mut self, pool: String, core_ms: u64, now_ms: u64) -> bool {

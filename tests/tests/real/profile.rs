@@ -54,6 +54,37 @@ async fn real_the_profile_has_files_and_computed_keys_and_claims_no_policy() -> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn real_a_write_of_many_small_files_gets_advice_that_helps() -> Result<()> {
+    let (_, node) = coordinator().await?;
+    let (api, table) = (&node.api, format!("clicks_{}", Marker::new()));
+    let create =
+        format!("CREATE TABLE {table} (id BIGINT, day INT) USING parquet PARTITIONED BY (day)");
+    run(api, &create).await?;
+    let insert = format!("INSERT INTO {table} SELECT id, id % 10 FROM range(0, 100, 1, 10)");
+    let advice_after = async |files: u64| {
+        let job = run(api, &insert).await?.job_id;
+        until_some("the written files", TIME_LIMIT, || async {
+            let shown = api.get(&format!("statements/{job}")).await?;
+            let shown: serde_json::Value = shown.json(&[200])?;
+            Ok((shown["usage"]["writtenFiles"] == files).then_some(()))
+        })
+        .await?;
+        let profile = api.get(&format!("statements/{job}/profile")).await?;
+        let mut insights = profile.json::<Profile>(&[200])?.insights.into_iter();
+        anyhow::Ok(
+            insights
+                .find(|it| it.kind == "small-files-written")
+                .map(|it| it.advice),
+        )
+    };
+    let set = "SET spark.libra.write.rebalance = true";
+    contains_all(&advice_after(100).await?.unwrap_or_default(), &[set])?;
+    run(api, set).await?;
+    ensure!(advice_after(10).await?.is_none());
+    run(api, &format!("DROP TABLE {table}")).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_the_profile_reports_a_skewed_join() -> Result<()> {
     let (_, libra) = coordinator().await?;
     let (api, shop) = (&libra.api, format!("shop_{}", Marker::new()));

@@ -54,6 +54,7 @@ impl StatementService {
                 core_ms: operation.core_ms,
                 read_bytes: operation.read_bytes,
                 written_bytes: operation.written_bytes,
+                written_files: operation.written_files,
                 shuffle_bytes: operation.shuffle_bytes,
                 spill_bytes: operation.spill_bytes,
                 tasks: operation.tasks,

@@ -303,7 +303,7 @@ fn open(path: &Path) -> Result<Connection, HistoryError> {
         VERSION => {}
         other => return Err(HistoryError::Format(other)),
     }
-    connection.execute_batch(&sums::hidden_table())?;
+    connection.execute_batch(&sums::later_tables())?;
     Ok(connection)
 }
 

@@ -32,7 +32,7 @@ const MAX_AMOUNT: u64 = 1 << 53;
 /// A column of `usage_sums`, and its field.
 type Amount = (&'static str, fn(&mut Usage) -> &mut u64);
 
-/// All fields of [`Usage`] but the hidden counts.
+/// All fields of [`Usage`] but the hidden counts and the written files.
 const AMOUNTS: [Amount; 12] = [
     ("core_ms", |it| &mut it.core_ms),
     ("read_bytes", |it| &mut it.read_bytes),
@@ -59,6 +59,11 @@ const HIDDEN_COUNTS: [fn(&mut Usage) -> &mut u64; 7] = [
     |it| &mut it.hidden_failed_tasks,
     |it| &mut it.hidden_preempted_tasks,
 ];
+/// The fields of [`Usage`] that are in `file_sums`.
+const FILE_COUNTS: [fn(&mut Usage) -> &mut u64; 2] = [
+    |it| &mut it.written_files,
+    |it| &mut it.hidden_written_files,
+];
 /// In `usage_totals`, the `kind` of a row with hidden counts is this number plus its [`UsageBy`].
 const FIRST_HIDDEN_KIND: u8 = 100;
 
@@ -67,6 +72,7 @@ fn all_fields() -> impl Iterator<Item = fn(&mut Usage) -> &mut u64> {
         .into_iter()
         .map(|(_, field)| field)
         .chain(HIDDEN_COUNTS)
+        .chain(FILE_COUNTS)
 }
 
 /// An SQL list with an item for each summed column: `statements`, then [`AMOUNTS`].
@@ -93,13 +99,17 @@ pub(super) fn tables() -> String {
     )
 }
 
-/// SQL that creates the table with the hidden counts of `usage_sums`, if the file lacks it. With more columns in
-/// `usage_sums`, the previous version of Libra could not write the file after a rollback.
-pub(super) fn hidden_table() -> String {
+/// SQL that creates the tables with the hidden counts and the written files of `usage_sums`, if the file lacks them.
+/// With more columns in `usage_sums`, the previous version of Libra could not write the file after a rollback.
+pub(super) fn later_tables() -> String {
     let columns = for_columns(|it| format!("{it} INTEGER NOT NULL"));
     format!(
         "CREATE TABLE IF NOT EXISTS hidden_sums (
             day INTEGER NOT NULL, user TEXT NOT NULL, pool TEXT NOT NULL, tag TEXT NOT NULL, {columns},
+            PRIMARY KEY (day, user, pool, tag)) WITHOUT ROWID;
+        CREATE TABLE IF NOT EXISTS file_sums (
+            day INTEGER NOT NULL, user TEXT NOT NULL, pool TEXT NOT NULL, tag TEXT NOT NULL,
+            files INTEGER NOT NULL, hidden_files INTEGER NOT NULL,
             PRIMARY KEY (day, user, pool, tag)) WITHOUT ROWID;"
     )
 }
@@ -251,6 +261,39 @@ impl UsageReport {
         Ok(days)
     }
 
+    /// Adds the written files to the sums of their names.
+    fn add_files(
+        &self,
+        connection: &Connection,
+        sums: &mut HashMap<String, (u64, Usage)>,
+    ) -> rusqlite::Result<()> {
+        let name = match self.by {
+            UsageBy::User => "user",
+            UsageBy::Pool => "pool",
+            UsageBy::Tag => "tag",
+            UsageBy::PoolAndUser => "pool || '/' || user",
+        };
+        // Unlike `sum`, `total` cannot overflow.
+        let mut query = connection.prepare_cached(&format!(
+            "SELECT {name}, CAST(total(files + ?5 * hidden_files) AS INTEGER) FROM file_sums
+             WHERE day >= ?1 AND day < ?2 AND user = coalesce(?3, user) AND (tag != '') = ?4 GROUP BY 1"
+        ))?;
+        let Range { start, end } = self.period_ms;
+        let mut rows = query.query(params![
+            start / DAY_MS,
+            end.div_ceil(DAY_MS),
+            self.user,
+            self.by == UsageBy::Tag,
+            self.with_hidden_counts && self.user.is_none(),
+        ])?;
+        while let Some(row) = rows.next()? {
+            if let Some((_, usage)) = sums.get_mut(row.get_ref(0)?.as_str()?) {
+                usage.written_files = row.get(1)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the sums, sorted by core time, longest first.
     pub(super) fn run(&self, connection: &Connection) -> rusqlite::Result<Vec<NamedUsage>> {
         let mut by_name = HashMap::<String, (u64, Usage)>::new();
@@ -260,6 +303,7 @@ impl UsageReport {
             *total = (total.0 + statements, sum(total.1, usage));
             Ok(())
         })?;
+        self.add_files(connection, &mut by_name)?;
         let sums = by_name
             .into_iter()
             .map(|(name, (statements, usage))| NamedUsage {
@@ -397,8 +441,28 @@ fn sum(mut total: Usage, mut more: Usage) -> Usage {
 }
 
 fn add(transaction: &Transaction<'_>, day: u64, sum: &UsageSum) -> rusqlite::Result<()> {
-    let hidden = sum.usage.unwrap_or_default().take_hidden_counts();
-    if add_rows(transaction, day, sum, &ADD, 0)? && hidden != Usage::default() {
+    if !add_rows(transaction, day, sum, &ADD, 0)? {
+        return Ok(());
+    }
+    let mut usage = sum.usage.unwrap_or_default();
+    let [files, hidden_files] = FILE_COUNTS.map(|field| MAX_AMOUNT.min(*field(&mut usage)));
+    if files + hidden_files > 0 {
+        let mut add = transaction.prepare_cached(
+            "INSERT INTO file_sums VALUES (?1, ?2, ?3, ?4, ?5, ?6)
+             ON CONFLICT DO UPDATE SET files = min(files + ?5, ?7), hidden_files = min(hidden_files + ?6, ?7)",
+        )?;
+        add.execute(params![
+            day,
+            sum.user,
+            sum.pool,
+            sum.tag,
+            files,
+            hidden_files,
+            MAX_AMOUNT
+        ])?;
+    }
+    let hidden = usage.take_hidden_counts();
+    if hidden != Usage::default() {
         let hidden = UsageSum {
             statements: 0,
             usage: Some(hidden),
@@ -462,12 +526,17 @@ pub(super) fn final_days(connection: &Connection) -> rusqlite::Result<Vec<Counte
 
 pub(super) fn day(connection: &Connection, day: u64) -> rusqlite::Result<UsageDay> {
     let sums = sum_columns();
-    let sql = format!("SELECT {sums}, user, pool, tag FROM usage_sums WHERE day = ?1");
+    let sql = format!(
+        "SELECT {sums}, user, pool, tag, coalesce(files, 0) AS files, coalesce(hidden_files, 0) AS hidden_files
+         FROM usage_sums LEFT JOIN file_sums USING (day, user, pool, tag) WHERE day = ?1"
+    );
     let mut query = connection.prepare_cached(&sql)?;
     let sql = format!("SELECT {sums} FROM hidden_sums WHERE (day, user, pool, tag) = (?, ?, ?, ?)");
     let mut hidden = connection.prepare_cached(&sql)?;
     let sums = query.query_map([day], |row| {
-        let (statements, usage) = sum_of(row)?;
+        let (statements, mut usage) = sum_of(row)?;
+        usage.written_files = row.get("files")?;
+        usage.hidden_written_files = row.get("hidden_files")?;
         let [user, pool, tag]: [String; 3] = [row.get("user")?, row.get("pool")?, row.get("tag")?];
         let found = hidden.query_row(params![day, user, pool, tag], sum_of);
         let (_, counts) = found.optional()?.unwrap_or_default();
@@ -503,7 +572,7 @@ pub(super) fn copy_day(transaction: &Transaction<'_>, copy: &UsageDay) -> rusqli
     if ours.is_some_and(|ours| ours >= theirs) {
         return Ok(());
     }
-    for table in ["usage_sums", "hidden_sums", "usage_totals"] {
+    for table in ["usage_sums", "hidden_sums", "file_sums", "usage_totals"] {
         transaction.execute(&format!("DELETE FROM {table} WHERE day = ?1"), [day])?;
     }
     transaction.execute(
@@ -519,7 +588,13 @@ pub(super) fn copy_day(transaction: &Transaction<'_>, copy: &UsageDay) -> rusqli
 /// Removes the sums that are more than 13 months older than the last statement.
 pub(super) fn trim(transaction: &Transaction<'_>) -> rusqlite::Result<()> {
     let first = "SELECT max(day) - ?1 FROM counted_days";
-    for table in ["usage_sums", "hidden_sums", "usage_totals", "counted_days"] {
+    for table in [
+        "usage_sums",
+        "hidden_sums",
+        "file_sums",
+        "usage_totals",
+        "counted_days",
+    ] {
         let delete = format!("DELETE FROM {table} WHERE day < ({first})");
         transaction.execute(&delete, [DAYS_KEPT])?;
     }

@@ -892,6 +892,7 @@ async fn trimming_keeps_exactly_the_configured_number_of_statements() {
 async fn hidden_counts_are_reported_only_on_request_and_survive_a_copy() {
     let read = |read_bytes| Usage {
         read_bytes,
+        written_files: 2 * read_bytes,
         ..Usage::default()
     };
     let usages = [

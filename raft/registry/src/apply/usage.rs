@@ -32,7 +32,7 @@ impl Step<'_> {
                 continue;
             }
             let id = statement.session_id.clone();
-            let mut usage = entry.usage;
+            let mut usage = self.registry.storable_usage(entry.usage);
             let mut reads = entry.reads.clone();
             // A later report may lack them, for example after a restart of Spark.
             let mut policies = statement.policies.clone();

@@ -94,14 +94,15 @@ fn statement_deletion_is_delayed_until_lineage_can_be_recorded() {
 }
 
 #[test]
-fn lifecycle_changes_and_hidden_counts_are_stored_only_from_the_second_level() {
-    for (level, expected) in [(1, (0, 0)), (2, (1, 7))] {
+fn lifecycle_changes_hidden_counts_and_written_files_are_stored_only_from_their_level() {
+    for (level, expected) in [(1, (0, 0, 0)), (2, (1, 7, 0)), (3, (1, 7, 5))] {
         let mut bench = with_ended(1);
         bench.registry.records.feature_level = level;
         let statements = vec![StatementUsage {
             job: 1,
             usage: Some(Usage {
                 hidden_tasks: 7,
+                written_files: 5,
                 ..Usage::default()
             }),
             lifecycle_changes: vec![LifecycleChange::default()],
@@ -115,7 +116,8 @@ fn lifecycle_changes_and_hidden_counts_are_stored_only_from_the_second_level() {
         assert_eq!(
             (
                 stored.lifecycle_changes.len(),
-                stored.usage.unwrap().hidden_tasks
+                stored.usage.unwrap().hidden_tasks,
+                stored.usage.unwrap().written_files
             ),
             expected
         );

@@ -293,7 +293,7 @@ async fn long_statement_usage_is_hidden_if_a_row_filter_applies() -> Result<()> 
     let report = async |policies: &[&str], core_ms: u64| {
         let counts = json!({
             "coreMs": core_ms, "policies": policies, "readBytes": COUNT, "writtenBytes": COUNT, "shuffleBytes": COUNT,
-            "spillBytes": COUNT, "tasks": COUNT, "failedTasks": COUNT, "preemptedTasks": COUNT,
+            "spillBytes": COUNT, "tasks": COUNT, "failedTasks": COUNT, "preemptedTasks": COUNT, "writtenFiles": COUNT,
             "coreWait": {"holders": [], "sparedWork": []},
         });
         let id = |it: &Value| it["operationId"].as_str().unwrap_or_default().to_owned();

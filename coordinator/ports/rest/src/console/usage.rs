@@ -150,8 +150,8 @@ fn table(word: &str, by: Grouping, sums: &[NamedUsage]) -> Markup {
             table.stacked {
                 (head(&[
                     (title(word).as_str(), "capital"), ("Share of the core time", ""), ("Core time", "number"), ("Read", "number"),
-                    ("Written", "number"), ("Shuffled", "number"), ("Spilled", "number"), ("Tasks", "number"),
-                    ("Failed tasks", "number"), ("Statements", "number"), ("Cache hits", "number"),
+                    ("Written", "number"), ("Files written", "number"), ("Shuffled", "number"), ("Spilled", "number"),
+                    ("Tasks", "number"), ("Failed tasks", "number"), ("Statements", "number"), ("Cache hits", "number"),
                 ]))
                 tbody {
                     @for sum in sums.iter().take(MAX_ROWS) {
@@ -164,6 +164,7 @@ fn table(word: &str, by: Grouping, sums: &[NamedUsage]) -> Markup {
                             td.number data-label="Core time" { (duration(usage.core_ms)) }
                             td.number data-label="Read" { (readable_bytes(usage.read_bytes)) }
                             td.number data-label="Written" { (readable_bytes(usage.written_bytes)) }
+                            td.number data-label="Files written" { (usage.written_files) }
                             td.number data-label="Shuffled" { (readable_bytes(usage.shuffle_bytes)) }
                             td.number data-label="Spilled" { (readable_bytes(usage.spill_bytes)) }
                             td.number data-label="Tasks" { (usage.tasks) }
@@ -217,6 +218,7 @@ pub(super) fn consumed(usage: &Usage) -> Markup {
                 ("Core time", html! { (duration(usage.core_ms)) }),
                 ("Read", size(usage.read_bytes)),
                 ("Written", size(usage.written_bytes)),
+                ("Files written", html! { (usage.written_files) }),
                 ("Shuffled", size(usage.shuffle_bytes)),
                 ("Spilled to disk", size(usage.spill_bytes)),
                 ("Tasks", html! { (usage.tasks) @if usage.failed_tasks > 0 { ", " (usage.failed_tasks) " failed" } }),

@@ -31,11 +31,12 @@ pub(crate) const BY: [(&str, Grouping); 5] = [
     ("tag", Grouping::Stored(UsageBy::Tag)),
 ];
 /// The header line of the CSV, after the names of a sum. The names are those of the JSON fields.
-const CSV_AMOUNTS: [&str; 13] = [
+const CSV_AMOUNTS: [&str; 14] = [
     "statements",
     "coreSeconds",
     "readBytes",
     "writtenBytes",
+    "writtenFiles",
     "shuffleBytes",
     "spillBytes",
     "tasks",
