@@ -86,6 +86,8 @@ import org.libra.spark.smallqueries.SmallQueries;
 import org.libra.spark.smallqueries.probes.ProbeGuard;
 import org.libra.spark.write.files.IgnoreCommitProtocolSetting;
 import org.libra.spark.write.formats.IcebergCommits;
+import org.libra.spark.write.layout.RebalanceWrites;
+import org.libra.spark.write.layout.SizeVacuum;
 import org.libra.spark.write.load.FullOverwrite;
 import org.libra.spark.write.load.UploadedFiles;
 import org.libra.spark.write.locks.AddTableLocks;
@@ -238,6 +240,7 @@ final class HookOrder {
         beforeAnalysis("ReadsInAnalysis", session -> observer(ReadsInAnalysis::note)),
         afterAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
         afterAnalysis("RefreshFileLists", RefreshFileLists::afterAnalysis),
+        afterAnalysis("RebalanceWrites", RebalanceWrites::afterAnalysis),
         beforeExecution("RecordUserInTableFormats", RecordUserInTableFormats::new),
         beforeExecution("KeepOwnerOnReplace", KeepOwnerOnReplace::new),
         beforeExecution(
@@ -248,6 +251,7 @@ final class HookOrder {
         beforeExecution(
             "IgnoreCommitProtocolSetting", session -> new IgnoreCommitProtocolSetting()),
         beforeExecution("RefuseIncompleteCommits", session -> new RefuseIncompleteCommits()),
+        beforeExecution("RebalanceWrites", RebalanceWrites::beforeExecution),
         beforeExecution("RefreshFileLists", RefreshFileLists::beforeExecution),
         beforeExecution("InlineCurrentUser", InlineCurrentUser::new),
         beforeExecution("RefreshCachedSnapshots", it -> new RefreshCachedSnapshots(it, true)),
@@ -257,6 +261,7 @@ final class HookOrder {
         afterOptimization("RecordTargetReads", RecordTargetReads::afterOptimization),
         planner("IcebergCommits", session -> new IcebergCommits()),
         planner("RefuseRowChangesInFiles", session -> new RefuseRowChangesInFiles()),
+        planner("SizeVacuum", SizeVacuum::new),
         executedPlan(
             "RecordVisibleChanges", (plan, session) -> RecordVisibleChanges.afterPlanning()),
         adaptivePlan("VerifyExecutedWrites", VerifyExecutedWrites::check),

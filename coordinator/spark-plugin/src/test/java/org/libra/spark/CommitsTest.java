@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNotSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 import static org.libra.spark.common.Errors.orThrow;
 
 import example.remote.RemoteCalls;
@@ -130,6 +131,19 @@ class CommitsTest {
 
   private static void await(CountDownLatch latch) {
     assertTrue(orThrow(() -> latch.await(120, SECONDS)), "the calls do not overlap");
+  }
+
+  @Test
+  void aRebalancedWriteOfHivesWriterLeavesOneFileInEachPartition() {
+    assumeTrue(RemoteWarehouse.HAS_HIVE);
+    var session = warehouse.server.spark.session("admin");
+    String create = "CREATE TABLE by_hive STORED AS textfile PARTITIONED BY (p) AS ";
+    session.run(
+        RebalancedWritesTest.SWITCH + true,
+        "SET spark.sql.shuffle.partitions = 4",
+        "SET hive.exec.dynamic.partition.mode = nonstrict");
+    Runnable write = () -> session.run(create + RebalancedWritesTest.ROWS);
+    assertEquals(2, FileCounts.createdBy(session, root.resolve("warehouse/by_hive"), write));
   }
 
   private static void meet(CountDownLatch barrier) {

@@ -81,6 +81,8 @@ class HookOrderTest {
           BEFORE_EXECUTION | RequireLiveCaller | *
           # Later rules evaluate current_user().
           BEFORE_EXECUTION | SetUser | *
+          # No log of a Delta table is read without a privilege.
+          BEFORE_EXECUTION | PrivilegeCheck | RebalanceWrites
           # The check must not see the policies' own tables.
           BEFORE_EXECUTION | PrivilegeCheck | ApplyPolicies
           # It uses the grants of the check, and changes the plan that Spark looks up in its cache.

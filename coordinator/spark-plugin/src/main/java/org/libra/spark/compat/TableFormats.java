@@ -12,6 +12,7 @@ import java.util.Optional;
 import java.util.TreeMap;
 import java.util.stream.Stream;
 import org.apache.commons.lang3.exception.ExceptionUtils;
+import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.rdd.RDD;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
@@ -95,6 +96,20 @@ public final class TableFormats {
 
   private static DeltaTable deltaTable(Option<CatalogTable> entry, Object log) {
     return new DeltaTable(entry, callGetterChain(log, "dataPath").toString());
+  }
+
+  /** Returns the Hadoop settings with which Delta accesses the files of its table. */
+  public static Configuration hadoopSettingsOfDelta(Table table) {
+    return callGetterChain(table, "deltaLog", "newDeltaHadoopConf");
+  }
+
+  /**
+   * Returns whether this is a VACUUM that finds its files itself, and runs no query of its user.
+   */
+  public static boolean isDeltaVacuumWithoutInventory(LogicalPlan plan) {
+    return plan.getClass().getName().equals("io.delta.tables.execution.VacuumTableCommand")
+        && Reflection.<Option<?>>callGetterChain(plan, "inventoryTable").isEmpty()
+        && Reflection.<Option<?>>callGetterChain(plan, "inventoryQuery").isEmpty();
   }
 
   /**

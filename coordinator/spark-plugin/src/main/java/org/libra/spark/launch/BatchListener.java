@@ -11,8 +11,10 @@ import org.apache.spark.SparkContext$;
 import org.apache.spark.scheduler.SparkListener;
 import org.apache.spark.scheduler.SparkListenerApplicationEnd;
 import org.apache.spark.scheduler.SparkListenerApplicationStart;
+import org.apache.spark.scheduler.SparkListenerEvent;
 import org.apache.spark.scheduler.SparkListenerJobStart;
 import org.apache.spark.scheduler.SparkListenerTaskEnd;
+import org.apache.spark.sql.execution.ui.SparkListenerDriverAccumUpdates;
 import org.libra.spark.protocol.BatchMessages;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.MayBeAbsent;
@@ -21,6 +23,7 @@ import org.libra.spark.protocol.OperationsReport.StreamProgress;
 import org.libra.spark.scheduling.usage.LatestProgress;
 import org.libra.spark.scheduling.usage.TaskUsage;
 import org.libra.spark.scheduling.usage.UsedTables;
+import org.libra.spark.scheduling.usage.WrittenFiles;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
@@ -118,6 +121,18 @@ public final class BatchListener extends SparkListener {
         write();
       }
     }
+  }
+
+  @Override
+  public void onOtherEvent(SparkListenerEvent event) {
+    if (event instanceof SparkListenerDriverAccumUpdates metrics) {
+      WrittenFiles.of(metrics).ifPresent(it -> recordWrittenFiles(it.files()));
+    }
+  }
+
+  private static synchronized void recordWrittenFiles(long files) {
+    USAGE.addWrittenFiles(files);
+    write();
   }
 
   @Override

@@ -40,6 +40,7 @@ public final class BatchMessages {
       double coreSeconds,
       long readBytes,
       long writtenBytes,
+      long writtenFiles,
       long shuffleBytes,
       long spillBytes,
       long tasks,

@@ -32,6 +32,7 @@ public record OperationsReport(
       long coreMs,
       long readBytes,
       long writtenBytes,
+      long writtenFiles,
       long shuffleBytes,
       long spillBytes,
       long tasks,

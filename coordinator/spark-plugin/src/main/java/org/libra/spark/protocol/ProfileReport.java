@@ -13,6 +13,7 @@ import java.util.List;
  * @param planningMs the time before the first stage of a plan, without the last two waits; null if
  *     there is no such stage
  * @param path null if no query was planned, and under a policy
+ * @param write the write that has created the most files; null if there is none, and under a policy
  * @param hasPolicies whether a policy applies. Then there are only waits and names of operators
  * @param user who has run the plans; null if that is not known
  */
@@ -24,10 +25,18 @@ public record ProfileReport(
     long sharedWorkWaitMs,
     @MayBeAbsent Long planningMs,
     @MayBeAbsent Path path,
+    @MayBeAbsent Write write,
     boolean hasPolicies,
     @MayBeAbsent String user) {
   /** Whether the query has taken the small path, and a sentence that says why. */
   public record Path(boolean isSmall, String reason) {}
+
+  /**
+   * The files that one write has created.
+   *
+   * @param partitions 0 if the table has none; null for Iceberg, which does not count them
+   */
+  public record Write(long files, long bytes, @MayBeAbsent Long partitions) {}
 
   /**
    * A node of a physical plan.

@@ -19,11 +19,15 @@ import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.AccumulableInfo;
 import org.apache.spark.scheduler.Schedulable;
 import org.apache.spark.scheduler.SparkListener;
+import org.apache.spark.scheduler.SparkListenerEvent;
 import org.apache.spark.scheduler.SparkListenerExecutorMetricsUpdate;
 import org.apache.spark.scheduler.SparkListenerStageSubmitted;
 import org.apache.spark.scheduler.SparkListenerTaskEnd;
 import org.apache.spark.scheduler.SparkListenerTaskStart;
 import org.apache.spark.scheduler.TaskSetManager;
+import org.apache.spark.sql.execution.SQLExecution;
+import org.apache.spark.sql.execution.ui.SparkListenerDriverAccumUpdates;
+import org.apache.spark.sql.execution.ui.SparkListenerSQLExecutionEnd;
 import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.common.BoundedMaps;
@@ -36,6 +40,7 @@ import org.libra.spark.common.operations.StatementPath;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.OperationsReport;
 import org.libra.spark.protocol.OperationsReport.StreamProgress;
+import org.libra.spark.protocol.ProfileReport;
 import scala.Tuple4;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -85,6 +90,9 @@ public final class OperationTracker extends SparkListener {
   /** Maps the id of each stage to the id of its operation. */
   private final Map<Integer, String> stages = BoundedMaps.withMaxSize(MAX_OPERATIONS);
 
+  /** Maps the id of each running SQL execution that has a stage to the id of its operation. */
+  private final Map<String, String> executions = BoundedMaps.withMaxSize(MAX_OPERATIONS);
+
   private final double coresPerTask;
 
   private OperationTracker(SparkContext context) {
@@ -101,6 +109,18 @@ public final class OperationTracker extends SparkListener {
     String operation = DriverContext.operationIdOfJob(event.properties());
     if (!operation.isEmpty()) {
       stages.put(event.stageInfo().stageId(), operation);
+      executions.put(
+          event.properties().getProperty(SQLExecution.EXECUTION_ID_KEY(), ""), operation);
+    }
+  }
+
+  @Override
+  public void onOtherEvent(SparkListenerEvent event) {
+    if (event instanceof SparkListenerDriverAccumUpdates metrics) {
+      String operation = executions.getOrDefault(String.valueOf(metrics.executionId()), "");
+      WrittenFiles.of(metrics).ifPresent(write -> change(operation, it -> it.writeEnded(write)));
+    } else if (event instanceof SparkListenerSQLExecutionEnd end) {
+      executions.remove(String.valueOf(end.executionId()));
     }
   }
 
@@ -214,6 +234,11 @@ public final class OperationTracker extends SparkListener {
 
   static synchronized boolean readsViewOfOthers(String id) {
     return usageOf(id).map(it -> it.readsViewOfOthers).orElse(false);
+  }
+
+  /** Returns null if the operation has not written. */
+  static synchronized ProfileReport.Write largestWrite(String id) {
+    return usageOf(id).map(it -> it.largestWrite).orElse(null);
   }
 
   static synchronized long lockWaitMs(String id) {
@@ -353,6 +378,7 @@ public final class OperationTracker extends SparkListener {
     private long coreWaitMs;
     private long sharedWorkWaitMs;
     private boolean readsViewOfOthers;
+    private ProfileReport.Write largestWrite;
     private final UsedTables tables = new UsedTables();
     private final Set<String> policies = new TreeSet<>();
     private final Set<RequiredPrivilege> missing = new LinkedHashSet<>();
@@ -398,6 +424,13 @@ public final class OperationTracker extends SparkListener {
       ended.add(usage);
     }
 
+    void writeEnded(ProfileReport.Write write) {
+      ended.addWrittenFiles(write.files());
+      if (largestWrite == null || write.files() > largestWrite.files()) {
+        largestWrite = write;
+      }
+    }
+
     void recordMissingPrivileges(List<RequiredPrivilege> needs) {
       if (missing.size() < MAX_MISSING) {
         missing.addAll(needs);
@@ -424,6 +457,7 @@ public final class OperationTracker extends SparkListener {
           usage.coreMs,
           usage.readBytes,
           usage.writtenBytes,
+          usage.writtenFiles,
           usage.shuffleBytes,
           usage.spillBytes,
           usage.tasks,

@@ -282,6 +282,7 @@ public final class ProfileCollector extends SparkListener {
         OperationTracker.sharedWorkWaitMs(operation),
         executions.hasPolicies() ? null : Operations.shared(operation, PLANNING),
         path == null ? null : new ProfileReport.Path(path.isSmall(), path.reason()),
+        hidesPath ? null : OperationTracker.largestWrite(operation),
         executions.hasPolicies(),
         executions.user());
   }

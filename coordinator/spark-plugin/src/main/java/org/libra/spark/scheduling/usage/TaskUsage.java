@@ -17,6 +17,7 @@ public final class TaskUsage {
   long coreMs;
   long readBytes;
   long writtenBytes;
+  long writtenFiles;
   long shuffleBytes;
   long spillBytes;
   long tasks;
@@ -68,17 +69,24 @@ public final class TaskUsage {
    * never does.
    */
   private static String nameOf(AccumulableInfo metric) {
-    if (metric.name().isDefined()) {
-      return metric.name().get();
-    }
-    Option<AccumulatorV2<?, ?>> original = AccumulatorContext.get(metric.id());
+    return metric.name().isDefined() ? metric.name().get() : nameOf(metric.id());
+  }
+
+  /** Returns the name of the driver's metric with this id; "" if it no longer exists. */
+  static String nameOf(long metric) {
+    Option<AccumulatorV2<?, ?>> original = AccumulatorContext.get(metric);
     return original.isDefined() ? original.get().name().getOrElse(() -> "") : "";
+  }
+
+  public void addWrittenFiles(long files) {
+    writtenFiles += files;
   }
 
   public void add(TaskUsage other) {
     coreMs += other.coreMs;
     readBytes += other.readBytes;
     writtenBytes += other.writtenBytes;
+    writtenFiles += other.writtenFiles;
     shuffleBytes += other.shuffleBytes;
     spillBytes += other.spillBytes;
     tasks += other.tasks;
@@ -96,6 +104,7 @@ public final class TaskUsage {
         coreMs / 1000.0,
         readBytes,
         writtenBytes,
+        writtenFiles,
         shuffleBytes,
         spillBytes,
         tasks,
