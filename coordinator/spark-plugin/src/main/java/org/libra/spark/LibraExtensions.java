@@ -33,6 +33,7 @@ import org.libra.spark.smallqueries.SchemaJobs;
 import org.libra.spark.write.files.TableSettings;
 import org.libra.spark.write.formats.DeltaCommits;
 import org.libra.spark.write.layout.RebalanceWrites;
+import org.libra.spark.write.reruns.RerunAfterConflict;
 import org.sparkproject.connect.grpc.Metadata;
 import org.sparkproject.connect.grpc.ServerCall;
 import org.sparkproject.connect.grpc.Status;
@@ -156,6 +157,7 @@ final class LibraExtensions {
   private static void configure(SparkContext context) {
     TableSettings.configure(context, JobDirectoryCommitProtocol.class, StreamCommitProtocol.class);
     RebalanceWrites.registerSetting();
+    RerunAfterConflict.registerSetting();
     HomeDirectories.configure(context);
     StoreCredentials.redact(context.conf());
     ListingHook.install(context.conf(), ReadsInAnalysis::list);

@@ -362,9 +362,8 @@ class ConflictRerunsTest {
   void aUserCanTurnRerunsOff() {
     create("delta");
     connectAsAnn();
-    client.sql("SET spark.libra.write.retryConflicts = never");
-    String refusal = send(UUID.randomUUID().toString(), MERGE).answer();
-    assertTrue(refusal.contains("retryConflicts is 'never'; it must be true or false"), refusal);
+    String refusal = client.sql("SET spark.libra.write.retryConflicts = never");
+    assertTrue(refusal.contains("INVALID_CONF_VALUE") && refusal.contains("boolean"), refusal);
     client.sql("SET spark.libra.write.retryConflicts = false");
     beside(MERGE, INSERT).assertFails(ERROR_CLASS, 1);
   }

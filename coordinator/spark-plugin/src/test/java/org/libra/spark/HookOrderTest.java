@@ -96,6 +96,10 @@ class HookOrderTest {
           BEFORE_EXECUTION | PrivilegeCheck RefuseNestedCommands ApplyPolicies RegisterCancellableWrites GuardWrites | RecordOwners KeepOwnerOnReplace AddTableLocks
           # A wrapper hides the command.
           BEFORE_EXECUTION | Lineage | KeepOwnerOnReplace AddTableLocks
+          # A write keeps its table locks while it waits for the turn. Otherwise it could block the turn's holder.
+          BEFORE_EXECUTION | GuardWrites AddTableLocks | RerunAfterConflict
+          # Each run of a write needs these anew.
+          BEFORE_EXECUTION | RerunAfterConflict | RecheckOwnership RecordOwners KeepOwnerOnReplace RecordTargetReads
           # These see a command only under its locks.
           BEFORE_EXECUTION | AddTableLocks | RecordVisibleChanges PassSaveModeToCommit IgnoreCommitProtocolSetting RefuseIncompleteCommits RefreshFileLists InlineCurrentUser RefreshCachedSnapshots
           # An owner that is read before the lock could be outdated when it is stored again.

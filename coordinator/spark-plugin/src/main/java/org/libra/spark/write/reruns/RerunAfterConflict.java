@@ -1,11 +1,12 @@
 package org.libra.spark.write.reruns;
 
+import org.apache.spark.internal.config.ConfigEntry;
 import org.apache.spark.sql.catalyst.QueryPlanningTracker;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
+import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.authorization.owners.StatementLookups;
-import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.Operations;
@@ -15,12 +16,19 @@ import scala.Option;
 
 /** Wraps each guarded write that can lose a conflict in a {@link RepeatableWrite}. */
 public record RerunAfterConflict(SparkSession session) implements PlanRule {
-  private static final String KEY = "spark.libra.write.retryConflicts";
+  private static final ConfigEntry<Object> SWITCH =
+      SQLConf.buildConf("spark.libra.write.retryConflicts")
+          .internal()
+          .booleanConf()
+          .createWithDefault(true);
 
   /** The last command of an operation before its analysis, and the tracker of that analysis. */
   private record Unresolved(LogicalPlan plan, Option<QueryPlanningTracker> analysis) {}
 
   private static final Attachment<Unresolved> STATEMENT = Attachment.whileRunning();
+
+  /** Makes Spark know the setting, and so refuse a bad value, by initializing this class. */
+  public static void registerSetting() {}
 
   /**
    * Keeps a command as the client has sent it. An analyzed plan cannot run again: it has the old
@@ -42,7 +50,8 @@ public record RerunAfterConflict(SparkSession session) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    if (!WriteAttempts.current().takePermissionToRerun() || !isEnabled()) {
+    if (!WriteAttempts.current().takePermissionToRerun()
+        || !(Boolean) session.sessionState().conf().getConf(SWITCH)) {
       return plan;
     }
     LockedCommand command =
@@ -52,14 +61,5 @@ public record RerunAfterConflict(SparkSession session) implements PlanRule {
     Unresolved statement = Operations.findOfThread().get(STATEMENT);
     WriteTarget target = statement == null ? null : WriteTarget.of(command.plan(), session);
     return target == null ? plan : new RepeatableWrite(session, statement.plan(), command, target);
-  }
-
-  private boolean isEnabled() {
-    String value = session.conf().get(KEY, "true").strip();
-    if (!value.matches("(?i)true|false")) {
-      throw Errors.raise(
-          "INVALID_CONF_VALUE", "22022", KEY + " is '" + value + "'; it must be true or false.");
-    }
-    return Boolean.parseBoolean(value);
   }
 }
