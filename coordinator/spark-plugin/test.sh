@@ -74,7 +74,7 @@ find "$here/src/test/java" -name '*.java' -exec "${bin}javac" -J-XX:TieredStopAt
 # The plug-in would report this key in each case of GuaranteesTest.
 unset AWS_SECRET_ACCESS_KEY AZURE_STORAGE_KEY AZURE_STORAGE_SAS_TOKEN AZURE_CLIENT_SECRET
 # Spark reads memory of the JVM that is closed to libraries.
-opened="$(printf -- '--add-opens=java.base/%s=ALL-UNNAMED ' java.lang java.lang.invoke java.net java.nio java.util sun.nio.ch)"
+opened="$(printf -- '--add-opens=java.base/%s=ALL-UNNAMED ' java.lang java.lang.invoke java.net java.nio java.util sun.nio.ch sun.util.calendar)"
 # Spark outgrows the initial heap, and the small code cache that a JVM has without the optimizing compiler.
 memory="-Xms1g -XX:MetaspaceSize=256m -XX:ReservedCodeCacheSize=240m"
 run_junit() {

@@ -261,7 +261,7 @@ final class HookOrder {
         afterOptimization("RecordTargetReads", RecordTargetReads::afterOptimization),
         planner("IcebergCommits", session -> new IcebergCommits()),
         planner("RefuseRowChangesInFiles", session -> new RefuseRowChangesInFiles()),
-        planner("SizeVacuum", SizeVacuum::new),
+        columnar("SizeVacuum", SizeVacuum::new),
         executedPlan(
             "RecordVisibleChanges", (plan, session) -> RecordVisibleChanges.afterPlanning()),
         adaptivePlan("VerifyExecutedWrites", VerifyExecutedWrites::check),

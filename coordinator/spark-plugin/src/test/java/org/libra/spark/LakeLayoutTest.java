@@ -21,6 +21,7 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.condition.DisabledIfEnvironmentVariable;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -32,6 +33,7 @@ import org.libra.spark.protocol.GrantMessages;
 
 /** Like {@link RebalancedWritesTest}, for Delta Lake and Iceberg, and with their maintenance. */
 @NeedsLake
+@Timeout(300)
 class LakeLayoutTest {
   private static final String LISTING_TASKS =
       "spark.sql.sources.parallelPartitionDiscovery.parallelism";
@@ -194,6 +196,7 @@ class LakeLayoutTest {
         6, filesOf("CREATE TABLE lake.$t USING iceberg PARTITIONED BY (p) " + none + " AS $rows"));
     assertEquals(6, filesOf("INSERT INTO lake.$t $rows"));
     assertEquals(1, filesOf("UPDATE lake.$t SET id = 20 WHERE id = 1"));
+    assertEquals(1, filesOf("REPLACE TABLE lake.$t USING iceberg AS SELECT 1 AS id"));
   }
 
   @Test

@@ -95,7 +95,7 @@ class RebalancedWritesTest {
       textBlock =
           """
           $create                                           | $rows SORT BY p, id DESC
-          $create                                           | FROM ($rows ORDER BY id) WHERE id > 0
+          $create                                           | SELECT * FROM ($rows ORDER BY id) WHERE id > 0
           $create                                           | WITH c AS ($rows SORT BY id) FROM c
           $create; CREATE TEMP VIEW v AS $rows SORT BY id   | FROM v
           $create                                           | $rows DISTRIBUTE BY id
@@ -163,7 +163,8 @@ class RebalancedWritesTest {
   void theOverwriteOfALoadStillReplacesAllPartitions() {
     filesOf(
         "SET spark.sql.sources.partitionOverwriteMode = dynamic; $create; INSERT INTO $t $rows");
-    String load = "INSERT OVERWRITE " + table + " BY NAME SELECT * FROM $file";
+    String file = "uploaded_file('staged~1~a.csv', replace_all_rows => true)";
+    String load = "INSERT OVERWRITE " + table + " BY NAME SELECT * FROM " + file;
     assertEquals("", new StagedFile("a.csv", "id,p\n7,5\n").attempt(ann, load));
     assertEquals("[7,5]", ann.run("FROM " + table));
   }

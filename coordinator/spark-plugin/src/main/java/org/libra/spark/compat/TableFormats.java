@@ -112,6 +112,17 @@ public final class TableFormats {
         && Reflection.<Option<?>>callGetterChain(plan, "inventoryQuery").isEmpty();
   }
 
+  /** Returns the table of a VACUUM, or throws Delta's own error. */
+  public static Table targetOfDeltaVacuum(LogicalPlan vacuum) {
+    return (Table) Reflection.call(vacuum, "getDeltaTable", vacuum.children().head(), "VACUUM");
+  }
+
+  /** Returns the summary of the Iceberg snapshot that a table has in memory; empty without one. */
+  public static Map<String, String> icebergSummary(Table table) {
+    Object snapshot = callGetterChain(table, "table", "currentSnapshot");
+    return snapshot == null ? Map.of() : callGetterChain(snapshot, "summary");
+  }
+
   /**
    * Returns the id and version of the Delta table that a scan would read now. Returns "" if the
    * file index is not Delta's {@code TahoeLogFileIndex}.

@@ -14,7 +14,6 @@ import org.apache.spark.scheduler.SparkListenerApplicationStart;
 import org.apache.spark.scheduler.SparkListenerEvent;
 import org.apache.spark.scheduler.SparkListenerJobStart;
 import org.apache.spark.scheduler.SparkListenerTaskEnd;
-import org.apache.spark.sql.execution.ui.SparkListenerDriverAccumUpdates;
 import org.libra.spark.protocol.BatchMessages;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.MayBeAbsent;
@@ -125,9 +124,7 @@ public final class BatchListener extends SparkListener {
 
   @Override
   public void onOtherEvent(SparkListenerEvent event) {
-    if (event instanceof SparkListenerDriverAccumUpdates metrics) {
-      WrittenFiles.of(metrics).ifPresent(it -> recordWrittenFiles(it.files()));
-    }
+    WrittenFiles.of(event).ifPresent(it -> recordWrittenFiles(it.files()));
   }
 
   private static synchronized void recordWrittenFiles(long files) {

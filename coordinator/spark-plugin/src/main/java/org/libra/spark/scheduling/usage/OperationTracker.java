@@ -116,11 +116,15 @@ public final class OperationTracker extends SparkListener {
 
   @Override
   public void onOtherEvent(SparkListenerEvent event) {
+    String operation = null;
     if (event instanceof SparkListenerDriverAccumUpdates metrics) {
-      String operation = executions.getOrDefault(String.valueOf(metrics.executionId()), "");
-      WrittenFiles.of(metrics).ifPresent(write -> change(operation, it -> it.writeEnded(write)));
+      operation = executions.get(String.valueOf(metrics.executionId()));
     } else if (event instanceof SparkListenerSQLExecutionEnd end) {
-      executions.remove(String.valueOf(end.executionId()));
+      operation = executions.remove(String.valueOf(end.executionId()));
+    }
+    ProfileReport.Write write = operation == null ? null : WrittenFiles.of(event).orElse(null);
+    if (write != null) {
+      change(operation, it -> it.writeEnded(write));
     }
   }
 

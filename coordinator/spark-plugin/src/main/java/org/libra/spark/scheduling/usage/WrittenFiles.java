@@ -3,7 +3,13 @@ package org.libra.spark.scheduling.usage;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
+import org.apache.spark.scheduler.SparkListenerEvent;
+import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
+import org.apache.spark.sql.connector.catalog.StagedTable;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.ui.SparkListenerDriverAccumUpdates;
+import org.apache.spark.sql.execution.ui.SparkListenerSQLExecutionEnd;
+import org.libra.spark.compat.TableFormats;
 import org.libra.spark.protocol.ProfileReport.Write;
 import scala.Tuple2;
 import scala.jdk.javaapi.CollectionConverters;
@@ -12,8 +18,30 @@ import scala.jdk.javaapi.CollectionConverters;
 public final class WrittenFiles {
   private WrittenFiles() {}
 
-  /** Returns the write whose metrics an event has; empty for other metrics. */
-  public static Optional<Write> of(SparkListenerDriverAccumUpdates event) {
+  /** Returns the write whose files an event reports; empty for all other events. */
+  public static Optional<Write> of(SparkListenerEvent event) {
+    if (event instanceof SparkListenerDriverAccumUpdates metrics) {
+      return ofMetrics(metrics);
+    }
+    // Iceberg has no metrics for the write of CREATE or REPLACE TABLE AS.
+    if (event instanceof SparkListenerSQLExecutionEnd end
+        && end.qe() != null
+        && end.executionFailure().isEmpty()
+        && end.qe().logical() instanceof V2WriteCommand write
+        && write.table() instanceof DataSourceV2Relation target
+        && target.table() instanceof StagedTable table
+        && TableFormats.isIcebergObject(table)) {
+      Map<String, String> summary = TableFormats.icebergSummary(table);
+      return Optional.of(
+          new Write(
+              Long.parseLong(summary.getOrDefault("added-data-files", "0")),
+              Long.parseLong(summary.getOrDefault("added-files-size", "0")),
+              null));
+    }
+    return Optional.empty();
+  }
+
+  private static Optional<Write> ofMetrics(SparkListenerDriverAccumUpdates event) {
     Map<String, Long> metrics = new HashMap<>();
     for (Tuple2<Object, Object> update : CollectionConverters.asJava(event.accumUpdates())) {
       metrics.put(TaskUsage.nameOf((Long) update._1()), (Long) update._2());

@@ -2,24 +2,20 @@ package org.libra.spark.write.layout;
 
 import java.io.Closeable;
 import java.io.IOException;
-import java.util.List;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.RemoteIterator;
-import org.apache.spark.sql.catalyst.analysis.ResolvedTable;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.Table;
+import org.apache.spark.sql.execution.ColumnarRule;
 import org.apache.spark.sql.execution.SparkPlan;
-import org.apache.spark.sql.execution.SparkStrategy;
 import org.apache.spark.sql.execution.command.ExecutedCommandExec;
-import org.apache.spark.sql.execution.command.RunnableCommand;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.common.DriverContext;
-import org.libra.spark.common.Plans;
 import org.libra.spark.compat.TableFormats;
-import scala.collection.immutable.Seq;
 
 /**
  * Fits the tasks of Delta Lake's VACUUM to its table. By default, Delta lists each table with
@@ -27,7 +23,7 @@ import scala.collection.immutable.Seq;
  *
  * <p>The command runs in a copy of the session, so that no other statement gets its settings.
  */
-public final class SizeVacuum extends SparkStrategy {
+public final class SizeVacuum extends ColumnarRule {
   private static final String LISTING_TASKS =
       SQLConf.PARALLEL_PARTITION_DISCOVERY_PARALLELISM().key();
   private static final String JOINS_CACHED_PARTITIONS =
@@ -46,25 +42,33 @@ public final class SizeVacuum extends SparkStrategy {
     this.session = session;
   }
 
+  /** An operator runs in the session that was active at its creation. No later rule copies it. */
   @Override
-  public Seq<SparkPlan> apply(LogicalPlan plan) {
-    if (!(TableFormats.isDeltaVacuumWithoutInventory(plan)
-            && plan.children().head() instanceof ResolvedTable target
-            && TableFormats.deltaTable(target.table()) != null)
-        || DriverContext.isInExplain()) {
-      return Plans.seq(List.of());
-    }
+  public Rule<SparkPlan> preColumnarTransitions() {
+    return new Rule<>() {
+      @Override
+      public SparkPlan apply(SparkPlan plan) {
+        return plan instanceof ExecutedCommandExec run
+                && TableFormats.isDeltaVacuumWithoutInventory((LogicalPlan) run.cmd())
+                && !DriverContext.isInExplain()
+            ? sessionFor((LogicalPlan) run.cmd())
+                .withActive(() -> new ExecutedCommandExec(run.cmd()))
+            : plan;
+      }
+    };
+  }
+
+  private SparkSession sessionFor(LogicalPlan vacuum) {
     SparkSession copy = session.cloneSession();
     SQLConf settings = copy.sessionState().conf();
     if (!settings.contains(LISTING_TASKS)) {
-      settings.setConfString(LISTING_TASKS, String.valueOf(listingTasks(target.table())));
+      int tasks = listingTasks(TableFormats.targetOfDeltaVacuum(vacuum));
+      settings.setConfString(LISTING_TASKS, String.valueOf(tasks));
     }
     if (!settings.contains(JOINS_CACHED_PARTITIONS)) {
       settings.setConfString(JOINS_CACHED_PARTITIONS, "true");
     }
-    // An operator runs in the session that was active at its creation.
-    SparkPlan command = copy.withActive(() -> new ExecutedCommandExec((RunnableCommand) plan));
-    return Plans.seq(List.of(command));
+    return copy;
   }
 
   /**
