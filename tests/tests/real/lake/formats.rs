@@ -13,10 +13,7 @@ const OWNERS: &str = "real/privileges/owners.py";
 
 /// For tables of three rows, generated code costs more than it saves.
 fn quick_spark(lake: &Lake) -> SparkBuilder {
-    // VACUUM would list the files with 10000 tasks.
-    let tasks = "spark.sql.sources.parallelPartitionDiscovery.parallelism";
     lake.spark()
-        .conf(tasks, "2")
         .conf("spark.sql.codegen.wholeStage", "false")
         .conf("spark.sql.codegen.factoryMode", "NO_CODEGEN")
 }

@@ -234,9 +234,9 @@ class LakeLayoutTest {
     for (int i = 0; i < 200; i++) {
       Files.createDirectory(directory.resolve("p=" + i));
     }
-    long tasks = tasksOf("VACUUM $t DRY RUN");
+    long tasks = tasksOf("VACUUM $t");
     assertTrue(200 < tasks && tasks < 300, "tasks: " + tasks);
-    tasks = tasksOf("SET " + LISTING_TASKS + " = 2; VACUUM $t DRY RUN");
+    tasks = tasksOf("SET " + LISTING_TASKS + " = 2; VACUUM $t");
     assertTrue(tasks < 100, "tasks: " + tasks);
   }
 

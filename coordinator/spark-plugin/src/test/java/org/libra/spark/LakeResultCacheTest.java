@@ -48,8 +48,7 @@ class LakeResultCacheTest {
                 "spark.databricks.delta.snapshotPartitions", "1",
                 "spark.databricks.delta.retentionDurationCheck.enabled", "false",
                 // VACUUM then writes no new version.
-                "spark.databricks.delta.vacuum.logging.enabled", "false",
-                "spark.sql.sources.parallelPartitionDiscovery.parallelism", "1"));
+                "spark.databricks.delta.vacuum.logging.enabled", "false"));
   }
 
   @AfterAll
