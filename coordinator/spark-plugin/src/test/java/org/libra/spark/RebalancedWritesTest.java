@@ -16,7 +16,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.libra.spark.ServerWithAuthorization.Session;
 
-/** Each case writes the table {@code $t}, as a user without special rights. */
+/** Each case writes the table {@code $t}, as a user who is no administrator. */
 class RebalancedWritesTest {
   static final String SWITCH = "SET spark.libra.write.rebalance = ";
 

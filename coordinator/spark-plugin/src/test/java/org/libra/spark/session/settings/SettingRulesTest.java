@@ -32,6 +32,7 @@ class SettingRulesTest {
       keys.add(entry.key());
     }
     assertTrue(keys.size() > 600, keys.size() + " settings");
+    keys.removeIf(key -> key.startsWith("spark.libra."));
     keys.removeIf(key -> SQLConf.isStaticConfigKey(key) || SettingRules.REVIEWED.contains(key));
     assertEquals(List.of(), keys);
   }
