@@ -56,7 +56,7 @@ class HiveSourcesTest {
     assertEquals("[a\nb,new]", ann.run("TABLE hr.parquet"));
     assertEquals("[p=new]", ann.run("SHOW PARTITIONS hr.parquet"));
     String error = twoLines.attempt(ann, "INSERT INTO hr.textfile BY NAME SELECT * FROM $file");
-    assertTrue(error.contains("text files cannot hold"), error);
+    assertTrue(error.contains("files cannot hold"), error);
     error = new StagedFile("f.csv", "v,p\na,new").attempt(ann, replace.formatted("textfile"));
     assertTrue(error.contains("Use TRUNCATE TABLE"), error);
     assertEquals("[x,old]", ann.run("TABLE hr.textfile"));

@@ -10,7 +10,9 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Instant;
 import java.time.LocalDate;
+import java.time.LocalDateTime;
 import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -70,7 +72,10 @@ class LoadGeneratorTest {
     settings.put("spark.sql.catalog.ice.type", "hadoop");
     settings.put("spark.sql.catalog.ice.warehouse", directory.resolve("ice").toString());
     settings.put("spark.databricks.delta.snapshotPartitions", "1");
+    // Each file has another schema, so Spark would compile new code for each.
     settings.put("spark.sql.codegen.wholeStage", "false");
+    settings.put("spark.sql.codegen.factoryMode", "NO_CODEGEN");
+    settings.put("spark.sql.adaptive.enabled", "false");
     settings.put("spark.sql.session.timeZone", "UTC");
     settings.put("spark.sql.datetime.java8API.enabled", "true");
     server = new ServerWithAuthorization(directory.resolve("warehouse"), settings);
@@ -167,7 +172,9 @@ class LoadGeneratorTest {
         return admin.run("SELECT id FROM " + table).equals("[-1]") ? "refused" : "changed table: ";
       }
       List<Row> stored =
-          admin.as(() -> admin.spark().sql("TABLE " + table + " ORDER BY id").collectAsList());
+          admin.as(() -> admin.spark().table(table).collectAsList()).stream()
+              .sorted(Comparator.comparingLong(row -> row.<Number>getAs("id").longValue()))
+              .toList();
       boolean isEqual =
           stored.size() == ROWS
               && IntStream.range(0, ROWS)
@@ -176,9 +183,10 @@ class LoadGeneratorTest {
       return fits && isEqual ? "loaded" : "changed value: " + stored;
     }
 
-    /** Iceberg stores a TINYINT as an INT. */
+    /** Iceberg stores a TINYINT and a SMALLINT as an INT. */
     private String typeOf(Atom atom) {
-      boolean isWidened = tableFormat.equals("iceberg") && atom.typeInTable().equals("TINYINT");
+      boolean isWidened =
+          tableFormat.equals("iceberg") && atom.typeInTable().matches("TINYINT|SMALLINT");
       return isWidened ? "INT" : atom.typeInTable();
     }
 
@@ -198,15 +206,24 @@ class LoadGeneratorTest {
       if (!isNew) {
         return stored.equals(LoadShapes.held(text, typeOf(written.atom())));
       } else if (stored instanceof Number && written.atom().family() == Family.CODE) {
-        return stored.toString().equals(text)
-            || (text.equals("1.1") && !toString().contains("1.10"));
+        // Beside a fraction, a long integer is a number too.
+        boolean isNumber =
+            text.matches("[1-9]\\d*")
+                || (text.equals("1.1") && !toString().matches("(?s).*\\b1[.]10\\b.*"));
+        return stored.toString().equals(text) || (isNumber && isSameNumber(stored, text));
       } else if (stored instanceof Number) {
-        return new BigDecimal(stored.toString()).compareTo(new BigDecimal(text)) == 0;
+        return isSameNumber(stored, text);
+      } else if (stored instanceof LocalDateTime) {
+        return stored.equals(LoadShapes.held(text, "TIMESTAMP_NTZ"));
       }
       String type =
           stored instanceof LocalDate ? "DATE" : stored instanceof Instant ? "TIMESTAMP" : "STRING";
       return (stored instanceof Boolean ? stored.toString() : stored)
           .equals(LoadShapes.held(text, type));
+    }
+
+    private static boolean isSameNumber(Object stored, String text) {
+      return new BigDecimal(stored.toString()).compareTo(new BigDecimal(text)) == 0;
     }
 
     private boolean matches(

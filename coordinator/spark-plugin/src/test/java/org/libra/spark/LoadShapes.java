@@ -5,8 +5,10 @@ import java.math.RoundingMode;
 import java.time.DateTimeException;
 import java.time.LocalDate;
 import java.time.LocalDateTime;
+import java.time.LocalTime;
 import java.time.OffsetDateTime;
 import java.time.ZoneOffset;
+import java.time.format.DateTimeFormatter;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.LinkedHashMap;
@@ -15,6 +17,7 @@ import java.util.Map;
 import java.util.Random;
 import java.util.function.Function;
 import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.DecimalType;
 
@@ -26,8 +29,8 @@ final class LoadShapes {
   enum Family {
     INTEGER(
         "BIGINT",
-        "TINYINT INT BIGINT BIGINT DECIMAL(38,18) DOUBLE DATE TIMESTAMP",
-        "0|7|-128|128|2147483647|-2147483649|20260301|1767225600000|9007199254740993|9223372036854775807|-9223372036854775808"),
+        "TINYINT SMALLINT INT BIGINT BIGINT DECIMAL(38,18) DOUBLE DATE TIMESTAMP",
+        "0|7|-128|128|32767|-32769|2147483647|-2147483649|20260301|1767225600000|9007199254740993|9223372036854775807|-9223372036854775808"),
     FRACTION(
         "DECIMAL(38,18)",
         "INT DECIMAL(38,18) DECIMAL(38,18) DECIMAL(18,2) DECIMAL(3,2) FLOAT DOUBLE",
@@ -47,8 +50,16 @@ final class LoadShapes {
         "TIMESTAMP TIMESTAMP TIMESTAMP_NTZ DATE STRING",
         "2026-03-01T10:00:00|1969-12-31T23:59:59.999999|2026-03-01T00:00:00|2026-03-01T10:00:00.123456Z|2026-03-01T10:00:00+05:30"
             + "|2026-03-01T10:00:00.123456789Z|2026-03-01T10:00:00.123456001Z"),
+    DATE(
+        "DATE",
+        "DATE DATE TIMESTAMP TIMESTAMP_NTZ STRING INT",
+        "0001-01-01|1582-10-10|1969-12-31|9999-12-31"),
+    LOCAL_TIME(
+        "TIMESTAMP_NTZ",
+        "TIMESTAMP_NTZ TIMESTAMP_NTZ TIMESTAMP DATE BIGINT",
+        "0001-01-01T00:00:00|1582-10-10T12:00:00|1969-12-31T23:59:59.999999|9999-12-31T23:59:59.999999"),
     CODE("STRING", "STRING", "12E3|01067|+49|1.10,1.1|0x1F|1d|12345678901234567890123"),
-    TEXT("STRING", "STRING STRING INT", "x|ä 😀|a,\"b\"|two\nlines| padded |null|\\N");
+    TEXT("STRING", "STRING STRING VARCHAR(3) INT", "x|ä 😀|a,\"b\"|two\nlines| padded |null|\\N");
 
     final String inParquet;
     final List<String> inTables;
@@ -61,7 +72,7 @@ final class LoadShapes {
     }
 
     boolean isJsonString() {
-      return inParquet.equals("STRING");
+      return inParquet.matches("STRING|DATE|TIMESTAMP_NTZ");
     }
   }
 
@@ -118,9 +129,10 @@ final class LoadShapes {
    */
   Object value(Shape shape, int row, boolean prefersFitting) {
     if (shape instanceof Atom atom) {
+      List<String> texts = random.nextInt(3) == 0 ? ordinary(atom.family()) : atom.family().edges;
       List<String> fitting =
-          atom.family().edges.stream().filter(it -> held(it, atom.typeInTable()) != null).toList();
-      String text = oneOf(prefersFitting && !fitting.isEmpty() ? fitting : atom.family().edges);
+          texts.stream().filter(it -> held(it, atom.typeInTable()) != null).toList();
+      String text = oneOf(prefersFitting && !fitting.isEmpty() ? fitting : texts);
       return random.nextInt(8) == 0
           ? null
           : text.equals("1.10,1.1") ? text.split(",")[row % 2] : text;
@@ -140,6 +152,30 @@ final class LoadShapes {
     return random.nextInt(8) == 0
         ? null
         : shape instanceof ListOf ? new ArrayList<>(parts.values()) : parts;
+  }
+
+  /** Draws some values of any size, which are no edge values. */
+  private List<String> ordinary(Family family) {
+    return Stream.generate(() -> oneOrdinary(family)).limit(4).toList();
+  }
+
+  private String oneOrdinary(Family family) {
+    long integer = random.nextLong() >> random.nextInt(Long.SIZE);
+    LocalDate day = LocalDate.ofEpochDay(random.nextInt(-200_000, 200_000));
+    LocalTime time = LocalTime.ofNanoOfDay(random.nextLong(86_400_000_000L) * 1_000);
+    String local = DateTimeFormatter.ISO_LOCAL_DATE_TIME.format(day.atTime(time));
+    return switch (family) {
+      case INTEGER -> Long.toString(integer);
+      case FRACTION -> BigDecimal.valueOf(integer, random.nextInt(19)).toPlainString();
+      // Below 2^53, the text of a whole double is its exact value.
+      case FLOATING ->
+          Double.toString(random.nextGaussian() * Math.pow(10, random.nextInt(-50, 15)));
+      case DAY, DATE -> day.toString();
+      case INSTANT -> local + oneOf(List.of("", "Z", "+05:30"));
+      case LOCAL_TIME -> local;
+      case TEXT -> "x" + Character.toString(random.nextInt(1, 0xD800)) + oneOf(family.edges);
+      case BOOLEAN, CODE -> oneOf(family.edges);
+    };
   }
 
   /**
@@ -168,6 +204,8 @@ final class LoadShapes {
     try {
       return switch (type) {
         case "STRING" -> text;
+        case "VARCHAR(3)" -> text.codePoints().count() <= 3 ? text : null;
+        case "SMALLINT" -> new BigDecimal(text).shortValueExact();
         case "BOOLEAN" -> text.matches("true|false") ? Boolean.valueOf(text) : null;
         case "TINYINT" -> new BigDecimal(text).byteValueExact();
         case "INT" -> new BigDecimal(text).intValueExact();

@@ -10,9 +10,12 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.FutureTask;
+import org.apache.parquet.example.data.Group;
 import org.apache.parquet.example.data.simple.SimpleGroup;
 import org.apache.parquet.hadoop.example.ExampleParquetWriter;
 import org.apache.parquet.io.LocalOutputFile;
+import org.apache.parquet.schema.MessageType;
+import org.apache.parquet.schema.MessageTypeParser;
 import org.apache.parquet.schema.PrimitiveType.PrimitiveTypeName;
 import org.apache.parquet.schema.Types;
 import org.junit.jupiter.api.AfterAll;
@@ -85,6 +88,7 @@ class UploadedFilesTest {
           csv  | a/1.10/1.1                       | [string,1.10][string,1.1]
           csv  | a/12E3                           | [string,12E3]
           csv  | a/-0                             | [double,-0.0]
+          csv  | a/INF                            | [string,INF]
           csv  | a/1.5e999                        | [string,1.5e999]
           csv  | a/2026-02-28T10:30:00.123456001  | [string,2026-02-28T10:30:00.123456001]
           csv  | a/2026-02-28/2026-03-01 10:30    | [timestamp,2026-02-28 00:00:00][timestamp,2026-03-01 10:30:00]
@@ -177,6 +181,8 @@ class UploadedFilesTest {
           VARCHAR(2)                | "ab "                        | not a valid VARCHAR(2)
           INT NOT NULL              | null                         | `a` is NULL
           INTERVAL SECOND           | "1.0000001"                  | not a valid INTERVAL SECOND
+          TIME(3)                   | "10:00:00.1230"              | [10:00:00.123]
+          TIME(3)                   | "10:00:00.1234"              | not a valid TIME(3)
           MAP<INT, STRUCT<x: INT>>  | {"1": {"X": 2}}              | [{1 -> {2}}]
           MAP<INT, INT>             | {"1": 1, "01": 2}            | `a.01` equals another key
           MAP<STRING, INT>          | {}                           | [{}]
@@ -189,29 +195,96 @@ class UploadedFilesTest {
           """)
   void aDeclaredTypeHoldsAValueOrRefusesIt(String type, String json, String outcome) {
     var berlin = server.session("alice");
-    berlin.run("SET TIME ZONE 'Europe/Berlin'");
+    berlin.run("SET TIME ZONE 'Europe/Berlin'", "SET spark.sql.timeType.enabled = true");
     var file = new StagedFile("f.json", "{\"a\": " + json + "}");
     String call = "uploaded_file('staged~1~f.json', 'a " + type + "')";
     assertHas(outcome, file.attempt(berlin, "SELECT string(a) FROM " + call));
   }
 
+  /**
+   * Each row has a table, a value in JSON that it would change, and a similar one that it keeps.
+   */
   @ParameterizedTest
   @CsvSource(
       delimiter = '|',
+      quoteCharacter = '~',
       textBlock =
           """
-          (n INT, a STRING) USING csv                        | "x\\ny"
-          (n INT, a STRING) USING csv                        | " x"
-          (n INT, a STRING) USING csv                        | ""
-          (n INT, a ARRAY<TIMESTAMP>) USING json             | ["2026-03-01 10:00:00.0001"]
-          (n INT, a STRING) USING parquet PARTITIONED BY (a) | ""
+          STRING) USING csv                            | "x\\ny"                       | "x y"
+          STRING) USING csv                            | " x"                          | "x"
+          STRING) USING csv                            | ""                            | null
+          ARRAY<TIMESTAMP>) USING json                 | ["2026-03-01 10:00:00.0001"]  | ["2026-03-01 10:00:00.001"]
+          TIMESTAMP_NTZ) USING json                    | "2026-03-01 10:00:00.0001"    | "2026-03-01 10:00:00.001"
+          TIMESTAMP) USING csv OPTIONS (timestampFormat 'yyyy-MM-dd HH:mm') | "2026-03-01 10:00:01" | "2026-03-01 10:01"
+          DATE) USING csv OPTIONS (dateFormat 'dd.MM.yy') | "1999-03-01"               | "2026-03-01"
+          DATE) USING orc                              | "1582-10-10"                  | "1582-10-04"
+          TIMESTAMP) USING orc                         | "1582-10-10 12:00"            | "1582-10-01 12:00"
+          TIMESTAMP) USING parquet                     | "2026-03-01 10:00:00.0001"    | "2026-03-01 10:00:00.001"
+          STRING) USING parquet PARTITIONED BY (a)     | ""                            | " "
+          BINARY) USING parquet PARTITIONED BY (a)     | "/w=="                        | "QQ=="
+          TIMESTAMP) USING parquet PARTITIONED BY (a)  | "2026-10-25T01:30:00Z"        | "2026-10-25T00:30:00Z"
           """)
-  void aValueThatTheFilesOfATableWouldChangeIsRefused(String table, String json) {
-    alice.run("DROP TABLE IF EXISTS lossy", "CREATE TABLE lossy " + table);
-    var file = new StagedFile("f.json", "{\"n\": 1, \"a\": " + json + "}");
-    assertHas(
-        "line 1 of f.json: `a",
-        file.attempt(alice, "INSERT INTO lossy BY NAME SELECT * FROM $file"));
+  void aValueThatTheFilesOfATableWouldChangeIsRefused(String table, String changed, String kept) {
+    var berlin = server.session("alice");
+    berlin.run(
+        "SET TIME ZONE 'Europe/Berlin'",
+        "SET spark.sql.parquet.outputTimestampType = TIMESTAMP_MILLIS",
+        "DROP TABLE IF EXISTS lossy",
+        "CREATE TABLE lossy (n INT, a " + table);
+    String insert = "INSERT INTO lossy BY NAME SELECT * FROM $file";
+    String error = new StagedFile("f.json", "{\"a\": " + changed + "}").attempt(berlin, insert);
+    assertHas("line 1 of f.json: `a", error);
+    assertHas("cannot hold", error);
+    var file = new StagedFile("f.json", "{\"n\": 1, \"a\": " + kept + "}");
+    assertEquals("", file.attempt(berlin, insert));
+  }
+
+  /** Each row has the type and the value in a Parquet file, a declared column, and the outcome. */
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      quoteCharacter = '~',
+      textBlock =
+          """
+          double a                      | 4.611686018427387904e18 | a BIGINT          | [4611686018427387904]
+          double a                      | 1.9                     | a INT             | `a` is '1.9', which is not a valid INT
+          double a                      | NaN                     | a INT             | not a valid INT
+          double a                      | 0.1                     | a DECIMAL(20,19)  | [0.1000000000000000000]
+          int64 a                       | 5000000                 | a INTERVAL SECOND | not a valid INTERVAL SECOND
+          int64 a (TIME(MICROS,false))  | 36000123456             |                   | [10:00:00.123456]
+          int64 a (TIMESTAMP(NANOS,false)) | 1000                 |                   | [1970-01-01 00:00:00.000001]
+          int64 a (TIMESTAMP(NANOS,false)) | 1001                 |                   | not a valid TIMESTAMP_NTZ
+          """)
+  void aValueOfAParquetFileIsKeptOrRefused(
+      String field, String value, String column, String outcome, @TempDir Path files)
+      throws IOException {
+    var row = new SimpleGroup(schemaOf("required " + field + ";"));
+    if (field.startsWith("double")) {
+      row.add("a", Double.parseDouble(value));
+    } else {
+      row.add("a", Long.parseLong(value));
+    }
+    String declared = column == null ? "" : ", '" + column + "'";
+    String query = "SELECT string(a) FROM uploaded_file('staged~1~f.parquet'" + declared + ")";
+    assertHas(outcome, parquet(files.resolve("f"), row).attempt(alice, query));
+  }
+
+  @Test
+  void theNumbersOfAParquetFileStayNumbersInAVariant(@TempDir Path files) throws IOException {
+    var row =
+        new SimpleGroup(
+            schemaOf(
+                "required group a { required boolean b; required int32 n; required binary s"
+                    + " (STRING); }"));
+    row.addGroup("a").append("b", true).append("n", 7).append("s", "7");
+    String query = "SELECT to_json(a) FROM uploaded_file('staged~1~f.parquet', 'a VARIANT')";
+    assertEquals(
+        "[{\"b\":true,\"n\":7,\"s\":\"7\"}]",
+        parquet(files.resolve("f"), row).attempt(alice, query));
+  }
+
+  private static MessageType schemaOf(String fields) {
+    return MessageTypeParser.parseMessageType("message row { " + fields + " }");
   }
 
   @Test
@@ -275,9 +348,14 @@ class UploadedFilesTest {
 
   private static StagedFile parquet(Path file, String column) throws IOException {
     var type = Types.buildMessage().required(PrimitiveTypeName.INT32).named(column).named("row");
+    return parquet(file, new SimpleGroup(type).append(column, 7));
+  }
+
+  private static StagedFile parquet(Path file, Group row) throws IOException {
+    var type = (MessageType) row.getType();
     try (var writer =
         ExampleParquetWriter.builder(new LocalOutputFile(file)).withType(type).build()) {
-      writer.write(new SimpleGroup(type).append(column, 7));
+      writer.write(row);
     }
     return new StagedFile("f.parquet", Files.readAllBytes(file));
   }

@@ -9,15 +9,18 @@ import java.util.Map;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.function.Function;
+import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 import org.apache.spark.sql.catalyst.expressions.GenericInternalRow;
 import org.apache.spark.sql.catalyst.util.ArrayBasedMapData;
 import org.apache.spark.sql.catalyst.util.GenericArrayData;
+import org.apache.spark.sql.types.AnsiIntervalType;
 import org.apache.spark.sql.types.ArrayType;
 import org.apache.spark.sql.types.CharType;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.DataTypes;
 import org.apache.spark.sql.types.MapType;
+import org.apache.spark.sql.types.NumericType;
 import org.apache.spark.sql.types.StringType;
 import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
@@ -26,7 +29,6 @@ import org.apache.spark.types.variant.VariantBuilder;
 import org.apache.spark.unsafe.types.UTF8String;
 import org.apache.spark.unsafe.types.VariantVal;
 import org.libra.spark.write.load.FileValues.Atom;
-import org.libra.spark.write.load.FileValues.JsonLiteral;
 import org.libra.spark.write.load.FileValues.JsonString;
 import org.libra.spark.write.load.FileValues.Text;
 
@@ -62,6 +64,7 @@ record Conversions(StorageLimits limits) {
       return ofParts(List.class, type, toArray(array));
     }
     Function<Object, Object> exact = toAtom(type);
+    Predicate<Object> isChangedInFiles = limits.changedValues(type);
     return value -> {
       Object converted =
           value instanceof StoredValue stored && stored.hasType(type)
@@ -69,14 +72,11 @@ record Conversions(StorageLimits limits) {
               : exact.apply(value);
       if (converted == null) {
         throw invalid(value, type);
+      } else if (isChangedInFiles.test(converted)) {
+        throw Misfit.of(value, limits.reason());
       }
-      limits.objection(converted, type).ifPresent(reason -> raise(Misfit.of(value, reason)));
       return converted;
     };
-  }
-
-  private static void raise(Misfit misfit) {
-    throw misfit;
   }
 
   private static Misfit invalid(Object value, DataType type) {
@@ -200,10 +200,15 @@ record Conversions(StorageLimits limits) {
       return Conversions::variant;
     }
     Function<String, Object> parser = ExactParsers.of(type);
-    return value ->
-        value instanceof StoredValue stored
-            ? parser.apply(stored.textFor(type))
-            : value instanceof Atom atom ? parser.apply(atom.text().trim()) : null;
+    return value -> {
+      if (value instanceof StoredValue stored) {
+        // Spark and pandas store durations as numbers, and only their own metadata has the unit.
+        boolean lacksUnit =
+            type instanceof AnsiIntervalType && stored.type() instanceof NumericType;
+        return lacksUnit ? null : parser.apply(stored.textFor(type));
+      }
+      return value instanceof Atom atom ? parser.apply(atom.text().trim()) : null;
+    };
   }
 
   /** Spark writes bytes to JSON in Base64. */
@@ -232,9 +237,9 @@ record Conversions(StorageLimits limits) {
   }
 
   private static boolean hasOnlyExactNumbers(Object value) {
-    if (value instanceof JsonLiteral literal) {
+    if (value instanceof Atom literal && literal.isLiteralInJson()) {
       String text = literal.text();
-      return text.matches("true|false|-?[\\d.]{1,38}")
+      return text.matches("true|false|-?(0[.]\\d{1,38}|\\d{1,38}|(?=.*[.])[\\d.]{1,39})")
           || (text.matches("-?[\\d.]+([eE][-+]?\\d{1,3})?") && ExactParsers.isExactDouble(text));
     } else if (value instanceof Map<?, ?> object) {
       return object.values().stream().allMatch(Conversions::hasOnlyExactNumbers);

@@ -43,7 +43,8 @@ final class ExactParsers {
           "([-+]?\\d{4,7})-(\\d\\d?)-(\\d\\d?)"
               + "(?:[T ](\\d\\d?):(\\d\\d?)(?::(\\d\\d?)(?:[.](\\d{1,6})0*)?)? ?([-+A-Z].*)?)?");
 
-  private static final Pattern LESS_THAN_MICROSECOND = Pattern.compile("[.]\\d{6}0*+[1-9]");
+  private static final Pattern PRECISION = Pattern.compile("\\((\\d)\\)");
+  private static final Pattern FRACTION = Pattern.compile("[.]\\d+");
 
   /** A point in time as it is written. The zone is null if the text has none. */
   private record Written(LocalDateTime time, ZoneId zone) {}
@@ -86,11 +87,29 @@ final class ExactParsers {
       ZoneId ofSession = DateTimeUtils.getZoneId(zone);
       return text -> timestamp(text, ofSession);
     }
-    // Booleans, intervals and times of day. Their casts refuse all but digits beyond microseconds.
+    return checkedCast(type, zone);
+  }
+
+  /**
+   * Parses booleans, intervals, times of day, and Spark 4.3's timestamps with nanoseconds. Spark's
+   * casts would drop the digits beyond the type's precision, and complete a timestamp.
+   */
+  private static Function<String, Object> checkedCast(DataType type, String zone) {
+    Matcher precision = PRECISION.matcher(type.sql());
+    String digits = precision.find() ? precision.group(1) : "6";
+    Pattern excessDigits = Pattern.compile("[.]\\d{" + digits + "}0*+[1-9]");
+    Function<String, Object> wholeSeconds =
+        type.sql().startsWith("TIMESTAMP")
+            ? throwingParser(
+                type.sql().contains("NTZ") ? DataTypes.TimestampNTZType : DataTypes.TimestampType,
+                zone)
+            : text -> text;
     var input = new BoundReference(0, DataTypes.StringType, true);
     Cast cast = new Cast(input, type, Option.apply(zone), EvalMode.TRY());
     return text ->
-        !cast.resolved() || LESS_THAN_MICROSECOND.matcher(text).find()
+        !cast.resolved()
+                || excessDigits.matcher(text).find()
+                || wholeSeconds.apply(FRACTION.matcher(text).replaceFirst("")) == null
             ? null
             : cast.eval(new GenericInternalRow(new Object[] {UTF8String.fromString(text)}));
   }

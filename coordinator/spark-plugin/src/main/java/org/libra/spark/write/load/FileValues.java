@@ -32,6 +32,11 @@ final class FileValues {
   interface Atom {
     /** Returns the value without any loss. Throws {@link Misfit} if the value has no text. */
     String text();
+
+    /** Returns whether JSON has the text without quotes, as it has numbers and booleans. */
+    default boolean isLiteralInJson() {
+      return false;
+    }
   }
 
   /** A field of a CSV file, or the name of a struct's field. */
@@ -40,7 +45,12 @@ final class FileValues {
   record JsonString(String text) implements Atom {}
 
   /** A number with all its digits, {@code true} or {@code false}. */
-  record JsonLiteral(String text) implements Atom {}
+  record JsonLiteral(String text) implements Atom {
+    @Override
+    public boolean isLiteralInJson() {
+      return true;
+    }
+  }
 
   private FileValues() {}
 
@@ -121,7 +131,7 @@ final class FileValues {
         write(element, json);
       }
       json.writeEndArray();
-    } else if (value instanceof JsonLiteral literal) {
+    } else if (value instanceof Atom literal && literal.isLiteralInJson()) {
       json.writeRawValue(literal.text());
     } else {
       json.writeString(value == null ? null : textOf(value));

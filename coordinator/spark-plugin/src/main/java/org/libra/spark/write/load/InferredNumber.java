@@ -27,6 +27,10 @@ final class InferredNumber {
   private boolean hasOnlyIntegersOfCsv = true;
   private boolean hasTrailingZeros;
   private int integerDigits;
+
+  /** In CSV, INF and NaN are numbers only beside other numbers. */
+  private boolean hasNumber;
+
   private int maxScale;
 
   /** The fewest digits after the point, among the numbers that have a point. */
@@ -37,8 +41,10 @@ final class InferredNumber {
     Matcher parts = NUMBER.matcher(text);
     if (!parts.matches()) {
       fitsLong = fitsDecimal = hasOnlyIntegersOfCsv = false;
+      hasNumber |= !isFromCsv;
       return NOT_FINITE.matcher(text).matches();
     }
+    hasNumber = true;
     int whole = parts.end(1) - parts.start(1);
     int fraction = parts.end(2) - parts.start(2);
     String exponent = parts.group(3);
@@ -75,7 +81,7 @@ final class InferredNumber {
     boolean hasDecimalType = fitsDecimal && digits <= DecimalType.MAX_PRECISION();
     if (fitsLong) {
       return DataTypes.LongType;
-    } else if (hasOnlyIntegersOfCsv || (hasTrailingZeros && minScale < maxScale)) {
+    } else if (!hasNumber || hasOnlyIntegersOfCsv || (hasTrailingZeros && minScale < maxScale)) {
       return DataTypes.StringType;
     } else if (fitsDouble && !(hasTrailingZeros && hasDecimalType)) {
       return DataTypes.DoubleType;

@@ -23,6 +23,7 @@ import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.DataTypes;
 import org.apache.spark.sql.types.NullType;
 import org.apache.spark.sql.types.StructType;
+import org.apache.spark.sql.types.TimeType;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import scala.collection.immutable.Map$;
@@ -45,6 +46,7 @@ final class ParquetRows implements FileRows {
       SparkSession reading = session.newSession();
       SQLConf settings = reading.sessionState().conf();
       settings.setConfString(SQLConf.LEGACY_PARQUET_NANOS_AS_LONG().key(), "true");
+      settings.setConfString("spark.sql.timeType.enabled", "true");
       // Not the schema that Spark stores in a footer: that can name classes, and hold expressions.
       MessageType stored = footer.getFileMetaData().getSchema();
       var converter = new ParquetToSparkSchemaConverter(settings);
@@ -98,14 +100,18 @@ final class ParquetRows implements FileRows {
 
   @Override
   public StructType schema() {
-    return (StructType) meant.transformRecursively(new VoidAsString());
+    return (StructType) meant.transformRecursively(new UnstorableAsString());
   }
 
-  /** pandas gives a column without values no type, and no table format stores such a column. */
-  private static final class VoidAsString extends AbstractPartialFunction<DataType, DataType> {
+  /**
+   * pandas gives a column without values no type, and no table format stores such a column. Spark's
+   * type TIME is off by default.
+   */
+  private static final class UnstorableAsString
+      extends AbstractPartialFunction<DataType, DataType> {
     @Override
     public boolean isDefinedAt(DataType type) {
-      return type instanceof NullType;
+      return type instanceof NullType || type instanceof TimeType;
     }
 
     @Override

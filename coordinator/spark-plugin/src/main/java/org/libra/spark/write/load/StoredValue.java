@@ -1,7 +1,9 @@
 package org.libra.spark.write.load;
 
+import java.math.BigDecimal;
 import java.time.Instant;
 import java.time.LocalDateTime;
+import java.time.LocalTime;
 import java.time.ZoneOffset;
 import java.time.format.DateTimeFormatter;
 import java.util.ArrayList;
@@ -13,14 +15,18 @@ import java.util.Map;
 import org.apache.spark.sql.catalyst.InternalRow;
 import org.apache.spark.sql.catalyst.expressions.Cast;
 import org.apache.spark.sql.catalyst.expressions.Literal;
+import org.apache.spark.sql.catalyst.expressions.SpecializedGetters;
 import org.apache.spark.sql.catalyst.util.ArrayData;
 import org.apache.spark.sql.catalyst.util.DateTimeUtils;
 import org.apache.spark.sql.catalyst.util.MapData;
 import org.apache.spark.sql.types.ArrayType;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.DataTypes;
+import org.apache.spark.sql.types.IntegralType;
 import org.apache.spark.sql.types.MapType;
+import org.apache.spark.sql.types.NumericType;
 import org.apache.spark.sql.types.StructType;
+import org.apache.spark.sql.types.TimeType;
 import org.apache.spark.unsafe.types.UTF8String;
 import org.libra.spark.write.load.FileValues.Atom;
 import org.libra.spark.write.load.FileValues.Text;
@@ -43,12 +49,22 @@ record StoredValue(Object value, DataType type) implements Atom {
     for (int i = 0; i < values.length; i++) {
       DataType type = read.apply(i).dataType();
       try {
-        values[i] = row.isNullAt(i) ? null : of(row.get(i, type), type, meant.apply(i).dataType());
+        values[i] = partOf(row, i, type, meant.apply(i).dataType());
       } catch (Misfit misfit) {
         throw misfit.inField(read.apply(i).name());
       }
     }
     return values;
+  }
+
+  private static Object partOf(SpecializedGetters parts, int index, DataType read, DataType meant) {
+    if (parts.isNullAt(index)) {
+      return null;
+    } else if (read instanceof TimeType) {
+      LocalTime time = LocalTime.ofNanoOfDay(parts.getLong(index));
+      return new Text(DateTimeFormatter.ISO_LOCAL_TIME.format(time));
+    }
+    return of(parts.get(index, read), read, meant);
   }
 
   private static Object of(Object value, DataType read, DataType meant) {
@@ -73,7 +89,7 @@ record StoredValue(Object value, DataType type) implements Atom {
   private static List<Object> listOf(ArrayData array, DataType read, DataType meant) {
     List<Object> elements = new ArrayList<>(array.numElements());
     for (int i = 0; i < array.numElements(); i++) {
-      elements.add(array.isNullAt(i) ? null : of(array.get(i, read), read, meant));
+      elements.add(partOf(array, i, read, meant));
     }
     return elements;
   }
@@ -94,11 +110,24 @@ record StoredValue(Object value, DataType type) implements Atom {
     return type.equals(other) && !(value instanceof Instant);
   }
 
-  /** Returns the text for another type. A double gets the exact value of a float. */
+  /**
+   * Returns the text for another type. The shortest text of a floating-point number is only near
+   * its value, so a double and an integer get the exact one.
+   */
   String textFor(DataType other) {
-    return value instanceof Float number && other.equals(DataTypes.DoubleType)
-        ? String.valueOf(number.doubleValue())
-        : text().trim();
+    if ((value instanceof Float || value instanceof Double)
+        && (other.equals(DataTypes.DoubleType) || other instanceof IntegralType)) {
+      double number = ((Number) value).doubleValue();
+      return other instanceof IntegralType && Double.isFinite(number)
+          ? new BigDecimal(number).toString()
+          : String.valueOf(number);
+    }
+    return text().trim();
+  }
+
+  @Override
+  public boolean isLiteralInJson() {
+    return type instanceof NumericType || type.equals(DataTypes.BooleanType);
   }
 
   @Override

@@ -40,7 +40,8 @@ record TargetColumns(StructType columns, boolean areDeclared, StorageLimits limi
       options = CollectionConverters.asJava(entry.storage().properties());
       if (format.equalsIgnoreCase(StorageLimits.HIVE_TEXT)
           && entry.storage().serde().exists(serde -> BINARY_SERDE.matcher(serde).find())) {
-        format = "";
+        boolean isParquet = entry.storage().serde().get().contains(".parquet.");
+        format = isParquet ? "parquet" : StorageLimits.HIVE_BINARY;
       }
     }
     List<String> partitions =
