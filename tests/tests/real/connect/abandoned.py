@@ -13,7 +13,6 @@ from adbc_driver_flightsql import dbapi
 from libra_kit import fails, spark_session
 
 REST, CONNECT, FLIGHT = sys.argv[2:]
-RUNS = 30
 # A client that is collected would close its session.
 KEPT = []
 
@@ -63,25 +62,26 @@ def over_rest(user):
     return run
 
 
-def sessions():
-    over_rest("admin")("CREATE SCHEMA IF NOT EXISTS abandoned")
+def sessions(runs):
+    schema = f"abandoned_{runs}"
+    over_rest("admin")(f"CREATE SCHEMA IF NOT EXISTS {schema}")
     for connect in (over_connect, over_flight, over_rest):
         user = connect.__name__
         with_view, with_settings = connect(user), connect(user)
         with_view("CREATE TEMPORARY VIEW mine AS SELECT 7")
-        with_settings("USE abandoned")
+        with_settings(f"USE {schema}")
         with_settings("SET TIME ZONE 'Asia/Tokyo'")
-        for number in range(RUNS):
+        for number in range(runs):
             run = connect(user)
             run(f"SET my.run = {number}")
             assert run(f"SELECT {number}") == [[number]]
         own = [it for it in rest("sessions?limit=1000")["sessions"] if it["user"] == user]
         own.sort(key=lambda it: it["createdAt"])
         live = [it["state"] not in ("closing", "closed") for it in own]
-        assert (len(own), sum(live), live[:2]) == (RUNS + 2, 5, [True, False]), live
-        assert with_settings("SELECT current_schema(), current_timezone()") == [["abandoned", "Asia/Tokyo"]]
+        assert (len(own), sum(live), live[:2]) == (runs + 2, 5, [True, False]), live
+        assert with_settings("SELECT current_schema(), current_timezone()") == [[schema, "Asia/Tokyo"]]
         assert with_view("SELECT * FROM mine") == [[7]]
-    over_rest("admin")("DROP SCHEMA abandoned")
+    over_rest("admin")(f"DROP SCHEMA {schema}")
 
 
 def keys():
@@ -98,5 +98,5 @@ def keys():
     fails(lambda: adbc("bob").adbc_connection.set_options(**option), "x-libra-pool")
 
 
-{"sessions": sessions, "keys": keys}[sys.argv[1]]()
+{"few_sessions": lambda: sessions(5), "sessions": lambda: sessions(30), "keys": keys}[sys.argv[1]]()
 os._exit(0)

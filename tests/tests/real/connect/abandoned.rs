@@ -12,11 +12,16 @@ async fn run_script(function: &str) -> Result<()> {
     let mut script = python("LIBRA_TEST_CLIENTS", "connect/abandoned.py")?;
     script.args([function, libra.api.base()]);
     script.args([libra.connect(), libra.flight()].map(|port| format!("127.0.0.1:{port}")));
-    output_of(script, TIME_LIMIT).await.map(drop)
+    output_of(script, 3 * TIME_LIMIT).await.map(drop)
 }
 
 #[tokio::test]
-async fn real_thirty_clients_that_never_close_their_sessions_all_connect() -> Result<()> {
+async fn real_an_idle_session_makes_room_and_resumes_with_its_settings() -> Result<()> {
+    run_script("few_sessions").await
+}
+
+#[tokio::test]
+async fn long_real_thirty_clients_that_never_close_their_sessions_all_connect() -> Result<()> {
     run_script("sessions").await
 }
 

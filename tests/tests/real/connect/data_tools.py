@@ -53,13 +53,13 @@ def ibis_writes_and_joins_tables_within_the_privileges():
     fails(lambda: alice("SELECT * FROM lab.orders"), DENIED)
 
 
-def ibis_needs_the_privilege_python_for_a_udf():
+def ibis_runs_no_udf_without_a_privilege():
     @ibis.udf.scalar.python
     def twice(value: int) -> int:
         return 2 * value
 
     numbers = ibis.pyspark.connect(session("bob")).sql("SELECT id FROM range(2)")
-    fails(lambda: numbers.select(twice(numbers.id)).to_pandas(), "PYTHON")
+    fails(lambda: numbers.select(twice(numbers.id)).to_pandas(), DENIED, "may not run code")
 
 
 def sqlmesh_builds_a_project_and_changes_it_in_another_environment():
@@ -96,7 +96,7 @@ admin("ALTER SCHEMA lab OWNER TO bob")
 run_cases(
     [
         ibis_writes_and_joins_tables_within_the_privileges,
-        ibis_needs_the_privilege_python_for_a_udf,
+        ibis_runs_no_udf_without_a_privilege,
         sqlmesh_builds_a_project_and_changes_it_in_another_environment,
     ]
 )

@@ -18,6 +18,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.Random;
 import java.util.TreeMap;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.BiFunction;
 import java.util.function.BiPredicate;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
@@ -54,6 +56,7 @@ class LoadGeneratorTest {
   private static final List<String> FILE_FORMATS = List.of("csv", "json", "parquet");
   private static final List<String> TABLE_FORMATS = List.of("parquet", "delta", "iceberg");
   private static final int ROWS = 2;
+  private static final AtomicInteger LOADS = new AtomicInteger();
 
   @TempDir private static Path directory;
   private static ServerWithAuthorization server;
@@ -93,14 +96,28 @@ class LoadGeneratorTest {
 
   @Test
   void eachValueComesBackOrTheLoadChangesNothing() throws IOException {
-    long seed = Long.parseUnsignedLong(System.getenv().getOrDefault("LIBRA_TEST_SEED", "1"));
+    check(fileCount(), DrawnLoad::ofAnyShape);
+  }
+
+  /** Few of the other files have a struct in which a swap or a lost digit causes no error. */
+  @Test
+  void theNumbersOfAStructKeepTheirFieldsAndDigits() throws IOException {
+    check(Math.max(9, fileCount() / 10), DrawnLoad::ofNumbersInStructs);
+  }
+
+  private static int fileCount() {
     String usual = "long".equals(System.getenv("LIBRA_TEST_TIER")) ? "180" : "18";
-    int files = Integer.parseInt(System.getenv().getOrDefault("LIBRA_TEST_LOAD_FILES", usual));
+    return Integer.parseInt(System.getenv().getOrDefault("LIBRA_TEST_LOAD_FILES", usual));
+  }
+
+  private static void check(int files, BiFunction<Integer, LoadShapes, DrawnLoad> draw)
+      throws IOException {
+    long seed = Long.parseUnsignedLong(System.getenv().getOrDefault("LIBRA_TEST_SEED", "1"));
     Map<String, Integer> outcomes = new TreeMap<>();
     List<String> faults = new ArrayList<>();
     for (int number = 0; number < files; number++) {
       var load =
-          new DrawnLoad(number, new LoadShapes(new Random(new Random(seed + number).nextLong())));
+          draw.apply(number, new LoadShapes(new Random(new Random(seed + number).nextLong())));
       String outcome = load.run();
       outcomes.merge(outcome.split(":")[0], 1, Integer::sum);
       if (outcome.contains(":")) {
@@ -133,20 +150,36 @@ class LoadGeneratorTest {
   /** One file and its table. Eighteen successive numbers have each combination of formats. */
   private static final class DrawnLoad {
     private final int number;
+    private final String uniqueName = "t" + LOADS.incrementAndGet();
     private final String fileFormat;
     private final String tableFormat;
     private final boolean isNew;
     private final Struct columns;
     private final List<Object> rows = new ArrayList<>();
 
-    DrawnLoad(int number, LoadShapes shapes) {
-      this.number = number;
-      fileFormat = FILE_FORMATS.get(number % 3);
-      tableFormat = TABLE_FORMATS.get(number / 3 % 3);
-      isNew = number / 9 % 2 == 0;
+    static DrawnLoad ofAnyShape(int number, LoadShapes shapes) {
+      boolean isNew = number / 9 % 2 == 0;
       // In a new table, the JSON in a field of CSV is only a string.
-      columns = shapes.struct(isNew && fileFormat.equals("csv") ? 0 : 2);
+      Struct columns = shapes.struct(isNew && fileFormatOf(number).equals("csv") ? 0 : 2);
       boolean prefersFitting = !isNew && shapes.oneOf(List.of(true, false));
+      return new DrawnLoad(number, isNew, columns, prefersFitting, shapes);
+    }
+
+    static DrawnLoad ofNumbersInStructs(int number, LoadShapes shapes) {
+      return new DrawnLoad(number, false, shapes.numbersInStructs(), true, shapes);
+    }
+
+    private static String fileFormatOf(int number) {
+      return FILE_FORMATS.get(number % 3);
+    }
+
+    private DrawnLoad(
+        int number, boolean isNew, Struct columns, boolean prefersFitting, LoadShapes shapes) {
+      this.number = number;
+      this.isNew = isNew;
+      this.columns = columns;
+      fileFormat = fileFormatOf(number);
+      tableFormat = TABLE_FORMATS.get(number / 3 % 3);
       for (int row = 0; row < ROWS; row++) {
         rows.add(shapes.value(columns, row, prefersFitting));
       }
@@ -154,7 +187,7 @@ class LoadGeneratorTest {
 
     /** Returns "loaded", "refused", or the kind of a fault with a colon and its details. */
     String run() throws IOException {
-      String table = tableName(tableFormat, "t" + number);
+      String table = tableName(tableFormat, uniqueName);
       var file = new StagedFile("f." + fileFormat, content());
       String start = "CREATE TABLE " + table + " USING " + tableFormat + " AS ";
       if (!isNew) {
@@ -319,7 +352,7 @@ class LoadGeneratorTest {
         typed.add(RowFactory.create(typed.size(), typed(row, columns)));
       }
       StructType schema = new StructType().add("id", "int").add("row", type);
-      Path files = directory.resolve("file" + number);
+      Path files = directory.resolve(uniqueName);
       admin.as(
           () -> {
             var frame = admin.spark().createDataFrame(typed, schema).selectExpr("id", "row.*");

@@ -111,6 +111,19 @@ final class LoadShapes {
     return new Struct(fields);
   }
 
+  /** Draws one column with structs whose fields have the same type of number. */
+  Struct numbersInStructs() {
+    Atom number =
+        oneOf(
+            List.of(new Atom(Family.INTEGER, "INT"), new Atom(Family.FRACTION, "DECIMAL(38,18)")));
+    List<String> names = new ArrayList<>(List.of("x", "y", "z"));
+    Collections.shuffle(names, random);
+    Map<String, Shape> fields = new LinkedHashMap<>();
+    names.forEach(name -> fields.put(name, number));
+    Shape struct = new Struct(fields);
+    return new Struct(Map.of("x", oneOf(List.of(struct, struct, new ListOf(struct)))));
+  }
+
   private Shape shape(int depth) {
     Family family = oneOf(List.of(Family.values()));
     return switch (depth == 0 ? 0 : random.nextInt(6)) {
