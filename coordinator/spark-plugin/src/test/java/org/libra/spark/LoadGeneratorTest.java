@@ -122,6 +122,8 @@ class LoadGeneratorTest {
       outcomes.merge(outcome.split(":")[0], 1, Integer::sum);
       if (outcome.contains(":")) {
         faults.add(load + ": " + outcome);
+        // A long run shows each fault at once.
+        System.out.println(faults.get(faults.size() - 1));
       }
     }
     System.out.println("the outcomes of " + files + " loads: " + outcomes);

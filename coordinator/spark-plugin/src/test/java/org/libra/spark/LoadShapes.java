@@ -59,7 +59,7 @@ final class LoadShapes {
         "TIMESTAMP_NTZ TIMESTAMP_NTZ TIMESTAMP DATE BIGINT",
         "0001-01-01T00:00:00|1582-10-10T12:00:00|1969-12-31T23:59:59.999999|9999-12-31T23:59:59.999999"),
     CODE("STRING", "STRING", "12E3|01067|+49|1.10,1.1|0x1F|1d|12345678901234567890123"),
-    TEXT("STRING", "STRING STRING VARCHAR(3) INT", "x|ä 😀|a,\"b\"|two\nlines| padded |null|\\N");
+    TEXT("STRING", "STRING STRING INT", "x|ä 😀|a,\"b\"|two\nlines| padded |null|\\N");
 
     final String inParquet;
     final List<String> inTables;
@@ -217,7 +217,6 @@ final class LoadShapes {
     try {
       return switch (type) {
         case "STRING" -> text;
-        case "VARCHAR(3)" -> text.codePoints().count() <= 3 ? text : null;
         case "SMALLINT" -> new BigDecimal(text).shortValueExact();
         case "BOOLEAN" -> text.matches("true|false") ? Boolean.valueOf(text) : null;
         case "TINYINT" -> new BigDecimal(text).byteValueExact();

@@ -43,6 +43,11 @@ final class ExactParsers {
           "([-+]?\\d{4,7})-(\\d\\d?)-(\\d\\d?)"
               + "(?:[T ](\\d\\d?):(\\d\\d?)(?::(\\d\\d?)(?:[.](\\d{1,6})0*)?)? ?([-+A-Z].*)?)?");
 
+  /** A zero stands for any digit. */
+  private static final String USUAL_FORM = "0000-00-00 00:00:00";
+
+  private static final int DATE_LENGTH = 10;
+
   private static final Pattern PRECISION = Pattern.compile("\\((\\d)\\)");
   private static final Pattern FRACTION = Pattern.compile("[.]\\d+");
 
@@ -87,7 +92,11 @@ final class ExactParsers {
       ZoneId ofSession = DateTimeUtils.getZoneId(zone);
       return text -> timestamp(text, ofSession);
     }
-    return checkedCast(type, zone);
+    Function<String, Object> cast = checkedCast(type, zone);
+    return type.equals(DataTypes.BooleanType)
+        ? text ->
+            text.equals("true") || text.equals("false") ? text.equals("true") : cast.apply(text)
+        : cast;
   }
 
   /**
@@ -169,7 +178,26 @@ final class ExactParsers {
     return hasUnderflow || Double.isInfinite(value.doubleValue()) ? null : value;
   }
 
+  /** Returns whether a text is a date or a time in the usual form, which is cheaper to parse. */
+  static boolean hasUsualForm(String text) {
+    boolean matches = text.length() == DATE_LENGTH || text.length() == USUAL_FORM.length();
+    for (int i = 0; matches && i < text.length(); i++) {
+      char found = text.charAt(i);
+      matches = (found >= '0' && found <= '9' ? '0' : found) == USUAL_FORM.charAt(i);
+    }
+    return matches;
+  }
+
+  private static int part(String text, int start, int length) {
+    return start < text.length() ? Integer.parseInt(text, start, start + length, 10) : 0;
+  }
+
   private static Written written(String text) {
+    if (hasUsualForm(text)) {
+      LocalDate date = LocalDate.of(part(text, 0, 4), part(text, 5, 2), part(text, 8, 2));
+      return new Written(
+          date.atTime(part(text, 11, 2), part(text, 14, 2), part(text, 17, 2)), null);
+    }
     Matcher parts = DATE_AND_TIME.matcher(text);
     if (!parts.matches()) {
       throw new DateTimeException(null);

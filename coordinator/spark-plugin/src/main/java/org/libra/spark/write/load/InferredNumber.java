@@ -38,6 +38,12 @@ final class InferredNumber {
 
   /** Adds a text, and returns whether it is a number. */
   boolean add(String text, boolean isFromCsv) {
+    if (isSmallPositiveInteger(text)) {
+      hasNumber = true;
+      hasOnlyIntegersOfCsv &= isFromCsv;
+      integerDigits = Math.max(integerDigits, text.length());
+      return true;
+    }
     Matcher parts = NUMBER.matcher(text);
     if (!parts.matches()) {
       fitsLong = fitsDecimal = hasOnlyIntegersOfCsv = false;
@@ -69,6 +75,15 @@ final class InferredNumber {
       hasTrailingZeros |= isFromCsv && fraction > 1 && exponent == null && text.endsWith("0");
     }
     return true;
+  }
+
+  /** Each type holds such a number, so it needs none of the costlier checks. */
+  private static boolean isSmallPositiveInteger(String text) {
+    boolean isSmall = !text.isEmpty() && text.length() <= DIGITS_OF_DOUBLE && text.charAt(0) != '0';
+    for (int i = 0; isSmall && i < text.length(); i++) {
+      isSmall = text.charAt(i) >= '0' && text.charAt(i) <= '9';
+    }
+    return isSmall;
   }
 
   private static boolean isLong(String integer, int digits) {

@@ -108,7 +108,13 @@ final class InferredType {
   private void addText(String text) {
     if (text.isEmpty()) {
       return;
-    } else if (!kinds.contains(Kind.DATE) && numbers.add(text, true)) {
+    } else if (kinds.contains(Kind.TIMESTAMP)
+        && text.contains(" ")
+        && ExactParsers.hasUsualForm(text)) {
+      kinds.add(file.timestamps.apply(text) == null ? Kind.STRING : Kind.TIMESTAMP);
+    } else if (!kinds.contains(Kind.DATE)
+        && !kinds.contains(Kind.BOOLEAN)
+        && numbers.add(text, true)) {
       kinds.add(Kind.NUMBER);
     } else if (isBoolean(text)) {
       kinds.add(Kind.BOOLEAN);
