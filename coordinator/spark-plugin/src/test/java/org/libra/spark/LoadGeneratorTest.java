@@ -10,12 +10,16 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Instant;
 import java.time.LocalDate;
+import java.time.LocalDateTime;
 import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Random;
 import java.util.TreeMap;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.BiFunction;
 import java.util.function.BiPredicate;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
@@ -52,6 +56,7 @@ class LoadGeneratorTest {
   private static final List<String> FILE_FORMATS = List.of("csv", "json", "parquet");
   private static final List<String> TABLE_FORMATS = List.of("parquet", "delta", "iceberg");
   private static final int ROWS = 2;
+  private static final AtomicInteger LOADS = new AtomicInteger();
 
   @TempDir private static Path directory;
   private static ServerWithAuthorization server;
@@ -70,7 +75,10 @@ class LoadGeneratorTest {
     settings.put("spark.sql.catalog.ice.type", "hadoop");
     settings.put("spark.sql.catalog.ice.warehouse", directory.resolve("ice").toString());
     settings.put("spark.databricks.delta.snapshotPartitions", "1");
+    // Each file has another schema, so Spark would compile new code for each.
     settings.put("spark.sql.codegen.wholeStage", "false");
+    settings.put("spark.sql.codegen.factoryMode", "NO_CODEGEN");
+    settings.put("spark.sql.adaptive.enabled", "false");
     settings.put("spark.sql.session.timeZone", "UTC");
     settings.put("spark.sql.datetime.java8API.enabled", "true");
     server = new ServerWithAuthorization(directory.resolve("warehouse"), settings);
@@ -88,18 +96,34 @@ class LoadGeneratorTest {
 
   @Test
   void eachValueComesBackOrTheLoadChangesNothing() throws IOException {
-    long seed = Long.parseUnsignedLong(System.getenv().getOrDefault("LIBRA_TEST_SEED", "1"));
+    check(fileCount(), DrawnLoad::ofAnyShape);
+  }
+
+  /** Few of the other files have a struct in which a swap or a lost digit causes no error. */
+  @Test
+  void theNumbersOfAStructKeepTheirFieldsAndDigits() throws IOException {
+    check(Math.max(9, fileCount() / 10), DrawnLoad::ofNumbersInStructs);
+  }
+
+  private static int fileCount() {
     String usual = "long".equals(System.getenv("LIBRA_TEST_TIER")) ? "180" : "18";
-    int files = Integer.parseInt(System.getenv().getOrDefault("LIBRA_TEST_LOAD_FILES", usual));
+    return Integer.parseInt(System.getenv().getOrDefault("LIBRA_TEST_LOAD_FILES", usual));
+  }
+
+  private static void check(int files, BiFunction<Integer, LoadShapes, DrawnLoad> draw)
+      throws IOException {
+    long seed = Long.parseUnsignedLong(System.getenv().getOrDefault("LIBRA_TEST_SEED", "1"));
     Map<String, Integer> outcomes = new TreeMap<>();
     List<String> faults = new ArrayList<>();
     for (int number = 0; number < files; number++) {
       var load =
-          new DrawnLoad(number, new LoadShapes(new Random(new Random(seed + number).nextLong())));
+          draw.apply(number, new LoadShapes(new Random(new Random(seed + number).nextLong())));
       String outcome = load.run();
       outcomes.merge(outcome.split(":")[0], 1, Integer::sum);
       if (outcome.contains(":")) {
         faults.add(load + ": " + outcome);
+        // A long run shows each fault at once.
+        System.out.println(faults.get(faults.size() - 1));
       }
     }
     System.out.println("the outcomes of " + files + " loads: " + outcomes);
@@ -128,20 +152,36 @@ class LoadGeneratorTest {
   /** One file and its table. Eighteen successive numbers have each combination of formats. */
   private static final class DrawnLoad {
     private final int number;
+    private final String uniqueName = "t" + LOADS.incrementAndGet();
     private final String fileFormat;
     private final String tableFormat;
     private final boolean isNew;
     private final Struct columns;
     private final List<Object> rows = new ArrayList<>();
 
-    DrawnLoad(int number, LoadShapes shapes) {
-      this.number = number;
-      fileFormat = FILE_FORMATS.get(number % 3);
-      tableFormat = TABLE_FORMATS.get(number / 3 % 3);
-      isNew = number / 9 % 2 == 0;
+    static DrawnLoad ofAnyShape(int number, LoadShapes shapes) {
+      boolean isNew = number / 9 % 2 == 0;
       // In a new table, the JSON in a field of CSV is only a string.
-      columns = shapes.struct(isNew && fileFormat.equals("csv") ? 0 : 2);
+      Struct columns = shapes.struct(isNew && fileFormatOf(number).equals("csv") ? 0 : 2);
       boolean prefersFitting = !isNew && shapes.oneOf(List.of(true, false));
+      return new DrawnLoad(number, isNew, columns, prefersFitting, shapes);
+    }
+
+    static DrawnLoad ofNumbersInStructs(int number, LoadShapes shapes) {
+      return new DrawnLoad(number, false, shapes.numbersInStructs(), true, shapes);
+    }
+
+    private static String fileFormatOf(int number) {
+      return FILE_FORMATS.get(number % 3);
+    }
+
+    private DrawnLoad(
+        int number, boolean isNew, Struct columns, boolean prefersFitting, LoadShapes shapes) {
+      this.number = number;
+      this.isNew = isNew;
+      this.columns = columns;
+      fileFormat = fileFormatOf(number);
+      tableFormat = TABLE_FORMATS.get(number / 3 % 3);
       for (int row = 0; row < ROWS; row++) {
         rows.add(shapes.value(columns, row, prefersFitting));
       }
@@ -149,7 +189,7 @@ class LoadGeneratorTest {
 
     /** Returns "loaded", "refused", or the kind of a fault with a colon and its details. */
     String run() throws IOException {
-      String table = tableName(tableFormat, "t" + number);
+      String table = tableName(tableFormat, uniqueName);
       var file = new StagedFile("f." + fileFormat, content());
       String start = "CREATE TABLE " + table + " USING " + tableFormat + " AS ";
       if (!isNew) {
@@ -167,7 +207,9 @@ class LoadGeneratorTest {
         return admin.run("SELECT id FROM " + table).equals("[-1]") ? "refused" : "changed table: ";
       }
       List<Row> stored =
-          admin.as(() -> admin.spark().sql("TABLE " + table + " ORDER BY id").collectAsList());
+          admin.as(() -> admin.spark().table(table).collectAsList()).stream()
+              .sorted(Comparator.comparingLong(row -> row.<Number>getAs("id").longValue()))
+              .toList();
       boolean isEqual =
           stored.size() == ROWS
               && IntStream.range(0, ROWS)
@@ -176,9 +218,10 @@ class LoadGeneratorTest {
       return fits && isEqual ? "loaded" : "changed value: " + stored;
     }
 
-    /** Iceberg stores a TINYINT as an INT. */
+    /** Iceberg stores a TINYINT and a SMALLINT as an INT. */
     private String typeOf(Atom atom) {
-      boolean isWidened = tableFormat.equals("iceberg") && atom.typeInTable().equals("TINYINT");
+      boolean isWidened =
+          tableFormat.equals("iceberg") && atom.typeInTable().matches("TINYINT|SMALLINT");
       return isWidened ? "INT" : atom.typeInTable();
     }
 
@@ -198,15 +241,24 @@ class LoadGeneratorTest {
       if (!isNew) {
         return stored.equals(LoadShapes.held(text, typeOf(written.atom())));
       } else if (stored instanceof Number && written.atom().family() == Family.CODE) {
-        return stored.toString().equals(text)
-            || (text.equals("1.1") && !toString().contains("1.10"));
+        // Beside a fraction, a long integer is a number too.
+        boolean isNumber =
+            text.matches("[1-9]\\d*")
+                || (text.equals("1.1") && !toString().matches("(?s).*\\b1[.]10\\b.*"));
+        return stored.toString().equals(text) || (isNumber && isSameNumber(stored, text));
       } else if (stored instanceof Number) {
-        return new BigDecimal(stored.toString()).compareTo(new BigDecimal(text)) == 0;
+        return isSameNumber(stored, text);
+      } else if (stored instanceof LocalDateTime) {
+        return stored.equals(LoadShapes.held(text, "TIMESTAMP_NTZ"));
       }
       String type =
           stored instanceof LocalDate ? "DATE" : stored instanceof Instant ? "TIMESTAMP" : "STRING";
       return (stored instanceof Boolean ? stored.toString() : stored)
           .equals(LoadShapes.held(text, type));
+    }
+
+    private static boolean isSameNumber(Object stored, String text) {
+      return new BigDecimal(stored.toString()).compareTo(new BigDecimal(text)) == 0;
     }
 
     private boolean matches(
@@ -302,7 +354,7 @@ class LoadGeneratorTest {
         typed.add(RowFactory.create(typed.size(), typed(row, columns)));
       }
       StructType schema = new StructType().add("id", "int").add("row", type);
-      Path files = directory.resolve("file" + number);
+      Path files = directory.resolve(uniqueName);
       admin.as(
           () -> {
             var frame = admin.spark().createDataFrame(typed, schema).selectExpr("id", "row.*");

@@ -27,6 +27,10 @@ final class InferredNumber {
   private boolean hasOnlyIntegersOfCsv = true;
   private boolean hasTrailingZeros;
   private int integerDigits;
+
+  /** In CSV, INF and NaN are numbers only beside other numbers. */
+  private boolean hasNumber;
+
   private int maxScale;
 
   /** The fewest digits after the point, among the numbers that have a point. */
@@ -34,11 +38,19 @@ final class InferredNumber {
 
   /** Adds a text, and returns whether it is a number. */
   boolean add(String text, boolean isFromCsv) {
+    if (isSmallPositiveInteger(text)) {
+      hasNumber = true;
+      hasOnlyIntegersOfCsv &= isFromCsv;
+      integerDigits = Math.max(integerDigits, text.length());
+      return true;
+    }
     Matcher parts = NUMBER.matcher(text);
     if (!parts.matches()) {
       fitsLong = fitsDecimal = hasOnlyIntegersOfCsv = false;
+      hasNumber |= !isFromCsv;
       return NOT_FINITE.matcher(text).matches();
     }
+    hasNumber = true;
     int whole = parts.end(1) - parts.start(1);
     int fraction = parts.end(2) - parts.start(2);
     String exponent = parts.group(3);
@@ -65,6 +77,15 @@ final class InferredNumber {
     return true;
   }
 
+  /** Each type holds such a number, so it needs none of the costlier checks. */
+  private static boolean isSmallPositiveInteger(String text) {
+    boolean isSmall = !text.isEmpty() && text.length() <= DIGITS_OF_DOUBLE && text.charAt(0) != '0';
+    for (int i = 0; isSmall && i < text.length(); i++) {
+      isSmall = text.charAt(i) >= '0' && text.charAt(i) <= '9';
+    }
+    return isSmall;
+  }
+
   private static boolean isLong(String integer, int digits) {
     return digits <= DIGITS_OF_LONG
         || (digits == DIGITS_OF_LONG + 1 && new BigInteger(integer).bitLength() < Long.SIZE);
@@ -75,7 +96,7 @@ final class InferredNumber {
     boolean hasDecimalType = fitsDecimal && digits <= DecimalType.MAX_PRECISION();
     if (fitsLong) {
       return DataTypes.LongType;
-    } else if (hasOnlyIntegersOfCsv || (hasTrailingZeros && minScale < maxScale)) {
+    } else if (!hasNumber || hasOnlyIntegersOfCsv || (hasTrailingZeros && minScale < maxScale)) {
       return DataTypes.StringType;
     } else if (fitsDouble && !(hasTrailingZeros && hasDecimalType)) {
       return DataTypes.DoubleType;
