@@ -315,6 +315,10 @@ fn main() -> Result<(), Box<dyn Error>> {
         .message_attribute(".libra.registry.v1.CacheEntryTerms", FROM_PLUGIN)
         .message_attribute(".libra.registry.v1.WriteRequest", FROM_PLUGIN)
         .field_attribute(
+            ".libra.registry.v1.WriteRequest.returns_grant",
+            "#[serde(default)]",
+        )
+        .field_attribute(
             ".libra.registry.v1.WriteRequest.reruns",
             "#[serde(default)]",
         )

@@ -1,7 +1,7 @@
 //! The gate: gives guarded writes their commit grants, and decides how they continue after the loss of their server.
 //!
 //! **Invariant (I22):** only the current attempt of a running statement gets a grant. A second attempt starts only if the
-//! first had no grant, or if its commit is absent and can no longer land.
+//! first had no grant or has returned it, or if its commit is absent and can no longer land.
 
 use libra_proto::registry::{
     LockOwner, ResolveWrite, StatementRecord, StatementState, WriteRequest, Written, resolve_write,
@@ -34,13 +34,18 @@ impl Step<'_> {
         }
         let locks = owner.locks.iter();
         let locks = locks.filter(|it| it.attempt == request.attempt && !it.name.is_empty());
-        let counts_reruns = self.registry.feature_level() >= THIRD_LEVEL;
+        let knows_reruns = self.registry.feature_level() >= THIRD_LEVEL;
         self.registry.update_statement(job, |statement| {
             let write = statement.write.get_or_insert_default();
-            if counts_reruns && request.reruns > write.reruns {
+            if knows_reruns && request.reruns > write.reruns {
                 let new = request.reruns - write.reruns;
                 statement.conflict_reruns = statement.conflict_reruns.saturating_add(new);
                 write.reruns = request.reruns;
+            }
+            if knows_reruns && request.returns_grant {
+                write.has_grant = false;
+                write.receipt.clear();
+                write.targets.clear();
             }
             write.attempt.clone_from(&request.attempt);
             write.process.clone_from(&owner.process);

@@ -52,17 +52,16 @@ fn guarded(receipt: Option<&str>) -> Bench {
 impl Bench {
     /// Reports an attempt with a lock, from a process of the same name. With a receipt, asks for its grant.
     fn asks(&mut self, attempt: &str, receipt: Option<&str>) -> bool {
-        self.reports(attempt, receipt, 0)
+        self.reports(attempt, receipt, WriteRequest::default())
     }
 
-    fn reports(&mut self, attempt: &str, receipt: Option<&str>, reruns: u32) -> bool {
+    fn reports(&mut self, attempt: &str, receipt: Option<&str>, more: WriteRequest) -> bool {
         let writes = vec![WriteRequest {
             id: 1,
-            reruns,
             attempt: attempt.to_owned(),
             asks_for_grant: receipt.is_some(),
             receipt: receipt.unwrap_or_default().to_owned(),
-            ..WriteRequest::default()
+            ..more
         }];
         let known = self.registry.lock_owner(attempt);
         let owner = Some(LockOwner {
@@ -126,12 +125,33 @@ fn termination() -> Kind {
 fn each_run_after_a_conflict_counts_once_and_leaves_the_second_attempt() {
     let mut bench = guarded(None);
     for reruns in [1, 1, 0, 2] {
-        bench.reports(&attempt("spark-a"), None, reruns);
+        let request = WriteRequest {
+            reruns,
+            ..WriteRequest::default()
+        };
+        bench.reports(&attempt("spark-a"), None, request);
     }
     assert_eq!(bench.statement(1).runs(), 3);
     bench.loses_server();
     assert!(bench.resolves(1, repeat()));
     assert_eq!(bench.statement(1).state(), StatementState::Running);
+}
+
+#[test]
+fn a_returned_grant_leaves_no_commit_in_doubt_until_the_next_grant() {
+    let mut bench = guarded(Some("the rejected commit"));
+    let request = WriteRequest {
+        returns_grant: true,
+        ..WriteRequest::default()
+    };
+    bench.reports(&attempt("spark-a"), None, request);
+    let grant = |bench: &Bench| {
+        let write = bench.statement(1).write.clone().unwrap();
+        (write.has_grant, write.receipt)
+    };
+    assert_eq!(grant(&bench), (false, String::new()));
+    assert!(bench.asks(&attempt("spark-a"), Some("the next commit")));
+    assert_eq!(grant(&bench), (true, "the next commit".to_owned()));
 }
 
 #[test]

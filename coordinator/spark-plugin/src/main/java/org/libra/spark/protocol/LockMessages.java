@@ -31,6 +31,7 @@ public final class LockMessages {
    * @param directory the attempt changes only rows of the table in this directory; or empty
    * @param isStream a streaming query is not guarded, and only reports its directory
    * @param reruns how often the attempt has run again after a conflict; or 0
+   * @param returnsGrant the table has rejected the commit, so the attempt will ask for a new grant
    */
   public record WriteRequest(
       long id,
@@ -39,7 +40,8 @@ public final class LockMessages {
       String receipt,
       String directory,
       boolean isStream,
-      int reruns) {}
+      int reruns,
+      boolean returnsGrant) {}
 
   /**
    * A lock that this process holds or waits for.

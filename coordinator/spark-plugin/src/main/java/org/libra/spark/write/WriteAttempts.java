@@ -119,6 +119,18 @@ public final class WriteAttempts {
     }
   }
 
+  /**
+   * Call this if the table has rejected a write that has had no effect, and that will run again.
+   * Libra can then repeat the write if this server hangs, without confirmed termination.
+   */
+  public static void returnGrant() {
+    Gate gate = gate();
+    if (gate != null) {
+      gate.grant = Grant.NONE;
+      LockRegistries.OF_PROCESS.current().returnGrant();
+    }
+  }
+
   /** Counts a run that follows a conflict, and tells the registry. Does not wait for the answer. */
   public static void beginRerun() {
     int reruns = current().beginRerun();

@@ -133,6 +133,7 @@ public final class RepeatableWrite extends LogicalPlan implements RunnableComman
     } else if (!WriteAttempts.current().isRepeatable(() -> false)) {
       throw WriteConflict.notRepeated(conflict, "it may have had other effects");
     }
+    WriteAttempts.returnGrant();
   }
 
   private LogicalPlan analyzeAgain(RuntimeException conflict) {

@@ -211,13 +211,21 @@ public final class LockRegistryClient {
   /** Tells the registry that this thread's operation is a guarded write, without waiting. */
   public synchronized void reportGuarded(String directory) {
     writes.add(
-        new WriteRequest(nextSequence(), DriverContext.attempt(), false, "", directory, false, 0));
+        new WriteRequest(
+            nextSequence(), DriverContext.attempt(), false, "", directory, false, 0, false));
+  }
+
+  /** Tells the registry that this thread's write no longer uses its grant, without waiting. */
+  public synchronized void returnGrant() {
+    writes.add(
+        new WriteRequest(nextSequence(), DriverContext.attempt(), false, "", "", false, 0, true));
   }
 
   /** Tells the registry how often this thread's write has run again, without waiting. */
   public synchronized void reportReruns(int reruns) {
     writes.add(
-        new WriteRequest(nextSequence(), DriverContext.attempt(), false, "", "", false, reruns));
+        new WriteRequest(
+            nextSequence(), DriverContext.attempt(), false, "", "", false, reruns, false));
   }
 
   /**
@@ -225,7 +233,8 @@ public final class LockRegistryClient {
    */
   public synchronized void reportStream(String directory) {
     writes.add(
-        new WriteRequest(nextSequence(), DriverContext.attempt(), false, "", directory, true, 0));
+        new WriteRequest(
+            nextSequence(), DriverContext.attempt(), false, "", directory, true, 0, false));
   }
 
   /**
@@ -244,7 +253,8 @@ public final class LockRegistryClient {
     }
     if (receipt != null) {
       WriteRequest request =
-          new WriteRequest(nextSequence(), DriverContext.attempt(), true, receipt, "", false, 0);
+          new WriteRequest(
+              nextSequence(), DriverContext.attempt(), true, receipt, "", false, 0, false);
       writes.add(request);
       try {
         await(() -> answeredSequence >= request.id(), Long.MAX_VALUE);
