@@ -203,7 +203,7 @@ abstract class CatalogConformance {
       owner.run(
           "DROP TABLE " + table, "CREATE TABLE " + table + " (id INT NOT NULL) " + catalog.using());
       String error = new StagedFile("f.csv", "id\n2\n\n3").attempt(owner, append);
-      assertTrue(error.contains("line 3 of f.csv: `id` does not fit"), error);
+      assertTrue(error.contains("line 3 of f.csv: `id` is NULL"), error);
     }
     owner.run("DROP TABLE " + table);
   }
