@@ -57,6 +57,8 @@ class HiveSourcesTest {
     assertEquals("[p=new]", ann.run("SHOW PARTITIONS hr.parquet"));
     String error = twoLines.attempt(ann, "INSERT INTO hr.textfile BY NAME SELECT * FROM $file");
     assertTrue(error.contains("files cannot hold"), error);
+    // In its strict mode, Hive refuses each load into a partitioned table by itself.
+    ann.run("SET hive.exec.dynamic.partition.mode = nonstrict");
     error = new StagedFile("f.csv", "v,p\na,new").attempt(ann, replace.formatted("textfile"));
     assertTrue(error.contains("Use TRUNCATE TABLE"), error);
     assertEquals("[x,old]", ann.run("TABLE hr.textfile"));
