@@ -8,7 +8,8 @@ from writes import DATA_FILE, SETUP, Table, User, Write, control
 
 WRITERS, ROWS, ROUNDS = 8, 80_000, 3
 MAX_RATIO = 2.2
-SAME_ROWS = f"MERGE INTO {{table.name}} t USING range({ROWS}) s ON t.id = s.id WHEN MATCHED THEN UPDATE SET merges = merges + 1"
+SAME_ROWS = (f"MERGE INTO {{table.name}} t USING (SELECT id FROM range({ROWS})) s ON t.id = s.id "
+             "WHEN MATCHED THEN UPDATE SET merges = merges + 1")
 
 
 def users_of_both_servers():

@@ -596,7 +596,8 @@ class CommitsTest {
             () -> {
               for (RegistryResponse answer = null; ; ) {
                 ProcessReport report = client.awaitNextReport(answer);
-                lockCounts.add(report.locks().stream().filter(it -> !it.name().isEmpty()).count());
+                lockCounts.add(
+                    report.locks().stream().filter(it -> it.name().endsWith("/")).count());
                 List<QueuedLock> held =
                     report.locks().stream()
                         .filter(it -> movingAside.getCount() > 0 || !it.name().endsWith("/p=2/"))
