@@ -277,6 +277,16 @@ class ConflictRerunsTest {
   }
 
   @Test
+  void aWriteWithAnObservationDoesNotRunAgain() {
+    create("iceberg");
+    String write =
+        "command { write_operation_v2 { table_name: '$t' mode: MODE_OVERWRITE_PARTITIONS input {"
+            + " common { plan_id: 1 } collect_metrics { name: 'rows' metrics { expression_string {"
+            + " expression: 'count(1)' } } input { sql { query: 'SELECT * FROM $t' } } } } } }";
+    beside(write, INSERT).assertFails("its observation", 1);
+  }
+
+  @Test
   void aCompactionRunsAgainAndReturnsItsMetrics() {
     create("delta");
     run(INSERT + "; INSERT INTO $t VALUES (5, 1)");
