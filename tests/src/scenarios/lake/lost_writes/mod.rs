@@ -1,7 +1,8 @@
 //! Writes whose Spark server is killed or paused. The store holds each write at its own step, so many share one fault.
 //!
 //! This file starts the processes, and controls them and the store's proxy for `main.py`. That script draws the writes and
-//! injects the faults. `attacks.py` has the fixed cases, `contention.py` writers that meet, and `writes.py` what all use.
+//! injects the faults. `attacks.py` has the fixed cases, `contention.py` runs concurrent MERGEs, and `writes.py` has
+//! their helpers.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, Permissions};

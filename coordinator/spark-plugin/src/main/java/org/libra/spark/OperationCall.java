@@ -62,7 +62,7 @@ final class OperationCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
     this.headers = headers;
   }
 
-  /** Returns how the request names its operation; null if it has no plan, and does not reattach. */
+  /** Returns the operation key in the request; null unless it has a plan or reattaches. */
   Key key() {
     return key;
   }

@@ -30,7 +30,7 @@ public final class IcebergLog {
     return new IcebergLog(Reflection.read(write, "table"), "current");
   }
 
-  /** Returns what a table knows, without a call to the catalog. Null for a metadata table. */
+  /** Returns the metadata that the table has loaded already; null for a metadata table. */
   public static IcebergLog knownTo(Table table) {
     Object base = callGetterChain(table, "table");
     return TableFormats.isIcebergMetadataTable(base) ? null : new IcebergLog(base, "current");

@@ -39,7 +39,7 @@ public final class DeltaCommits {
 
   private DeltaCommits() {}
 
-  /** Makes Delta commit through this class. Does nothing if Delta is absent. */
+  /** Installs the log store that intercepts Delta's commits. Does nothing without Delta. */
   public static void install(SparkConf conf) {
     DeltaLogStore.install(conf, DeltaCommits::beginLogFileWrite);
     if (DeltaLogStore.isInstalled()) {

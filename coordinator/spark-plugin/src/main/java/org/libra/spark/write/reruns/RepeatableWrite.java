@@ -93,7 +93,7 @@ public final class RepeatableWrite extends LogicalPlan implements RunnableComman
     result = (CommandResult) command.run(plan);
   }
 
-  /** Returns null if the run has succeeded. Throws each other error. */
+  /** Returns null if the run has succeeded. Throws all errors except a conflict. */
   private RuntimeException conflictIn(Runnable run) {
     try {
       run.run();
@@ -125,7 +125,7 @@ public final class RepeatableWrite extends LogicalPlan implements RunnableComman
     }
   }
 
-  /** Throws the conflict of a run that must not be repeated. */
+  /** Cleans up after a rejected run. Throws the conflict if the write must not run again. */
   private void discardRun(RuntimeException conflict) {
     command.endRun();
     if (Plans.allNodes(plan).stream().anyMatch(CollectMetrics.class::isInstance)) {
