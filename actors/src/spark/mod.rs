@@ -39,6 +39,7 @@ mod session_messages;
 mod session_state;
 mod stream;
 mod streaming;
+mod system_tables;
 mod time_text;
 mod ui;
 mod warm_up;
@@ -75,6 +76,7 @@ pub use session::{
 pub use session_state::{Restored, unknown_changes};
 pub use stream::{Body, Response, ResponseStream};
 pub use streaming::{StreamState, started};
+pub use system_tables::{ColumnCondition, RowsAnswer, RowsRequest};
 pub(crate) use ui::KnownUis;
 
 /// Maximum time from sending an operation until Spark has started the operation's thread.

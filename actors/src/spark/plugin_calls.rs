@@ -26,6 +26,7 @@ use super::plugin_protocol::{Call, GrantAnswer, OperationKey, OperationName};
 use super::pushed_state::{
     GrantMessage, OwnershipMessage, PolicyMessage, PoolSettings, PushedState, Revision, Sender,
 };
+use super::system_tables::{RowsAnswer, RowsRequest};
 
 /// Time limit for a look-up in the log of a table, or for a commit to it.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(120);
@@ -52,6 +53,8 @@ const CACHE_REPORT_LIMIT: Duration = Duration::from_secs(30);
 const OWNED_LIMIT: Duration = Duration::from_secs(25);
 /// A part of a file has more than a megabyte.
 const FILE_PART_LIMIT: Duration = Duration::from_secs(30);
+/// A page of a system table can have many megabytes of statement texts.
+const PAGE_LIMIT: Duration = Duration::from_secs(30);
 /// Maximum number of times that a statement is sent, if the plug-in refuses it each time.
 const MAX_ATTEMPTS: usize = 4;
 /// After this time, this module stops resending a refused statement, because the session may have another owner by
@@ -466,6 +469,24 @@ impl Client {
         self.call_plugin::<()>(call, CALL_LIMIT).await.map(drop)
     }
 
+    /// Waits some seconds until a statement of this Spark needs rows of a system table. `Ok(None)` if none does.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time, or has no plug-in with system tables.
+    pub async fn rows_request(&self) -> Result<Option<RowsRequest>, SparkError> {
+        let request = self.call_plugin(Call::NextRowsRequest, CALL_LIMIT).await?;
+        request.ok_or_else(|| SparkError::unreadable(&self.at_server("the plug-in is missing")))
+    }
+
+    /// Delivers a page of a system table.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time.
+    pub async fn answer_rows(&self, answer: &RowsAnswer) -> Result<(), SparkError> {
+        let call = Call::AnswerRows(answer);
+        self.call_plugin::<()>(call, PAGE_LIMIT).await.map(drop)
+    }
+
     /// The state that the plug-in must have. `None` if the address was made without such a state.
     pub fn state(&self) -> Option<Arc<PushedState>> {
         self.address().state()
@@ -747,6 +768,8 @@ mod tests {
         check::<super::super::probe_request::ProbeRequest>("probe");
         check::<FileExchange>("file-exchange");
         check::<WantedPart>("wanted-part");
+        check::<RowsRequest>("rows-request");
+        check::<RowsAnswer>("rows-answer");
         check::<PoolSettings>("pool-settings");
         check::<super::super::DriverLog>("statement-log");
         check::<LockReport>("lock-report");
@@ -819,6 +842,8 @@ mod tests {
             Call::SessionChanges(&read("session-changes-request")),
             Call::ExchangeFile(&read("file-exchange")),
             Call::Probe(&read("probe")),
+            Call::NextRowsRequest,
+            Call::AnswerRows(&read("rows-answer")),
         ]
         .map(|call| json!(call)["call"].take());
         assert_eq!(json!(names), example("calls"));

@@ -23,6 +23,7 @@ use super::files::FileExchange;
 use super::probe_request::ProbeRequest;
 use super::pushed_state::{GrantMessage, PolicyMessage, PoolSettings, PushedState, Sender};
 use super::session_messages::{ChangesRequest, Open};
+use super::system_tables::RowsAnswer;
 
 /// Id of the Spark session for calls that are about the server. All nodes use the same id, so that these calls leave
 /// only one session in Spark.
@@ -77,6 +78,8 @@ pub(super) enum Call<'a> {
     SessionChanges(&'a ChangesRequest),
     ExchangeFile(&'a FileExchange),
     Probe(&'a ProbeRequest),
+    NextRowsRequest,
+    AnswerRows(&'a RowsAnswer),
 }
 
 impl Call<'_> {
@@ -94,6 +97,7 @@ impl Call<'_> {
             Self::BindPolicy(_) => Some(PluginFeature::ApplySetup),
             Self::StatementLog(_) => Some(PluginFeature::StatementLog),
             Self::PushSettings(_) => Some(PluginFeature::PoolSettings),
+            Self::NextRowsRequest | Self::AnswerRows(_) => Some(PluginFeature::SystemTables),
             Self::ExchangeFile(_) => Some(PluginFeature::UploadedFiles),
             Self::PushState(state) if state.catalog_identity.is_some() => {
                 Some(PluginFeature::CatalogIdentity)

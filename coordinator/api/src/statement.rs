@@ -353,8 +353,8 @@ impl Statement {
             started_at: Timestamp::if_set(record.started_at_ms),
             completed_at: Timestamp::if_set(record.completed_at_ms),
             cancel_requested_at: Timestamp::if_set(record.cancel_requested_at_ms),
-            queue_time_ms: queue_time(record),
-            execution_time_ms: between(record.started_at_ms, record.completed_at_ms),
+            queue_time_ms: Self::queue_time_ms(record),
+            execution_time_ms: Self::execution_time_ms(record),
             progress: None,
             usage: record.usage.map(Usage::from),
             reads: record.reads.clone(),
@@ -366,6 +366,21 @@ impl Statement {
             error: record.error.as_ref().map(Error::of),
             result: None,
         }
+    }
+
+    /// Milliseconds from acceptance to start, or to the end if the statement never started. `None` while it is queued.
+    pub fn queue_time_ms(record: &StatementRecord) -> Option<u64> {
+        between(record.submitted_at_ms, record.started_at_ms).or(Self::total_time_ms(record))
+    }
+
+    /// Milliseconds from start to end. `None` unless the statement has both.
+    pub fn execution_time_ms(record: &StatementRecord) -> Option<u64> {
+        between(record.started_at_ms, record.completed_at_ms)
+    }
+
+    /// Milliseconds from acceptance to end. `None` until the statement has ended.
+    pub fn total_time_ms(record: &StatementRecord) -> Option<u64> {
+        between(record.submitted_at_ms, record.completed_at_ms)
     }
 
     /// The error class, if the statement has failed.
@@ -409,11 +424,6 @@ impl QueryContext {
             summary: context.summary.clone(),
         }
     }
-}
-
-fn queue_time(record: &StatementRecord) -> Option<u64> {
-    between(record.submitted_at_ms, record.started_at_ms)
-        .or_else(|| between(record.submitted_at_ms, record.completed_at_ms))
 }
 
 /// Milliseconds between two times. `None` if one of the times is 0, which means that it is not set.

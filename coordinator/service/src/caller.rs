@@ -83,7 +83,33 @@ pub struct Identity {
     pub(crate) proxy: Option<Arc<Self>>,
 }
 
+/// Returns the number by which statements name the credential with this hash.
+pub(crate) fn credential_number(hash: &[u8]) -> u64 {
+    hash.first_chunk()
+        .map_or(0, |first| u64::from_be_bytes(*first))
+}
+
 impl Identity {
+    /// The identity for work that goes on without a request of its user. It has no credential, and does not expire.
+    pub(crate) fn of_absent_user(user: UserName, role: Role, groups: Vec<String>) -> Self {
+        Self {
+            user,
+            groups,
+            own_groups: Vec::new(),
+            external: None,
+            role,
+            expires_at_ms: 0,
+            ends_at_ms: u64::MAX,
+            grace_ends_at_ms: u64::MAX,
+            has_expired: false,
+            credential: 0,
+            is_reader: false,
+            token_id: String::new(),
+            replaced_at_ms: None,
+            proxy: None,
+        }
+    }
+
     /// The identity that the credential itself proves.
     pub fn sender(&self) -> &Self {
         self.proxy.as_deref().unwrap_or(self)

@@ -5,7 +5,7 @@
 //!
 //! Each subject has a directory, with its background [`tasks`]: `statements`, `results`, `sessions`, `failover` (of
 //! sessions), `writes`, `pools`, `batches`, `spark` (servers and their groups), `cluster` (use cases of operators), `users`,
-//! `auth`, `issuer` (of tokens for catalogs), `privileges`, `setup` (export and apply), `lineage` and `audit`.
+//! `auth`, `issuer` (of tokens for catalogs), `privileges`, `setup` (export and apply), `system_tables`, `lineage` and `audit`.
 //! All of them use `registry` and `error`.
 //!
 //! Reads are linearizable unless the caller accepts stale data. A call that changes something returns once this node
@@ -31,6 +31,7 @@ mod issuer;
 mod lineage;
 mod options;
 pub mod plugin;
+mod polling;
 mod pools;
 mod privileges;
 mod registry;
@@ -40,6 +41,7 @@ mod setup;
 mod snapshots;
 mod spark;
 mod statements;
+mod system_tables;
 pub mod tasks;
 mod users;
 mod writes;

@@ -21,5 +21,6 @@ pub use crate::spark::scaling::run as scaling;
 pub use crate::statements::express_slots::run as express_slots;
 pub use crate::statements::read_limits::run as read_limits;
 pub use crate::statements::usage_recorder::run as usage;
+pub use crate::system_tables::run as system_tables;
 pub use crate::writes::lock_requests::run as locks;
 pub use crate::writes::recovery::run as write_recovery;

@@ -147,6 +147,10 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
         "unresolved-policies",
         tasks::unresolved_policies(registry(), service(), client),
     );
+    tasks.spawn(
+        "system-tables",
+        tasks::system_tables(registry(), service(), client),
+    );
     tasks.spawn("ranger", tasks::ranger(registry(), service()));
     tasks.spawn("locks", tasks::locks(registry(), service(), client));
     tasks.spawn("spark-operations", service().watch_spark_operations(client));

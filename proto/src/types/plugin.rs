@@ -17,6 +17,7 @@ pub enum PluginFeature {
     UploadedFiles,
     CatalogIdentity,
     ExpressSlots,
+    SystemTables,
 }
 
 impl PluginFeature {
@@ -30,6 +31,7 @@ impl PluginFeature {
         Self::UploadedFiles,
         Self::CatalogIdentity,
         Self::ExpressSlots,
+        Self::SystemTables,
     ];
 
     /// The name in messages.
@@ -42,6 +44,7 @@ impl PluginFeature {
             Self::UploadedFiles => "`libra load`",
             Self::CatalogIdentity => "catalogs with `identity: user`",
             Self::ExpressSlots => "express slots for small queries",
+            Self::SystemTables => "system tables",
             Self::PoolSettings => "the Spark settings and locks of pools",
         }
     }

@@ -434,9 +434,7 @@ impl AuthService {
             expires_at_ms: claims.expires_at_ms,
             ends_at_ms,
             grace_ends_at_ms,
-            credential: hash
-                .first_chunk()
-                .map_or(0, |first| u64::from_be_bytes(*first)),
+            credential: crate::caller::credential_number(hash),
             external: None,
             is_reader: false,
             token_id: String::new(),

@@ -359,21 +359,11 @@ impl AuthService {
                 "`{proxy}` can no longer act as `{user}`"
             )));
         }
+        let user = user.parse().map_err(ServiceError::internal)?;
         Ok(Some(Identity {
-            user: user.parse().map_err(ServiceError::internal)?,
             own_groups: groups_except(&groups, &external),
-            groups,
-            role,
             credential: batch.credential,
-            external: None,
-            expires_at_ms: 0,
-            ends_at_ms: u64::MAX,
-            grace_ends_at_ms: u64::MAX,
-            has_expired: false,
-            is_reader: false,
-            token_id: String::new(),
-            replaced_at_ms: None,
-            proxy: None,
+            ..Identity::of_absent_user(user, role, groups)
         }))
     }
 

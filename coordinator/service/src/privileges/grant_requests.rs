@@ -1,41 +1,25 @@
 //! Commits the `GRANT` and `REVOKE` statements that run in Spark, and records missing privileges, while this node is the
 //! leader.
-//!
-//! Spark cannot call Libra. So the leader polls for requests on each Spark server that runs statements.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use libra_actors::LeaderRounds;
-use libra_actors::panic_exit::spawn_task;
 use libra_actors::ports::RegistryPort as _;
-use libra_actors::spark::{Client, ClientOptions, GrantAnswer, GrantRequest};
+use libra_actors::spark::{Client, ClientOptions, GrantAnswer, GrantRequest, SparkError};
 use libra_proto::registry::AuthorizationMode;
 use libra_raft::registry::Registry;
-use tokio::time::{Instant, sleep};
-use tokio_util::task::AbortOnDropHandle;
 
+use crate::polling::{PolledServers, Responder};
 use crate::{BackgroundService, ErrorCode, RaftRegistry};
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How long a server is still polled after its last statement, so that most requests are answered at once.
-const KEPT_FOR: Duration = Duration::from_secs(600);
-/// Pause after a failed call, for example if Spark has no plug-in.
-const RETRY_PAUSE: Duration = Duration::from_secs(10);
-
-/// The task that polls a server, and the time when the server last ran statements.
-struct Server {
-    _task: AbortOnDropHandle<()>,
-    busy_at: Instant,
-}
 
 /// Answers requests and records missing privileges. Never returns.
 pub async fn run(registry: RaftRegistry, service: BackgroundService, options: ClientOptions) {
-    let mut servers: BTreeMap<String, Server> = BTreeMap::new();
+    let mut servers = PolledServers::default();
     let mut rounds = LeaderRounds::new(registry.leadership(), INTERVAL);
     loop {
         rounds.next_with(&mut servers).await;
-        let now = Instant::now();
         let mut busy: Vec<String> =
             registry.view(|registry| registry.busy_servers().map(str::to_owned).collect());
         // A reassignment changes ownership records, and is no statement.
@@ -44,53 +28,42 @@ pub async fn run(registry: RaftRegistry, service: BackgroundService, options: Cl
             let names = shared.names().into_iter();
             busy.extend(names.filter(|name| shared.is_up(name) == Some(true)));
         }
-        for name in busy {
-            let server = servers.entry(name).or_insert_with_key(|name| {
-                let task = answer_requests(service.clone(), name.clone(), options);
-                Server {
-                    _task: spawn_task("grant-requests", task),
-                    busy_at: now,
-                }
-            });
-            server.busy_at = now;
-        }
-        servers.retain(|_, server| now.duration_since(server.busy_at) < KEPT_FOR);
+        servers.update::<GrantResponder>(busy, &service, options);
         service.record_missing_privileges().await;
     }
 }
 
-/// Answers the requests of one server. Never returns.
-async fn answer_requests(service: BackgroundService, name: String, options: ClientOptions) {
-    loop {
-        let address = service.options().servers.of_session(&name).ok().flatten();
-        let client = address.and_then(|address| Client::new(&address, options).ok());
-        if let Some(client) = client
-            && let Err(error) = answer_until_failure(&service, &client).await
-        {
-            tracing::debug!(server = name, %error, "cannot ask Spark for grants");
+struct GrantResponder;
+
+impl Responder for GrantResponder {
+    const NAME: &'static str = "grant-requests";
+
+    async fn answer_until_failure(
+        service: &BackgroundService,
+        _server: &str,
+        client: &Client,
+    ) -> SparkError {
+        loop {
+            if let Err(error) = answer_next(service, client).await {
+                return error;
+            }
         }
-        sleep(RETRY_PAUSE).await;
     }
 }
 
-async fn answer_until_failure(
-    service: &BackgroundService,
-    client: &Client,
-) -> Result<(), libra_actors::spark::SparkError> {
-    loop {
-        let Some(request) = client.grant_request().await? else {
-            continue;
-        };
-        let answer = service.commit_grant_request(&request).await;
-        // The rest of the statement may need the new owner. Later statements bring the state themselves.
-        if request.ownership.is_some()
-            && let Some(state) = client.state()
-            && let Err(error) = client.push(&state).await
-        {
-            tracing::debug!(%error, "cannot push the new owner to Spark");
-        }
-        client.answer_grant(&request.id, &answer).await?;
+async fn answer_next(service: &BackgroundService, client: &Client) -> Result<(), SparkError> {
+    let Some(request) = client.grant_request().await? else {
+        return Ok(());
+    };
+    let answer = service.commit_grant_request(&request).await;
+    // The rest of the statement may need the new owner. Later statements bring the state themselves.
+    if request.ownership.is_some()
+        && let Some(state) = client.state()
+        && let Err(error) = client.push(&state).await
+    {
+        tracing::debug!(%error, "cannot push the new owner to Spark");
     }
+    client.answer_grant(&request.id, &answer).await
 }
 
 impl BackgroundService {

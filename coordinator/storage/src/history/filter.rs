@@ -43,6 +43,8 @@ pub struct StatementFilter {
     pub since_ms: u64,
     /// The statement was accepted before this time, in milliseconds since the Unix epoch. 0 = no limit.
     pub until_ms: u64,
+    /// The statement ended at this time or later, in milliseconds since the Unix epoch. 0 = it need not have ended.
+    pub ended_since_ms: u64,
     /// The statement's text or description contains this text, ignoring case. Empty = any text.
     pub text: String,
     /// The statement ran, or has been running, for longer than this, in milliseconds. 0 = any run time.
@@ -209,6 +211,7 @@ impl TryFrom<admin::StatementFilter> for StatementFilter {
             running_for_ms: message.running_longer_than_ms,
             since_ms: message.since_ms,
             until_ms: message.until_ms,
+            ended_since_ms: 0,
             text: message.text,
             longer_than_ms: message.longer_than_ms,
         })
@@ -235,6 +238,7 @@ impl StatementFilter {
             && (self.running_for_ms == 0 || (is_running && running_ms >= self.running_for_ms))
             && record.submitted_at_ms >= self.since_ms
             && (self.until_ms == 0 || record.submitted_at_ms < self.until_ms)
+            && record.completed_at_ms >= self.ended_since_ms
             && (self.longer_than_ms == 0 || run_time_ms(record, now_ms) > self.longer_than_ms)
             && self.matches_text(record)
     }
@@ -286,6 +290,7 @@ impl StatementFilter {
             ),
             ("submitted_ms >=", given(self.since_ms)),
             ("submitted_ms <", given(self.until_ms)),
+            ("ended_ms >=", given(self.ended_since_ms)),
             ("ran_ms >", given(self.longer_than_ms)),
         ];
         let all = texts.into_iter().chain(numbers);
@@ -327,7 +332,7 @@ mod tests {
         let running = record(7, StatementState::Running, 4_000);
         let queued = record(8, StatementState::Queued, 0);
         type Case = (fn(&mut StatementFilter), bool, bool);
-        let cases: [Case; 19] = [
+        let cases: [Case; 20] = [
             (|f| f.table = Some("Sales.orders".into()), true, true),
             (|f| f.table = Some("ales.orders".into()), false, false),
             (|_| {}, true, true),
@@ -343,6 +348,7 @@ mod tests {
             (|f| f.since_ms = 1_000, true, true),
             (|f| f.since_ms = 1_001, false, false),
             (|f| f.until_ms = 1_000, false, false),
+            (|f| f.ended_since_ms = 1, false, false),
             (|f| f.longer_than_ms = 5_999, true, false),
             (|f| f.longer_than_ms = 6_000, false, false),
             (|f| f.text = "from ORDERS".into(), true, true),

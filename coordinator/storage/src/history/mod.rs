@@ -31,7 +31,7 @@ pub use scan::{Search, TIME_LIMIT};
 pub use search::{PAGE_CODE_BYTES, RunTime, RunTimes, SearchPage};
 pub use store::decode;
 pub use store::{History, HistoryError};
-pub use sums::{DailyCoreTimes, NamedUsage, UsageBy, UsageReport};
+pub use sums::{DAY_MS, DailyCoreTimes, NamedUsage, UsageBy, UsageReport};
 
 pub use batches::{BatchSearch, record_batches};
 pub use exchange::exchange;

@@ -149,6 +149,7 @@ impl Search {
                 "submitted_ms <=" => "first_submitted_ms <=",
                 "submitted_ms <" => "first_submitted_ms <",
                 "submitted_ms >=" => "last_submitted_ms >=",
+                "ended_ms >=" => "last_ended_ms >=",
                 "ran_ms >" => "longest_ms >",
                 _ => continue,
             };

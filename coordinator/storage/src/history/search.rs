@@ -13,9 +13,10 @@ use super::index::{self, TableUser};
 use super::load::{LoadReport, Loads};
 use super::scan::{Search, Wanted};
 use super::store::{History, HistoryError, find_record};
-use super::sums::{DailyCoreTimes, NamedUsage, UsageReport};
+use super::sums::{self, DailyCoreTimes, NamedUsage, UsageReport};
 
-/// Maximum size of all statement texts on a page together, in bytes. A single longer statement is still returned.
+/// Maximum size of all statement texts on a page together, in bytes. In the history, parameters, profiles and logs count
+/// too. A single longer statement is still returned.
 pub const PAGE_CODE_BYTES: usize = 16 << 20;
 
 /// A page of statements.
@@ -88,6 +89,14 @@ impl History {
             .await
     }
 
+    /// Returns the days that have usage, as numbers since the Unix epoch, the oldest first.
+    ///
+    /// # Errors
+    /// When the history's file cannot be read.
+    pub async fn usage_days(&self) -> Result<Vec<u64>, HistoryError> {
+        self.read(|connection| Ok(sums::days(connection)?)).await
+    }
+
     /// Returns the core time of each day, for each of several sets of users, pools or tags. `sets` must not be empty.
     ///
     /// # Errors
@@ -124,7 +133,8 @@ impl History {
 impl SearchPage {
     /// Adds a statement to the page. If the page is full, adds nothing and returns false.
     fn push(&mut self, record: StatementRecord, limit: usize) -> bool {
-        self.code_bytes += record.code.len();
+        self.code_bytes +=
+            record.code.len() + record.parameters.len() + record.profile.len() + record.log.len();
         let last = self.records.last().map(|record| JobId(record.job));
         if self.records.len() == limit || (last.is_some() && self.code_bytes > PAGE_CODE_BYTES) {
             self.next = last;

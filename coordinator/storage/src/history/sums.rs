@@ -21,7 +21,8 @@ use prost::Message as _;
 use rusqlite::types::{FromSqlError, Value};
 use rusqlite::{Connection, OptionalExtension, Row, ToSql, Transaction, params, params_from_iter};
 
-pub(super) const DAY_MS: u64 = 24 * 3_600_000;
+/// The sums are kept by the number of their day (UTC) since the Unix epoch.
+pub const DAY_MS: u64 = 24 * 3_600_000;
 /// 13 months.
 const DAYS_KEPT: u64 = 397;
 /// Maximum number of tags per user and day that get their own sums. Further tags are not counted.
@@ -505,6 +506,12 @@ fn add_rows(
         add(&ADD_TO_TOTAL, &[&day, &(first_kind + *by as u8), name])?;
     }
     Ok(true)
+}
+
+/// Returns the days that have sums, the oldest first.
+pub(super) fn days(connection: &Connection) -> rusqlite::Result<Vec<u64>> {
+    let mut query = connection.prepare_cached("SELECT day FROM counted_days ORDER BY day")?;
+    query.query_map([], |row| row.get(0))?.collect()
 }
 
 /// Returns the days whose sums other nodes may copy. A day qualifies if its sums were themselves copied from another

@@ -67,6 +67,8 @@ import org.libra.spark.cache.tables.RefreshCachedSnapshots;
 import org.libra.spark.cache.tables.RefreshFileLists;
 import org.libra.spark.cache.tables.RefreshStaleCacheEntries;
 import org.libra.spark.catalog.metadata.JdbcMetadata;
+import org.libra.spark.catalog.metadata.ResolveSystemTables;
+import org.libra.spark.catalog.system.KeepSystemTablesFresh;
 import org.libra.spark.common.Hook;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.proof.SinglePassAnalyzer;
@@ -172,6 +174,7 @@ final class HookOrder {
         beforeAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
         beforeAnalysis("CatalogGate", CatalogGate::new),
         beforeAnalysis("StatementLookups", StatementLookups::beforeAnalysis),
+        beforeAnalysis("ResolveSystemTables", ResolveSystemTables::new),
         beforeAnalysis("EarlyCheck", EarlyCheck::new),
         beforeAnalysis("KeepIcebergMetadata", KeepIcebergMetadata::installer),
         beforeAnalysis(
@@ -210,6 +213,7 @@ final class HookOrder {
         beforeExecution("FilterTableLists", FilterTableLists::beforeExecution),
         beforeExecution("ApplyPolicies", ApplyPolicies::new),
         beforeExecution("RefuseSharedPlans", RefuseSharedPlans::new),
+        beforeExecution("KeepSystemTablesFresh", session -> new KeepSystemTablesFresh()),
         beforeExecution("RestrictPython", RestrictPython::new),
         beforeExecution("AfterChecks", session -> observer(StatementLookups::afterChecks)),
         beforeExecution(

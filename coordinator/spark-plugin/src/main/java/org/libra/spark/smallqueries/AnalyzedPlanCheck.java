@@ -9,6 +9,7 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.libra.spark.catalog.system.SystemTable;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.smallqueries.expressions.DriverCost;
 import org.libra.spark.smallqueries.expressions.NotSmall;
@@ -77,7 +78,7 @@ final class AnalyzedPlanCheck {
     if (node instanceof LogicalRelation table) {
       return table.relation() instanceof HadoopFsRelation && !table.isStreaming();
     } else if (node instanceof DataSourceV2Relation table) {
-      return TableFormats.isIcebergObject(table.table());
+      return TableFormats.isIcebergObject(table.table()) || SystemTable.isIn(table);
     }
     return OPERATORS.contains(node.getClass().getSimpleName());
   }

@@ -8,6 +8,7 @@ import org.apache.spark.sql.execution.OneRowRelationExec;
 import org.apache.spark.sql.execution.RangeExec;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.catalog.system.SystemRelation;
 import org.libra.spark.smallqueries.expressions.ValueSizes;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -36,6 +37,9 @@ final class Inputs {
   private static Optional<InputSize> measureGenerated(SparkPlan leaf) {
     if (leaf instanceof OneRowRelationExec) {
       return Optional.of(new InputSize(0, 0, 1));
+    } else if (SystemRelation.of(leaf) != null) {
+      // Only a statement may fetch the rows, and it gives up if there are many.
+      return Optional.of(new InputSize(0, 1, 0));
     } else if (leaf instanceof RangeExec range) {
       return Optional.of(
           range.numElements().isValidLong()

@@ -5,6 +5,7 @@ import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import org.apache.spark.sql.catalyst.expressions.Attribute;
 import org.apache.spark.sql.catalyst.expressions.AttributeReference;
@@ -20,6 +21,7 @@ import org.apache.spark.sql.execution.QueryExecution$;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.datasources.v2.BatchScanExec;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.catalog.system.SystemRelation;
 import org.libra.spark.smallqueries.expressions.BoundedExpressions;
 import org.libra.spark.smallqueries.expressions.DriverCost;
 import org.libra.spark.smallqueries.expressions.NotSmall;
@@ -173,7 +175,9 @@ final class PlanCheck {
           ? scan.tableIdentifier().get().toString()
           : scan.relation().location().rootPaths().mkString(",");
     }
-    return leaf instanceof BatchScanExec scan ? scan.table().name() : "";
+    return leaf instanceof BatchScanExec scan
+        ? scan.table().name()
+        : Objects.toString(SystemRelation.of(leaf), "");
   }
 
   private void addToShape(String part) {

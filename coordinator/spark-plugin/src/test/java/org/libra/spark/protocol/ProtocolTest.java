@@ -20,6 +20,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.MethodSource;
+import org.libra.spark.catalog.metadata.RowsMessages;
 import org.libra.spark.protocol.calls.CoordinatorCalls;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
 import org.libra.spark.scheduling.diagnostics.StatementLog;
@@ -71,6 +72,8 @@ class ProtocolTest {
           entry("file-exchange", Transfers.Exchange.class),
           entry("wanted-part", Transfers.Wanted.class),
           entry("probe", ProbeMessages.Request.class),
+          entry("rows-request", RowsMessages.Request.class),
+          entry("rows-answer", RowsMessages.Answer.class),
           entry("listing", Listing.class),
           entry("state", PoolsAndPrivilegesUpdate.class));
 

@@ -39,6 +39,7 @@ import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.UserCatalogs;
+import org.libra.spark.catalog.system.SystemCatalog;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.NodeField;
 import org.libra.spark.common.PlanRule;
@@ -124,7 +125,9 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
    */
   private ResolvedNamespace filtered(ResolvedNamespace schema, Option<String> pattern) {
     CatalogPlugin catalog = schema.catalog();
-    if (!(catalog instanceof TableCatalog) || ForwardingProxy.isProxy(catalog)) {
+    if (!(catalog instanceof TableCatalog)
+        || catalog instanceof SystemCatalog
+        || ForwardingProxy.isProxy(catalog)) {
       return schema;
     }
     CatalogPlugin visible =
@@ -254,10 +257,16 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
                     .isDefined()));
   }
 
+  /** Returns whether SHOW TABLE EXTENDED has all details of a table that the caller may see. */
+  public boolean showsDetails(CatalogPlugin catalog, Identifier table) {
+    return seesAll() || areDetailsVisible(catalog, table);
+  }
+
   /** Takes a table that the caller may see. */
   private boolean areDetailsVisible(CatalogPlugin catalog, Identifier table) {
     Grants grants = Grants.current();
-    return isTemporary(catalog, table)
+    return catalog instanceof SystemCatalog
+        || isTemporary(catalog, table)
         || (grants.ranger == null
             && grants.policiesOn(Securable.table(catalog, table, null)).isEmpty())
         || new RequiredPrivileges(session, grants).areDetailsVisible(catalog, table);

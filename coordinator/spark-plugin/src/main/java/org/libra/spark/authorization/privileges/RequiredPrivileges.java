@@ -87,6 +87,7 @@ import org.libra.spark.catalog.commands.CommandEffects.Trait;
 import org.libra.spark.catalog.commands.CommandTable;
 import org.libra.spark.catalog.commands.FileInsert;
 import org.libra.spark.catalog.sources.Source;
+import org.libra.spark.catalog.system.SystemTable;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.NodeField;
 import org.libra.spark.common.Plans;
@@ -1046,6 +1047,10 @@ public final class RequiredPrivileges {
 
   /** Adds the privileges for the target of a command. */
   private void target(LogicalPlan target, Demand demand, Caller caller) {
+    if (SystemTable.isIn(target)) {
+      // Each reader gets only their own rows, and ResolveSystemTables has refused all changes.
+      return;
+    }
     if (target instanceof ResolvedTable table) {
       table(
           TableObjects.of(table.catalog(), table.identifier(), table.table()),

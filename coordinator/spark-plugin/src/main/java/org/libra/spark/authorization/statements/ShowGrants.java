@@ -25,7 +25,7 @@ import org.libra.spark.common.Errors;
  * Answers {@code SHOW GRANTS}. The coordinator's {@code privileges/reasons.rs} gives the same
  * reasons in the same words.
  */
-final class ShowGrants {
+public final class ShowGrants {
   /** The columns that dbt expects. */
   private static final StructType COLUMNS =
       new StructType()
@@ -46,15 +46,24 @@ final class ShowGrants {
     this.object = object;
   }
 
-  /** Lists the owners, and the grants that the caller may see. */
+  /** Returns what {@code SHOW GRANTS ON} an object shows the caller. */
+  public static Set<Grants.Grant> visibleOn(Securable object, SparkSession session) {
+    return new ShowGrants(session, object).visibleGrants();
+  }
+
   LogicalPlan ofAllUsers() {
+    return result(visibleGrants().stream().map(ShowGrants::row).toList(), COLUMNS);
+  }
+
+  /** Returns the owners, and the grants that the caller may see. */
+  private Set<Grants.Grant> visibleGrants() {
     boolean seesAll = seesAll();
     // The owner is no secret, because permission errors name that user too.
     Set<Grants.Grant> shown = new LinkedHashSet<>(object == null ? List.of() : owners());
     grantsOnObject()
         .filter(it -> seesAll || caller.principals().contains(it.principal()))
         .forEach(shown::add);
-    return result(shown.stream().map(ShowGrants::row).toList(), COLUMNS);
+    return shown;
   }
 
   /** Lists all that a user may do, and why. */

@@ -24,6 +24,7 @@ import org.libra.spark.cache.tables.StatementFileIndex;
 import org.libra.spark.cache.tables.TableVersions;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.UserCatalogs;
+import org.libra.spark.catalog.system.SystemTable;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.SparkClasses;
@@ -80,6 +81,8 @@ final class TableStates {
     hasTable = true;
     if (leaf.isStreaming()) {
       throw new NotCacheable("it reads a stream");
+    } else if (SystemTable.isIn(leaf)) {
+      throw new NotCacheable("it reads a system table");
     } else if (leaf instanceof LogicalRelation table) {
       if (!(table.relation() instanceof HadoopFsRelation relation)) {
         throw NotCacheable.unknown(table.relation().getClass());

@@ -5,12 +5,14 @@ import java.util.Collection;
 import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.concurrent.Callable;
+import java.util.function.Predicate;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
@@ -20,23 +22,30 @@ import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.util.QuotingUtils;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.CatalogV2Util;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.execution.CommandExecutionMode;
 import org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTableCatalog;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.authorization.owners.ListedOwners;
 import org.libra.spark.authorization.owners.StatementLookups;
+import org.libra.spark.authorization.privileges.FilterTableLists;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.NameRules;
 import org.libra.spark.catalog.TableEntries;
+import org.libra.spark.catalog.system.Definition;
+import org.libra.spark.catalog.system.SystemCatalog;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.protocol.Listing;
 import org.slf4j.Logger;
@@ -61,10 +70,21 @@ final class CatalogSearch {
    */
   private static final int MAX_DEPTH = 16;
 
-  /** A namespace at any depth. */
-  record Schema(String catalog, List<String> parts) {
+  /** Finds a wildcard that is not escaped. */
+  private static final Pattern WILDCARD = Pattern.compile("(?<!\\\\)[%_]|[*?]");
+
+  /**
+   * A namespace at any depth.
+   *
+   * @param isSystem whether it has system tables, and is unknown to the catalog itself
+   */
+  record Schema(String catalog, List<String> parts, boolean isSystem) {
     /** The place of temporary views. Its catalog and name are null. */
     static final Schema NONE = new Schema(null, List.of());
+
+    Schema(String catalog, List<String> parts) {
+      this(catalog, parts, false);
+    }
 
     /** Returns the name for clients that know one level of schemas, such as {@code hr.eu}. */
     String name() {
@@ -96,22 +116,43 @@ final class CatalogSearch {
     String type() {
       return isView ? "VIEW" : "TABLE";
     }
+
+    Identifier identifier() {
+      return Identifier.of(schema.namespace(), name);
+    }
   }
 
   private final SparkSession session;
   private final SessionCatalog sessionCatalog;
   private final Listing listing;
 
-  /** The metastore's records of the listed tables of Delta Lake. */
-  private final Map<Relation, CatalogTable> deltaRecords = new HashMap<>();
+  /** Set for {@code information_schema}: the catalog of the listing is a name, not a pattern. */
+  private final boolean isOfOneCatalog;
+
+  /** The metastore's records of the listed tables and views. */
+  private final Map<Relation, CatalogTable> records = new HashMap<>();
 
   /** The schemas of Spark's own catalog; null until they are needed. */
   private List<String> ownSchemas;
 
   CatalogSearch(SparkSession session, Listing listing) {
+    this(session, withCatalogOfSchema(listing, session), false);
+  }
+
+  private CatalogSearch(SparkSession session, Listing listing, boolean isOfOneCatalog) {
     this.session = session;
-    this.listing = withCatalogOfSchema(listing, session);
+    this.listing = listing;
+    this.isOfOneCatalog = isOfOneCatalog;
     sessionCatalog = session.sessionState().catalog();
+  }
+
+  /**
+   * Returns a search in one catalog. It fails if the catalog cannot list a schema, because a query
+   * would otherwise compute with missing rows. The other arguments are those of a {@link Listing}.
+   */
+  static CatalogSearch inCatalog(
+      SparkSession session, String catalog, String schema, String name, List<String> types) {
+    return new CatalogSearch(session, new Listing("", catalog, schema, name, null, types), true);
   }
 
   /** As in SQL, {@code a.b} is a nested schema only if there is no catalog {@code a}. */
@@ -121,7 +162,9 @@ final class CatalogSearch {
     }
     String[] parts = listing.schema().split("[.](?![*])", 2);
     String first = parts[0].replace("\\", "");
-    return parts.length == 2 && Catalogs.names(session).stream().anyMatch(first::equalsIgnoreCase)
+    return parts.length == 2
+            && (first.equalsIgnoreCase(SystemCatalog.NAME)
+                || Catalogs.names(session).stream().anyMatch(first::equalsIgnoreCase))
         ? new Listing(
             listing.what(), parts[0], parts[1], listing.name(), listing.column(), listing.types())
         : listing;
@@ -146,23 +189,40 @@ final class CatalogSearch {
   }
 
   Set<String> catalogs() {
-    Set<String> names = Catalogs.names(session);
     String wanted = listing.catalog();
+    if (isOfOneCatalog) {
+      return Set.of(wanted);
+    }
+    Set<String> names = Catalogs.names(session);
     // Spark's Thrift Server has no catalogs, so clients send SPARK, hive, or the schema's name.
     if (wanted != null
         && names.stream().noneMatch(wanted::equalsIgnoreCase)
         && (wanted.matches("|(?i)spark|hive") || isSchema(wanted))) {
-      return Set.of(session.catalog().currentCatalog());
+      names = new TreeSet<>(Set.of(session.catalog().currentCatalog()));
+    } else {
+      names.removeIf(name -> !matches(wanted, name));
     }
-    names.removeIf(name -> !matches(wanted, name));
+    if (!"".equals(wanted) && matches(wanted, SystemCatalog.NAME) && isLibra(SystemCatalog.NAME)) {
+      names.add(SystemCatalog.NAME);
+    }
     return names;
+  }
+
+  private boolean isLibra(String catalog) {
+    return SystemCatalog.isNamed(catalog, session);
+  }
+
+  /** Returns the schema with this name, which need not exist. */
+  Schema schemaNamed(String catalog, List<String> parts) {
+    return new Schema(catalog, parts, SystemCatalog.isSystemSchema(catalog, parts, session));
   }
 
   private boolean isSchema(String name) {
     if (ownSchemas == null) {
       ownSchemas = CollectionConverters.asJava(sessionCatalog.listDatabases());
     }
-    return ownSchemas.stream().anyMatch(name::equalsIgnoreCase);
+    return name.equalsIgnoreCase(Definition.INFORMATION_SCHEMA)
+        || ownSchemas.stream().anyMatch(name::equalsIgnoreCase);
   }
 
   /** Returns the schemas, and that of the global temporary views. */
@@ -180,7 +240,7 @@ final class CatalogSearch {
   }
 
   List<Schema> storedSchemas() {
-    List<Schema> schemas = fromEach(catalogs(), this::schemasOf);
+    List<Schema> schemas = fromEach(catalogs(), this::isLibra, this::schemasOf);
     schemas.removeIf(it -> !isSelected(it));
     return schemas;
   }
@@ -192,7 +252,18 @@ final class CatalogSearch {
 
   /** Returns the schemas of a catalog at all depths, sorted by name. */
   List<Schema> schemasOf(String catalog) throws AnalysisException {
-    return unlessRefused(catalog, this::askForSchemas);
+    if (isLibra(catalog)) {
+      return SystemCatalog.SCHEMAS.stream()
+          .map(name -> new Schema(SystemCatalog.NAME, List.of(name), true))
+          .toList();
+    }
+    List<Schema> schemas = new ArrayList<>(unlessRefused(catalog, this::askForSchemas));
+    if (CatalogAdapter.of(catalog, session) != CatalogAdapter.NONE
+        && schemas.stream()
+            .noneMatch(it -> it.name().equalsIgnoreCase(Definition.INFORMATION_SCHEMA))) {
+      schemas.add(new Schema(catalog, List.of(Definition.INFORMATION_SCHEMA), true));
+    }
+    return schemas.stream().distinct().sorted(Comparator.comparing(Schema::name)).toList();
   }
 
   /** What a catalog with the user's identity refuses to list is empty for this user. */
@@ -221,10 +292,25 @@ final class CatalogSearch {
         found.add(new Schema(catalog, List.of(name)));
       }
       for (int next = 0; next < found.size() && !isFlat; next++) {
-        found.addAll(childrenOf(found.get(next), namespaces));
+        if (maySelectBelow(found.get(next))) {
+          found.addAll(childrenOf(found.get(next), namespaces));
+        }
       }
     }
-    return found.stream().distinct().sorted(Comparator.comparing(Schema::name)).toList();
+    return found;
+  }
+
+  /** A pattern without wildcards selects a nested schema only if it names the parent too. */
+  private boolean maySelectBelow(Schema parent) {
+    String pattern = listing.schema();
+    if (pattern == null || pattern.isEmpty() || WILDCARD.matcher(pattern).find()) {
+      return true;
+    }
+    String name = String.join(".", parent.parts()).replaceAll("[`\\\\]", "");
+    return pattern
+        .replaceAll("[`\\\\]", "")
+        .toLowerCase(Locale.ROOT)
+        .contains(name.toLowerCase(Locale.ROOT) + ".");
   }
 
   private static List<Schema> childrenOf(Schema parent, SupportsNamespaces catalog) {
@@ -248,16 +334,21 @@ final class CatalogSearch {
 
   /**
    * Joins the lists of catalogs or schemas. Skips broken ones, and fails only if all are broken.
+   *
+   * @param isSystem finds the places that cannot be broken, and so do not count
    */
-  private static <P, T> List<T> fromEach(Collection<P> places, Lister<P, T> lister) {
+  private <P, T> List<T> fromEach(
+      Collection<P> places, Predicate<P> isSystem, Lister<P, T> lister) {
     List<T> found = new ArrayList<>();
-    int failures = 0;
+    long unbroken = places.stream().filter(isSystem.negate()).count();
     for (P place : places) {
       StatementLookups.stopIfCancelled();
       try {
         found.addAll(lister.list(place));
       } catch (Exception | LinkageError error) {
-        if (++failures == places.size() || error instanceof InterruptedException) {
+        boolean isDropped = error instanceof Exception failure && !Catalogs.mayExist(failure);
+        if ((isOfOneCatalog ? !isDropped : --unbroken == 0)
+            || error instanceof InterruptedException) {
           throw Errors.throwUnchecked(error);
         }
         LOG.warn("Skipping {} in the listing: {}", place, error.toString());
@@ -293,7 +384,16 @@ final class CatalogSearch {
 
   /** Returns the tables and views. Only those of Spark's own catalog have comments and columns. */
   List<Relation> storedRelations() {
-    return fromEach(storedSchemas(), this::relationsIn).stream()
+    return fromEachSchema(this::relationsIn);
+  }
+
+  /** Like {@link #storedRelations}, but loads no entry of a metastore. */
+  List<Relation> storedNames() {
+    return fromEachSchema(this::namesIn);
+  }
+
+  private List<Relation> fromEachSchema(Lister<Schema, Relation> lister) {
+    return fromEach(storedSchemas(), Schema::isSystem, lister).stream()
         .filter(this::hasSelectedType)
         .toList();
   }
@@ -306,7 +406,9 @@ final class CatalogSearch {
     List<Integer> ofIceberg = new ArrayList<>();
     for (int i = 0; i < found.size(); i++) {
       Relation it = found.get(i);
-      if (it.isView() || it.schema().catalog().equals(Catalogs.SESSION_CATALOG)) {
+      if (it.isView()
+          || it.schema().isSystem()
+          || it.schema().catalog().equals(Catalogs.SESSION_CATALOG)) {
         continue;
       }
       CatalogAdapter adapter = CatalogAdapter.of(it.schema().catalog(), session);
@@ -328,7 +430,8 @@ final class CatalogSearch {
 
   private List<Relation> relationsIn(Schema schema) throws AnalysisException {
     List<Relation> names = namesIn(schema);
-    if (!CatalogAdapter.extendsMetastore(Catalogs.get(schema.catalog(), session))) {
+    if (schema.isSystem()
+        || !CatalogAdapter.extendsMetastore(Catalogs.get(schema.catalog(), session))) {
       return names;
     }
     // The metastore lacks the entries that a replacement of Spark's catalog keeps elsewhere.
@@ -337,15 +440,20 @@ final class CatalogSearch {
         ListedOwners.records(schema.name(), names.stream().map(Relation::name).toList(), session)) {
       Relation relation = relation(schema, record);
       entries.put(relation.name(), relation);
-      if (record.provider().exists("delta"::equalsIgnoreCase)) {
-        deltaRecords.put(relation, record);
-      }
+      records.put(relation, record);
     }
     return names.stream().map(it -> entries.getOrDefault(it.name(), it)).toList();
   }
 
-  /** Returns the tables and views of a schema, sorted by name, without comments and columns. */
+  /** Returns the tables and views of a schema, sorted by name. Loads no comments and columns. */
   List<Relation> namesIn(Schema schema) throws AnalysisException {
+    if (schema.isSystem()) {
+      return Definition.in(schema.name()).stream()
+          .filter(it -> matches(listing.name(), it.name()))
+          .map(it -> new Relation(schema, it.name(), false, it.comment(), it.columns()))
+          .sorted(Comparator.comparing(Relation::name))
+          .toList();
+    }
     Set<String> views = new TreeSet<>();
     Set<String> names = new TreeSet<>(unlessRefused(schema, it -> shown("TABLES", it)));
     try {
@@ -379,13 +487,24 @@ final class CatalogSearch {
         : load(relation).columns();
   }
 
+  /** Returns the query of a view from {@link #storedRelations}; null if it cannot be loaded. */
+  String definitionOf(Relation view) {
+    if (records.containsKey(view)) {
+      return records.get(view).viewText().getOrElse(() -> null);
+    }
+    CatalogPlugin catalog = Catalogs.get(view.schema().catalog(), session);
+    return details(view.name(), () -> TableFormats.icebergView(catalog, view.identifier()))
+        .flatMap(found -> found.map(TableFormats.IcebergView::query))
+        .orElse(null);
+  }
+
   /** One table that is broken, or has just been dropped, must not hide all others. */
   private static <T> Optional<T> details(String name, Callable<T> load) {
     StatementLookups.stopIfCancelled();
     try {
       return Optional.of(load.call());
     } catch (Exception error) {
-      LOG.warn("{} is listed without its columns: {}", name, error.toString());
+      LOG.warn("{} is listed without its details: {}", name, error.toString());
       return Optional.empty();
     }
   }
@@ -407,9 +526,11 @@ final class CatalogSearch {
 
   private Table tableOf(Relation listed) throws AnalysisException {
     TableCatalog catalog = (TableCatalog) Catalogs.get(listed.schema().catalog(), session);
-    Identifier name = Identifier.of(listed.schema().namespace(), listed.name());
-    CatalogTable record = deltaRecords.get(listed);
-    return record != null && CatalogAdapter.of(catalog) == CatalogAdapter.DELTA
+    Identifier name = listed.identifier();
+    CatalogTable record = records.get(listed);
+    return record != null
+            && record.provider().exists("delta"::equalsIgnoreCase)
+            && CatalogAdapter.of(catalog) == CatalogAdapter.DELTA
         ? TableFormats.loadDeltaTable(
             catalog, name, TableEntries.withFullName(record, sessionCatalog))
         : catalog.loadTable(name);
@@ -426,10 +547,13 @@ final class CatalogSearch {
         table.schema());
   }
 
+  /** The analysis checks the SHOW. An execution of its own would make the statement a command. */
   private List<String> shown(String what, Schema schema) throws AnalysisException {
-    return session
-        .sql("SHOW " + what + " IN " + schema.inSql() + likeClause())
-        .collectAsList()
+    String text = "SHOW " + what + " IN " + schema.inSql() + likeClause();
+    LogicalPlan parsed = session.sessionState().sqlParser().parsePlan(text);
+    LogicalPlan show =
+        session.sessionState().executePlan(parsed, CommandExecutionMode.SKIP()).analyzed();
+    return Plans.runUnchecked(FilterTableLists.beforeExecution(session).apply(show), session)
         .stream()
         .filter(row -> !row.getBoolean(2))
         .map(row -> row.getString(1))

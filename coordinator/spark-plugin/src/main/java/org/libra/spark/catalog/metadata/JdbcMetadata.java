@@ -174,7 +174,7 @@ public final class JdbcMetadata {
       search.schemasOf(listing.catalog()).forEach(it -> add(it.dotted(), ""));
     } else {
       addNamesIn(
-          new Schema(
+          search.schemaNamed(
               listing.catalog(),
               CollectionConverters.asJava(
                   UnresolvedAttribute.parseAttributeName(listing.schema()))));
@@ -239,7 +239,8 @@ public final class JdbcMetadata {
     boolean hasAllSchemas =
         CatalogAdapter.extendsMetastore(Catalogs.get(Catalogs.SESSION_CATALOG, session));
     for (Schema schema : search.storedSchemas()) {
-      if (!schema.catalog().equals(Catalogs.SESSION_CATALOG)
+      if (schema.isSystem()
+          || !schema.catalog().equals(Catalogs.SESSION_CATALOG)
           || !(hasAllSchemas || session.sessionState().catalog().databaseExists(schema.name()))) {
         continue;
       }

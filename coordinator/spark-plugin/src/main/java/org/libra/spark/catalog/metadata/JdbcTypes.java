@@ -78,6 +78,18 @@ final class JdbcTypes {
         .orElse(Types.OTHER);
   }
 
+  /** Returns the number of decimal digits of a numeric type; null for other types. */
+  static Integer precision(DataType type) {
+    if (type instanceof DecimalType decimal) {
+      return decimal.precision();
+    }
+    return ALL.stream()
+        .filter(it -> it.name().equals(firstWord(type)))
+        .findAny()
+        .map(Type::precision)
+        .orElse(null);
+  }
+
   static Integer digits(DataType type) {
     return type instanceof DecimalType decimal
         ? Integer.valueOf(decimal.scale())

@@ -1,2 +1,2 @@
-/** Lists catalogs, tables, columns and functions for all ports. */
+/** Lists catalogs, tables, columns and functions for all ports, and fills the system tables. */
 package org.libra.spark.catalog.metadata;

@@ -12,6 +12,8 @@ import org.libra.spark.authorization.owners.CatalogLookupResult;
 import org.libra.spark.authorization.owners.OwnedObjects;
 import org.libra.spark.authorization.policies.rules.PolicyChecks;
 import org.libra.spark.cache.results.ResultCache;
+import org.libra.spark.catalog.metadata.CoordinatorTable;
+import org.libra.spark.catalog.metadata.RowsMessages;
 import org.libra.spark.common.operations.LongWorkPermit;
 import org.libra.spark.common.operations.Operations;
 import org.libra.spark.compat.SparkVersion;
@@ -82,6 +84,8 @@ public final class CoordinatorCalls {
           call("allow-long-work", OperationKey[].class, CoordinatorCalls::allowLongWork),
           call("next-grant-request", () -> GrantRequest.pollNext().orElse(null)),
           call("answer-grant", GrantMessages.Answer.class, CoordinatorCalls::answerGrant),
+          call("next-rows-request", () -> CoordinatorTable.pollNext().orElse(null)),
+          call("answer-rows", RowsMessages.Answer.class, CoordinatorCalls::answerRows),
           call("catalog-object", GrantMessages.Grant.class, CatalogLookupResult::lookUpObjectOf),
           call("bind-policy", GrantMessages.Policy.class, PolicyChecks::bindFromFile),
           call("owned-objects", String.class, OwnedObjects::reportFor),
@@ -148,6 +152,11 @@ public final class CoordinatorCalls {
 
   private static Void answerGrant(GrantMessages.Answer answer) {
     GrantRequest.deliverAnswer(answer);
+    return null;
+  }
+
+  private static Void answerRows(RowsMessages.Answer answer) {
+    CoordinatorTable.deliverAnswer(answer);
     return null;
   }
 

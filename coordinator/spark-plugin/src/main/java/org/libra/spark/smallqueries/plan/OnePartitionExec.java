@@ -18,8 +18,10 @@ import org.apache.spark.sql.execution.datasources.v2.BatchScanExec;
 import org.apache.spark.sql.execution.metric.SQLMetric;
 import org.apache.spark.sql.types.StructType;
 import org.apache.spark.sql.vectorized.ColumnarBatch;
+import org.libra.spark.catalog.system.SystemRelation;
 import org.libra.spark.common.Plans;
 import org.libra.spark.smallqueries.task.ConcatenatedRdd;
+import org.libra.spark.smallqueries.task.GiveUp;
 import org.libra.spark.smallqueries.task.TaskMemory;
 import scala.Function1;
 import scala.Option;
@@ -103,6 +105,10 @@ public final class OnePartitionExec extends OwnOperator {
 
   @Override
   public RDD<InternalRow> doExecute() {
+    SystemRelation table = SystemRelation.of(child);
+    if (table != null && !table.hasFewRows()) {
+      throw new GiveUp(GiveUp.Reason.LARGE_INPUT);
+    }
     RDD<InternalRow> rows = child.execute();
     if (mode == Mode.KEEP) {
       return rows;

@@ -4,6 +4,7 @@ import java.util.Set;
 import org.apache.spark.sql.execution.SortExec;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.TakeOrderedAndProjectExec;
+import org.libra.spark.catalog.system.SystemRelation;
 
 /** The physical operators of the small path. Others can show partitions, or run user code. */
 public final class Operators {
@@ -58,6 +59,7 @@ public final class Operators {
   static boolean mayRunInTask(SparkPlan prepared) {
     return prepared instanceof OnePartitionExec
         || prepared instanceof SmallStageExec
+        || SystemRelation.of(prepared) != null
         || isIn(PLANNED, prepared)
         || isIn(PREPARED, prepared);
   }

@@ -34,6 +34,7 @@ import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.sources.Source;
+import org.libra.spark.catalog.system.SystemTable;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.common.operations.JobGate;
@@ -172,6 +173,7 @@ public record ProbeGuard(SparkSession session) implements PlanRule {
     } else if (node instanceof DataSourceV2Relation relation) {
       Table table = relation.table();
       return table instanceof FileTable
+          || table instanceof SystemTable
           || TableFormats.isDeltaObject(table)
           || TableFormats.isIcebergObject(table);
     }

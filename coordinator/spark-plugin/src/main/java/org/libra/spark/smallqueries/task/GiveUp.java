@@ -10,6 +10,7 @@ public final class GiveUp extends RuntimeException {
     /** The query may be small: the store was slow, or the machine was busy or had just started. */
     ELAPSED_TIME("it has taken too long"),
     MEMORY("it needs too much memory"),
+    LARGE_INPUT("it reads too many rows of a system table"),
     LARGE_VALUE("one of its values is too large"),
     LARGE_RESULT("its result is too large"),
     UNKNOWN_PLAN("Spark or an extension has added an exchange or an unknown operator"),

@@ -1,0 +1,36 @@
+package org.libra.spark.catalog.system;
+
+import java.util.IdentityHashMap;
+import java.util.Map;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.PlanRule;
+import org.libra.spark.common.Plans;
+import org.libra.spark.compat.CallStack;
+import org.libra.spark.compat.CaseClass;
+
+/**
+ * Keeps the rows of system tables out of Spark's cache, which all users share (I37).
+ *
+ * <p>Each plan gets new table objects just before Spark looks it up in the cache, so no entry can
+ * match. The refusal only tells the user that caching has no effect.
+ */
+public record KeepSystemTablesFresh() implements PlanRule {
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    Map<LogicalPlan, LogicalPlan> fresh = new IdentityHashMap<>();
+    for (LogicalPlan node : Plans.allNodes(plan)) {
+      if (node instanceof DataSourceV2Relation relation
+          && relation.table() instanceof SystemTable table) {
+        // A stream would keep the stored rows of each micro-batch until its end.
+        if (CallStack.isAddingQueryToCache()
+            || DriverContext.localProperty(DriverContext.STREAM_ID_PROPERTY) != null) {
+          throw SystemCatalog.refuse(table.name());
+        }
+        fresh.put(node, CaseClass.copy(relation, "table", table.copy()));
+      }
+    }
+    return Plans.replaceLeaves(plan, fresh);
+  }
+}
