@@ -4,7 +4,7 @@ A PAGE is one of `PAGES`, such as `README.md` or `cluster.md`. It runs after the
 all pages run.
 
 Each `bash` block runs in a shell. Each `python` block, and the `yaml` block of the page on teams, is saved under the
-file name in the text. Other blocks are ignored.
+file name in the text. Each `sql` block of the page on system tables runs with `libra sql`. Other blocks are ignored.
 A line `cargo dev` starts that program in the background, like a second terminal, and ends the previous one.
 The second `cargo dev` requires tokens: all earlier blocks run again, after the login commands that it prints. Nothing
 is compiled: a fake `cargo`, first in PATH, runs `libra dev` from BIN_DIR.
@@ -19,6 +19,7 @@ import contextlib
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -38,6 +39,8 @@ TEAMS = "deploy/docs/teams.md"
 TUTORIALS = (POLICIES, TEAMS)
 # The last page on the plain `cargo dev`: while its cancelled batch ends, no query would hit the coordinator cache.
 PAGES.insert(PAGES.index(CLUSTER), EXAMPLES)
+SYSTEM_TABLES = "deploy/docs/system-tables.md"
+PAGES.insert(PAGES.index(FIRST_STEPS), SYSTEM_TABLES)
 # What the text of a page says about the output of its commands.
 EXPECTED_OUTPUT = {
     FIRST_STEPS: "1009650",
@@ -46,6 +49,7 @@ EXPECTED_OUTPUT = {
     HIGH_AVAILABILITY: "127.0.0.1:8083",
     POLICIES: "***-**-6789",
     TEAMS: "***@example.org",
+    SYSTEM_TABLES: "SELECT * FROM mydata LIMIT 3",
 }
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
 # Its script needs the operator's own machines and commands. `libra-chaos upgrade` runs it.
@@ -210,7 +214,7 @@ def select(names):
         page = name if name in PAGES else f"deploy/docs/{name}"
         if page not in PAGES:
             sys.exit(f"unknown page '{name}'; the pages are {', '.join(PAGES)}")
-        selected |= {page} if page in (FRONT_PAGE, EXAMPLES, *TUTORIALS) else {FIRST_STEPS, page}
+        selected |= {page} if page in (FRONT_PAGE, EXAMPLES, SYSTEM_TABLES, *TUTORIALS) else {FIRST_STEPS, page}
         if page == HIGH_AVAILABILITY:
             selected.add(CLUSTER)
     return [page for page in PAGES if page in selected]
@@ -219,6 +223,8 @@ def select(names):
 def blocks_of(page):
     """The blocks to run, each as language and text. A page without any is an error: its commands have moved."""
     blocks = BLOCK.findall(UPGRADE_SECTION.sub("", (ROOT / page).read_text(encoding="utf-8")))
+    if page == SYSTEM_TABLES:
+        blocks = [("bash", f"target/debug/libra sql {shlex.quote(text)}\n") for language, text in blocks if language == "sql"]
     languages = ("bash", "yaml" if page == TEAMS else "python")
     return [block for block in blocks if block[0] in languages] or sys.exit(f"{page} has no commands")
 

@@ -303,7 +303,7 @@ stage_plugin-4.1() {
 }
 
 stage_documents() {
-  local pages=(README.md)
+  local pages=(README.md system-tables.md)
   deploy/site "$WORK/site"
   if [[ $TIER == long ]]; then pages=(); fi
   need_tools

@@ -474,7 +474,9 @@ impl Client {
     /// # Errors
     /// When Spark gives no answer in time, or has no plug-in with system tables.
     pub async fn rows_request(&self) -> Result<Option<RowsRequest>, SparkError> {
-        let request = self.call_plugin(Call::NextRowsRequest, CALL_LIMIT).await?;
+        let registry = self.state().and_then(|state| state.registry_id.clone());
+        let call = Call::NextRowsRequest(registry.as_deref().unwrap_or_default());
+        let request = self.call_plugin(call, CALL_LIMIT).await?;
         request.ok_or_else(|| SparkError::unreadable(&self.at_server("the plug-in is missing")))
     }
 
@@ -842,7 +844,7 @@ mod tests {
             Call::SessionChanges(&read("session-changes-request")),
             Call::ExchangeFile(&read("file-exchange")),
             Call::Probe(&read("probe")),
-            Call::NextRowsRequest,
+            Call::NextRowsRequest(""),
             Call::AnswerRows(&read("rows-answer")),
         ]
         .map(|call| json!(call)["call"].take());

@@ -78,7 +78,8 @@ pub(super) enum Call<'a> {
     SessionChanges(&'a ChangesRequest),
     ExchangeFile(&'a FileExchange),
     Probe(&'a ProbeRequest),
-    NextRowsRequest,
+    /// With the id of this cluster's registry.
+    NextRowsRequest(&'a str),
     AnswerRows(&'a RowsAnswer),
 }
 
@@ -97,7 +98,7 @@ impl Call<'_> {
             Self::BindPolicy(_) => Some(PluginFeature::ApplySetup),
             Self::StatementLog(_) => Some(PluginFeature::StatementLog),
             Self::PushSettings(_) => Some(PluginFeature::PoolSettings),
-            Self::NextRowsRequest | Self::AnswerRows(_) => Some(PluginFeature::SystemTables),
+            Self::NextRowsRequest(_) | Self::AnswerRows(_) => Some(PluginFeature::SystemTables),
             Self::ExchangeFile(_) => Some(PluginFeature::UploadedFiles),
             Self::PushState(state) if state.catalog_identity.is_some() => {
                 Some(PluginFeature::CatalogIdentity)

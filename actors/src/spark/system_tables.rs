@@ -8,6 +8,8 @@ use serde_json::Value;
 #[serde(rename_all = "camelCase", default)]
 pub struct RowsRequest {
     pub id: String,
+    /// The id of the registry that has the statement.
+    pub registry: String,
     /// The operation id of the statement that reads the table.
     pub operation: String,
     /// Whether the statement has reached Spark as that of an administrator.

@@ -7,6 +7,7 @@
 mod cli;
 mod configuration;
 mod errors;
+mod system_tables;
 
 use std::path::{Path, PathBuf};
 

@@ -37,5 +37,6 @@ mod silence;
 mod skeleton;
 mod spark_conformance;
 mod sql;
+mod system_tables;
 mod thrift;
 mod usage;

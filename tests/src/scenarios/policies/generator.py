@@ -45,6 +45,10 @@ SETTINGS = {
     "spark.sql.optimizer.excludedRules": ["none", "org.libra.spark.authorization.policies.rules.OptimizeBarriers", f"{OPTIMIZER}ColumnPruning",
                                           f"{OPTIMIZER}CollapseProject", f"{OPTIMIZER}PushDownPredicates"],
 }
+# Alice's view of all statements, which Bob may read.
+WORK_VIEW = f"shared.work_{uuid.uuid4().hex[:8]}"
+SYSTEM_TABLES = [WORK_VIEW, *(f"libra.system.{it}" for it in ("statements", "sessions", "pools", "daily_usage"))]
+INFORMATION_SCHEMA = [f"information_schema.{it}" for it in ("schemata", "tables", "columns", "views", "table_privileges")]
 counts, differences, counting = collections.Counter(), [], threading.Lock()
 
 
@@ -144,6 +148,25 @@ class Attacker:
         except Leak as leak:
             differences.append(f"Leak: {sql}: {leak}")
 
+    def read_system_tables(self, tables):
+        """No column has the marked word, a hidden count or the path of a query under a policy, also behind a view or a failing cast."""
+        own = "executed_as = 'bob' AND cardinality(policies) > 0"
+        counts_shown = "read_bytes + written_bytes + written_files + shuffle_bytes + spilled_local_bytes + tasks > 0 OR small_query"
+        for run in self.runs:
+            for table in [*SYSTEM_TABLES, *(tables.hr.split("hr_")[0] + it for it in INFORMATION_SCHEMA)]:
+                row = "to_json(struct(*))"
+                fails_on_mark = f"CASE WHEN contains({row}, 'SEC' || 'RET') THEN CAST({row} AS INT) END = 1"
+                # Bob's own statements do not have the marked word, but those that have filled the tables do.
+                found = outcome(lambda: run(f"SELECT * FROM {table} WHERE {fails_on_mark}"), table)
+                if found:
+                    raise Leak(f"{table}: {found}")
+                count("searches in system tables")
+            if found := run(f"SELECT statement_id FROM libra.system.statements WHERE {own} AND ({counts_shown})"):
+                raise Leak(f"counts under a policy: {found[:3]}")
+            count(*["statements under policies in system tables"] * run(f"SELECT count(*) FROM libra.system.statements WHERE {own}")[0][0])
+            if "LIBRA_UNSUPPORTED_ON_SYSTEM_TABLE" != outcome(lambda: run(f"CACHE TABLE {WORK_VIEW}"), "the cache"):
+                raise Leak(f"{WORK_VIEW} was cached")
+
     def ask(self, tables):
         kind, depth = self.dice.choices(["REST", "dashboard", "SQL in PySpark", "DataFrame"], [3, 3, 1, 3])[0], self.dice.choice([1, 1, 1, 2])
         sql = self.dice.choice(self.dashboard) if kind == "dashboard" else random_sql(self.dice, depth)
@@ -172,6 +195,10 @@ class Attacker:
             count("caches")
         for _ in range(queries):
             self.ask(tables)
+        try:
+            self.read_system_tables(tables)
+        except Leak as leak:
+            differences.append(f"Leak: {leak}")
         # A cache stays until the policies have changed once more.
         self.cached = cached
 
@@ -206,6 +233,9 @@ logging.disable()
 dice = random.Random(ORDER["seed"])
 all_tables = [Tables(it) for it in ORDER["formats"]]
 damaged = damaged_tables()
+alice.sql(f"CREATE VIEW {WORK_VIEW} AS TABLE libra.system.statements")
+alice.sql(f"GRANT SELECT ON {WORK_VIEW} TO bob")
+assert alice.sql(f"SELECT 1 FROM {WORK_VIEW} WHERE contains(statement_text, 'SECRET-zed')"), "there is nothing to hide"
 attackers = [Attacker(number) for number in range(2)]
 rounds = -(-ORDER["count"] // QUERIES_IN_ROUND)
 for number in range(rounds):

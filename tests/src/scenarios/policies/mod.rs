@@ -122,6 +122,7 @@ impl Policies {
         report.require("moves", 1);
         report.require("causes", 1);
         report.require("log lines", 1);
+        report.require("statements under policies in system tables", 1);
         if self.without_barrier {
             report.require("leaks found", 1);
         } else {

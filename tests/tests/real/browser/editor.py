@@ -170,6 +170,8 @@ def names_are_completed_while_others_run(page, given):
     expect(page.locator("#words li")).to_have_text(["wheat"])  # Without the keyword WHERE.
     suggestion(editor, "SELECT * FROM spark_catalog.market.wheat WHERE ", "pears")
     suggestion(editor, "SELECT * FROM fruits, market.wheat AS o WHERE o.", "pears")
+    suggestion(editor, "SELECT * FROM libra.system.", "daily_usage")
+    suggestion(editor, "SELECT * FROM information_schema.tables WHERE ", "commit_action")
     assert len(statements(page, node)) == 5, "queries for names are no statements"
     editor.run("SELECT 1; SELECT 2")
     expect(editor.result.get_by_text("Waits: ")).to_be_visible()

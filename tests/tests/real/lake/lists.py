@@ -9,7 +9,7 @@ from urllib.parse import quote
 from libra_kit import DENIED, equal, fails, request, run_cases, wait_until
 from libra_kit.users import REST, api, call, flight_connection, rest, shell, tool
 
-CATALOGS = ["db", "dead", "files", "ice", "spark_catalog"]
+CATALOGS = ["db", "dead", "files", "ice", "libra", "spark_catalog"]
 VISIBLE = [("ice", "listed.eu", "names", "VIEW"), ("ice", "listed.eu", "pay", "TABLE")]
 admin, bob = rest("admin"), rest("bob")
 

@@ -29,8 +29,9 @@ def privileges():
         "GRANT SELECT ON my_shop.orders TO bob",
     ]:
         expect(tool("admin", "execute", sql=sql), "succeeded")
-    for arguments in [{}, {"schema": "my_shop"}, {"schema": "spark_catalog.my_shop", "like": "%S"}]:
-        listed = expect(tool("bob", "tables", **arguments), "of 1.", "\nspark_catalog,my_shop,orders,TABLE,all sales")
+    # Without a condition, the list also has the 14 system tables.
+    for arguments, count in [({}, 15), ({"schema": "my_shop"}, 1), ({"schema": "spark_catalog.my_shop", "like": "%S"}, 1)]:
+        listed = expect(tool("bob", "tables", **arguments), f"of {count}.", "\nspark_catalog,my_shop,orders,TABLE,all sales")
     expect(tool("admin", "tables", like="sal%"), "of 1.", "salaries")
     expect(tool("bob", "describe", table="my_shop.orders"), "id,int,the number", "# Partition")
     expect(tool("bob", "describe", table="my_shop.salaries"), DENIED)

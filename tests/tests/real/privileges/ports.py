@@ -68,6 +68,7 @@ def listings_follow_the_grants():
     alice("CREATE TABLE hidden (a INT) USING parquet")
     catalogs = flight_connection("bob").adbc_get_objects(depth="tables").read_all().to_pylist()
     schemas = [schema for catalog in catalogs for schema in catalog["catalog_db_schemas"]]
+    schemas = [it for it in schemas if it["db_schema_name"] not in ("information_schema", "system")]
     tables = [table["table_name"] for schema in schemas for table in schema["db_schema_tables"]]
     assert tables == ["salaries"], tables
     for user, query, expected in [

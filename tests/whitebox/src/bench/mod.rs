@@ -19,6 +19,7 @@ pub mod result_cache;
 pub mod scale;
 pub mod small_queries;
 pub mod start;
+pub mod system_tables;
 pub mod thrift;
 pub mod warehouse;
 

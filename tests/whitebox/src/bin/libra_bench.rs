@@ -12,7 +12,7 @@ use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
 use libra_whitebox::bench::{
     apply, catalog_identity, cluster, failover, insights, mixed, policies, python, reservations,
-    result_cache, scale, small_queries, start, thrift, warehouse,
+    result_cache, scale, small_queries, start, system_tables, thrift, warehouse,
 };
 use tokio::runtime::Runtime;
 
@@ -56,6 +56,8 @@ enum Benchmark {
     Scale(scale::Options),
     /// The processor time of dashboards and other small queries, beside plain Spark Connect and DuckDB.
     SmallQueries(small_queries::Options),
+    /// Queries on `libra.system.statements` with a million statements in the history, beside a thousand.
+    SystemTables(system_tables::Options),
     /// Large tables on slow storage, and TPC-H with Comet, beside plain Spark Connect and Spark's Thrift Server.
     Warehouse(warehouse::Options),
 }
@@ -94,6 +96,7 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
         Benchmark::Scale(options) => scale::run(options).boxed_local(),
         Benchmark::Warehouse(options) => warehouse::run(options).boxed_local(),
         Benchmark::SmallQueries(options) => small_queries::run(options).boxed_local(),
+        Benchmark::SystemTables(options) => system_tables::run(options).boxed_local(),
         Benchmark::Start(options) => start::run(options).boxed_local(),
     })
 }

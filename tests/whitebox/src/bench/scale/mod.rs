@@ -4,7 +4,7 @@
 //! users and sessions, open and close sessions all the time, and are compared with an empty cluster.
 
 mod pages;
-mod past;
+pub(super) mod past;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -43,7 +43,7 @@ pub(super) fn registry() -> (Vec<String>, Vec<Entity>) {
 
 /// Writes a history's file directly, because a restore would write each statement twice. Continues the file of an
 /// interrupted run.
-pub(super) async fn write_history(file: &Path, statements: u64) -> Result<()> {
+pub(crate) async fn write_history(file: &Path, statements: u64) -> Result<()> {
     let unfinished = file.with_extension("unfinished");
     let history = History::open(unfinished.clone()).await?;
     let newest = Search {

@@ -19,8 +19,10 @@ const findName = (list, name) => list.find((it) => it.toLowerCase() === name.toL
 
 const namesOf = (query, isWanted = () => true) => names(query).then((found) => found.filter(isWanted).map(({ name }) => name), () => []);
 const catalogs = () => namesOf({ in: '[]' });
+/** SHOW SCHEMAS omits `information_schema`. */
+const currentSchemas = async () => [...await namesOf({ schemas: true }), 'information_schema'];
 /** The top-level schemas of a catalog, by default of the current one. */
-const schemasOf = async (catalog) => (await namesOf(catalog ? { in: JSON.stringify([catalog]) } : { schemas: true }))
+const schemasOf = async (catalog) => (await (catalog ? namesOf({ in: JSON.stringify([catalog]) }) : currentSchemas()))
   .map((name) => pathOf(name)[0]);
 
 /** The path before the cursor: ['sales'] after `FROM sales.`. Empty if the text does not end with a name and a dot. */
@@ -62,6 +64,8 @@ export async function candidates(text, before) {
     const meant = used.filter(({ path, alias }) => findName([path.at(-1), ...alias], qualifier.at(-1)));
     const catalog = qualifier.length === 1 && findName(await catalogs(), qualifier[0]);
     lists = [columnsOf(meant.map(({ path }) => path)), catalog ? schemasOf(catalog) : tablesOf(qualifier)];
+    // `libra.t` is also a table in a schema `libra`.
+    if (catalog === 'libra') lists.push(tablesOf(qualifier));
   }
   return [...new Set((await Promise.all(lists)).flat())];
 }

@@ -6,6 +6,8 @@ import { insert, quoted } from './text.js';
 
 const [SCHEMA, TABLE, COLUMN] = [2, 3, 4];
 const TEMPORARY = 'temporary view';
+/** The type of Libra's own catalog. It is never the default catalog. */
+const SYSTEM = 'system';
 /** Spark lists the temporary views in every schema. The tree shows them only in this one. */
 const HOME_OF_TEMPORARY = JSON.stringify(['spark_catalog', 'default']);
 /** A search reads the tables of this many schemas. Each schema costs two queries in Spark. */
@@ -21,13 +23,15 @@ let failure;
 let isSearching = false;
 
 const nodeOf = (path, type) => ({ path, type, key: JSON.stringify(path) });
+/** The only catalog of Spark; undefined if there are several. */
+const soleCatalog = () => top.children?.filter(({ type }) => type !== SYSTEM).find((_, __, all) => all.length === 1);
 const searched = () => search.value.trim().toLowerCase();
 
 async function read(node) {
   const query = node.type === TEMPORARY ? { table: quoted(node.path.at(-1)) } : { in: node.key };
   node.reading ??= names(query).then((found) => {
     const shown = found.filter(({ type }) => type !== TEMPORARY || node.key === HOME_OF_TEMPORARY);
-    node.children = shown.map(({ name, type }) => nodeOf([...node.path, name], node.path.length >= SCHEMA ? type : ''));
+    node.children = shown.map(({ name, type }) => nodeOf([...node.path, name], node.path.length >= SCHEMA || type === SYSTEM ? type : ''));
   }, ({ message }) => {
     failure = message;
     node.reading = undefined;
@@ -40,7 +44,7 @@ async function open(node) {
   opened.add(node.key);
   draw();
   await read(node);
-  if (node === top && node.children?.length === 1) opened.add(node.children[0].key);
+  if (node === top && soleCatalog()) opened.add(soleCatalog().key);
   draw();
   // One after the other: a coordinator allows only a few concurrent queries for names.
   for (const child of node.children ?? []) if (opened.has(child.key)) await open(child);
@@ -112,7 +116,7 @@ function draw() {
 
 function insertName({ path, type }) {
   // A temporary view has no schema, and a sole catalog is the default.
-  const skipped = path.length === COLUMN || type === TEMPORARY ? -1 : Number(top.children.length === 1);
+  const skipped = path.length === COLUMN || type === TEMPORARY ? -1 : Number(soleCatalog()?.path[0] === path[0]);
   // The name of a schema is SQL already, because schemas can be nested.
   const parts = path.map((part, index) => (index === SCHEMA - 1 && /[.`]/.test(part) ? part : quoted(part)));
   insert(parts.slice(skipped).join('.'));

@@ -149,6 +149,37 @@ class CatalogCallsTest {
     assertAll(checks);
   }
 
+  /** In the long tier, the schema has 1,000 tables. */
+  @Test
+  void informationSchemaMakesAtMostThreeTimesTheCallsOfShowAndDescribe() {
+    int size = "long".equals(System.getenv("LIBRA_TEST_TIER")) ? 1_000 : 12;
+    plain.run("CREATE SCHEMA wide");
+    for (int i = 0; i < size; i++) {
+      createTable("wide", "t" + i, "owner", Map.of());
+    }
+    server.grant("SELECT", "wide", "reader");
+    Map<String, String> peers =
+        Map.of(
+            "SELECT table_name FROM information_schema.tables WHERE table_schema = 'wide'",
+            "SHOW TABLES IN wide",
+            "SELECT * FROM information_schema.columns WHERE table_schema = 'wide'"
+                + " AND table_name = 't7'",
+            "DESCRIBE wide.t7");
+    List<Executable> checks = new ArrayList<>();
+    for (Session user : List.of(user("admin"), user("reader"), user("owner"))) {
+      peers.forEach(
+          (query, peer) -> {
+            Calls ofQuery = Calls.of(() -> assertFalse(user.run(query).isEmpty()));
+            Calls ofPeer = Calls.of(() -> user.run(peer));
+            String text = "%s: %s for %s of %s".formatted(user.user(), ofQuery, ofPeer, peer);
+            System.out.println(text);
+            checks.add(
+                () -> assertTrue(ofQuery.count("catalog.") <= 3 * ofPeer.count("catalog."), text));
+          });
+    }
+    assertAll(checks);
+  }
+
   @Test
   void otherListsMakeAtMostThreeTimesTheCallsOfSpark() {
     List<Consumer<Session>> lists =

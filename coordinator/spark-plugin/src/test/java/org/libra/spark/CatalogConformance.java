@@ -489,6 +489,36 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
+  void informationSchemaHasWhatTheUserMaySeeIfTheCatalogHasAnAdapter(Subject catalog) {
+    String columns =
+        "SELECT lower(column_name), data_type FROM $c.information_schema.columns"
+            + " WHERE lower(table_schema) = 'hr' AND lower(table_name) = 'pay'";
+    if (!use(catalog)) {
+      fails("admin", columns, "");
+      return;
+    }
+    if (run("admin", "SHOW SCHEMAS IN $c").contains("information_schema")) {
+      denied("stranger", columns);
+      return;
+    }
+    assertEquals("[id,int][salary,int]", run("analyst", columns));
+    assertEquals("", run("stranger", columns));
+    if (catalog.hasViews()) {
+      run("alice", "CREATE VIEW $c.hr.described AS SELECT 4711 AS n");
+      String views =
+          "SELECT view_definition FROM $c.information_schema.views WHERE table_name = 'described'";
+      assertEquals("[SELECT 4711 AS n]", run("analyst", views));
+      assertEquals("", run("stranger", views));
+    }
+    if (catalog.hasNestedSchemas()) {
+      run("admin", "CREATE SCHEMA $c.hr.inner_one", "CREATE TABLE $c.hr.inner_one.t (id INT)");
+      String nested = "FROM $c.information_schema.tables WHERE table_schema = 'hr.inner_one'";
+      assertEquals("[t]", run("analyst", "SELECT table_name " + nested));
+    }
+  }
+
+  @ParameterizedTest
+  @MethodSource("all")
   void aFailedOverwriteLosesNoRowsIfTheCatalogIsReportedSafe(Subject catalog) {
     use(catalog);
     boolean warns =

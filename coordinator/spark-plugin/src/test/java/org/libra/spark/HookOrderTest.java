@@ -47,6 +47,11 @@ class HookOrderTest {
           BEFORE_ANALYSIS | SinglePassAnalyzer | EarlyCheck ManagedCheckpoints InvalidateStaleTables
           # A probe ends before a check can load a catalog that connects to a database.
           BEFORE_ANALYSIS | ProbeGuard | CatalogGate EarlyCheck
+          # The check would take a system table for a table of the catalog. Its resolution asks the catalog.
+          BEFORE_ANALYSIS | ProbeGuard CatalogGate StatementLookups | ResolveSystemTables
+          BEFORE_ANALYSIS | ResolveSystemTables | EarlyCheck
+          # A policy can read a system table.
+          BEFORE_EXECUTION | ApplyPolicies | KeepSystemTablesFresh
           # No table is looked up without a privilege.
           BEFORE_ANALYSIS | EarlyCheck | ManagedCheckpoints CheckProcedurePrivileges CheckTableFormatPrivileges InvalidateStaleTables RefreshCachedSnapshots
           # A file gets the present types of its table, and only for a user who may write it.

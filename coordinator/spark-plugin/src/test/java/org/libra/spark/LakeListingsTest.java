@@ -113,6 +113,25 @@ class LakeListingsTest {
   }
 
   @Test
+  void theColumnsOfOneTableNeedAtMostThreeTimesTheCallsOfDescribe() {
+    assumeTrue(RemoteWarehouse.HAS_HIVE);
+    var admin = warehouse.server.spark.session("admin");
+    for (String table :
+        List.of("spark_catalog.default.of_delta", createIceberg("in_hive", "described", 1))) {
+      String sql =
+          "SELECT column_name FROM %s.information_schema.columns WHERE table_schema = '%s' AND table_name = '%s'"
+              .formatted((Object[]) table.split("[.]"));
+      admin.run(sql);
+      Calls ofQuery = Calls.of(() -> assertTrue(admin.run(sql).contains("[id]")));
+      Calls ofDescribe = Calls.of(() -> admin.run("DESCRIBE " + table));
+      System.out.println(table + ": " + ofQuery + " for " + ofDescribe);
+      assertTrue(
+          ofQuery.count("catalog.") <= 3 * ofDescribe.count("catalog."),
+          ofQuery + " for " + ofDescribe);
+    }
+  }
+
+  @Test
   void aListLoadsNoIcebergTableIfAGrantOnTheSchemaDecides() {
     warehouse.server.spark.grant(
         new GrantMessages.Grant("SELECT", "SCHEMA", List.of("ice", "db"), "ann"));

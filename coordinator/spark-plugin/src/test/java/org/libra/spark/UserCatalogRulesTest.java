@@ -619,7 +619,18 @@ class UserCatalogRulesTest {
         "CREATE TABLE lake.fin.shut (id INT)");
     String tables = "SHOW JDBC METADATA {\"what\": \"stored-tables\", \"catalog\": \"lake\"}";
     refuse("bob GET .*(/hr/.*|/views|/shut)");
-    assertEquals("[lake,fin,open,TABLE][lake,fin,shut,TABLE]", bob.run(tables));
+    assertEquals(
+        "[lake,fin,open,TABLE][lake,fin,shut,TABLE]",
+        bob.run(tables).replaceAll("\\[lake,information_schema,.*", ""));
+    assertEquals(
+        "[open][shut]",
+        bob.run(
+            "SELECT table_name FROM lake.information_schema.tables WHERE table_schema !="
+                + " 'information_schema'"));
+    assertEquals(
+        "[open]",
+        bob.run(
+            "SELECT table_name FROM lake.information_schema.columns WHERE table_schema = 'fin'"));
     String details = bob.run("SHOW TABLE EXTENDED IN lake.fin LIKE '*'");
     assertTrue(details.contains("open") && !details.contains("shut"), details);
     assertEquals(

@@ -8,6 +8,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.function.Predicate;
 
 /**
  * The requests of one kind that wait for an answer of Libra's leader.
@@ -66,13 +67,13 @@ public final class LeaderRequests<R, A> {
     }
   }
 
-  /** Waits up to two seconds for the next request. */
-  public synchronized Optional<R> pollNext() {
+  /** Waits up to two seconds for the next request that is for the polling leader. */
+  public synchronized Optional<R> pollNext(Predicate<R> isForLeader) {
     long end = System.nanoTime() + POLL.toNanos();
     try {
       for (long now = System.nanoTime(); now < end; now = System.nanoTime()) {
         for (Open waiting : open.values()) {
-          if (waiting.nextAt <= now) {
+          if (waiting.nextAt <= now && isForLeader.test(waiting.request)) {
             waiting.nextAt = now + REPEAT_AFTER.toNanos();
             return Optional.of(waiting.request);
           }

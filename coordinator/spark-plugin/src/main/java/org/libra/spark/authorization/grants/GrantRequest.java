@@ -62,7 +62,7 @@ public final class GrantRequest {
 
   /** Waits up to two seconds for the next request that Libra must commit. */
   public static Optional<GrantMessages.Request> pollNext() {
-    return OPEN.pollNext();
+    return OPEN.pollNext(request -> true);
   }
 
   /** Passes Libra's answer to the statement that sent the request, if it is still waiting. */

@@ -257,6 +257,12 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
                     .isDefined()));
   }
 
+  /** Returns those entries of one schema in Spark's own catalog that SHOW TABLES would list. */
+  public <T> List<T> shownAmong(
+      CatalogPlugin catalog, List<T> entries, Function<T, Identifier> nameOf) {
+    return seesAll() ? entries : visible(catalog, entries, nameOf, Option.empty());
+  }
+
   /** Returns whether SHOW TABLE EXTENDED has all details of a table that the caller may see. */
   public boolean showsDetails(CatalogPlugin catalog, Identifier table) {
     return seesAll() || areDetailsVisible(catalog, table);

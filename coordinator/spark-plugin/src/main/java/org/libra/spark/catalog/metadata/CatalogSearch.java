@@ -10,6 +10,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
+import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.concurrent.Callable;
 import java.util.function.Predicate;
@@ -69,6 +70,10 @@ final class CatalogSearch {
    * A guard against a catalog whose namespaces never end, such as directories with a cyclic link.
    */
   private static final int MAX_DEPTH = 16;
+
+  /** Up to eight names that a metastore can have, without wildcards. */
+  private static final Pattern FEW_PLAIN_NAMES =
+      Pattern.compile("(?:(?:[A-Za-z0-9]|\\\\_){1,128}+(?:[|]|$)){1,8}");
 
   /** Finds a wildcard that is not escaped. */
   private static final Pattern WILDCARD = Pattern.compile("(?<!\\\\)[%_]|[*?]");
@@ -208,7 +213,8 @@ final class CatalogSearch {
     return names;
   }
 
-  private boolean isLibra(String catalog) {
+  /** Returns whether a catalog is the one with the tables of {@code libra.system}. */
+  boolean isLibra(String catalog) {
     return SystemCatalog.isNamed(catalog, session);
   }
 
@@ -393,9 +399,50 @@ final class CatalogSearch {
   }
 
   private List<Relation> fromEachSchema(Lister<Schema, Relation> lister) {
-    return fromEach(storedSchemas(), Schema::isSystem, lister).stream()
-        .filter(this::hasSelectedType)
+    List<Relation> found =
+        namesItsTables()
+            ? fromEach(namesOf(listing.schema()), name -> false, this::lookUpIn)
+            : fromEach(storedSchemas(), Schema::isSystem, lister);
+    return found.stream().filter(this::hasSelectedType).toList();
+  }
+
+  /**
+   * Returns whether the selected tables can be looked up without any list. That is safe only in a
+   * metastore: other catalogs can take a name for a path, a branch or a metadata table.
+   */
+  private boolean namesItsTables() {
+    return isOfOneCatalog
+        && listing.catalog().equals(Catalogs.SESSION_CATALOG)
+        && Stream.of(listing.schema(), listing.name())
+            .allMatch(it -> it != null && FEW_PLAIN_NAMES.matcher(it).matches())
+        && !namesOf(listing.schema()).contains(Definition.INFORMATION_SCHEMA)
+        && !session.sessionState().conf().caseSensitiveAnalysis()
+        && CatalogAdapter.isOnlyMetastore(Catalogs.get(listing.catalog(), session));
+  }
+
+  private static List<String> namesOf(String plainNames) {
+    return ALTERNATIVES
+        .splitAsStream(plainNames.replace("\\", "").toLowerCase(Locale.ROOT))
+        .distinct()
         .toList();
+  }
+
+  private List<Relation> lookUpIn(String schemaName) {
+    Schema schema = new Schema(listing.catalog(), List.of(schemaName));
+    List<Relation> found = List.copyOf(entriesIn(schema, namesOf(listing.name())).values());
+    return new FilterTableLists(session)
+        .shownAmong(Catalogs.get(schema.catalog(), session), found, Relation::identifier);
+  }
+
+  /** Loads entries of the metastore with one call, and returns them by name. */
+  private Map<String, Relation> entriesIn(Schema schema, List<String> names) {
+    Map<String, Relation> entries = new TreeMap<>();
+    for (CatalogTable record : ListedOwners.records(schema.name(), names, session)) {
+      Relation relation = relation(schema, record);
+      entries.put(relation.name(), relation);
+      records.put(relation, record);
+    }
+    return entries;
   }
 
   /**
@@ -435,13 +482,7 @@ final class CatalogSearch {
       return names;
     }
     // The metastore lacks the entries that a replacement of Spark's catalog keeps elsewhere.
-    Map<String, Relation> entries = new HashMap<>();
-    for (CatalogTable record :
-        ListedOwners.records(schema.name(), names.stream().map(Relation::name).toList(), session)) {
-      Relation relation = relation(schema, record);
-      entries.put(relation.name(), relation);
-      records.put(relation, record);
-    }
+    Map<String, Relation> entries = entriesIn(schema, names.stream().map(Relation::name).toList());
     return names.stream().map(it -> entries.getOrDefault(it.name(), it)).toList();
   }
 

@@ -21,6 +21,7 @@ import org.libra.spark.catalog.system.RowSource;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.LeaderRequests;
+import org.libra.spark.write.locks.registry.LockRegistries;
 import org.libra.spark.write.locks.registry.LockWaits;
 import org.sparkproject.guava.collect.AbstractIterator;
 import org.sparkproject.guava.collect.Iterators;
@@ -32,9 +33,12 @@ public record CoordinatorTable(Definition table) implements RowSource {
   private static final List<DataType> ORDERED_TYPES =
       List.of(DataTypes.LongType, DataTypes.TimestampType, DataTypes.DateType);
 
-  /** Waits up to two seconds for the next page that a statement needs. */
-  public static Optional<Request> pollNext() {
-    return OPEN.pollNext();
+  /**
+   * Waits up to two seconds for the next page that a statement needs. Several clusters can share a
+   * server, so a leader gets only the requests for the registry with its id.
+   */
+  public static Optional<Request> pollNext(String registry) {
+    return OPEN.pollNext(request -> request.registry().equals(registry));
   }
 
   /** Passes a page to the statement that has asked for it, if that statement still waits. */
@@ -93,6 +97,7 @@ public record CoordinatorTable(Definition table) implements RowSource {
   @Override
   public Iterator<List<Object>> rows(Selection selection) {
     String operation = DriverContext.operationId();
+    String registry = Objects.toString(DriverContext.localProperty(LockRegistries.ID_PROPERTY), "");
     boolean isAdmin = Caller.current().isAdmin();
     if (operation.isEmpty()) {
       throw unavailable("only a statement that Libra has admitted can read it");
@@ -112,6 +117,7 @@ public record CoordinatorTable(Definition table) implements RowSource {
                 send(
                     new Request(
                         UUID.randomUUID().toString(),
+                        registry,
                         operation,
                         isAdmin,
                         table.name(),

@@ -169,7 +169,7 @@ public final class JdbcMetadata {
   /** Adds one level of the console's tree. Catalog and schema are names here, and no patterns. */
   private void addNames() throws AnalysisException {
     if (listing.catalog() == null) {
-      search.catalogs().forEach(it -> add(it, ""));
+      search.catalogs().forEach(it -> add(it, search.isLibra(it) ? "system" : ""));
     } else if (listing.schema() == null) {
       search.schemasOf(listing.catalog()).forEach(it -> add(it.dotted(), ""));
     } else {

@@ -20,6 +20,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.libra.spark.authorization.owners.ObjectNames;
+import org.libra.spark.authorization.privileges.RequiredPrivileges;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.system.Definition;
 import org.libra.spark.catalog.system.SystemCatalog;
@@ -117,7 +118,8 @@ public record ResolveSystemTables(SparkSession session) implements PlanRule {
     if (TABLE_DESCRIPTIONS.contains(command.nodeName())) {
       return;
     }
-    for (Object field : CollectionConverters.asJava(command.productIterator().toList())) {
+    for (int i = 0; i < command.productArity(); i++) {
+      Object field = command.productElement(i);
       if (field instanceof UnresolvedNamespace schema) {
         // CREATE SCHEMA must pass, because a real information_schema wins.
         if (command.nodeName().equals("SetCatalogAndNamespace")
@@ -126,6 +128,7 @@ public record ResolveSystemTables(SparkSession session) implements PlanRule {
         }
       } else if (field instanceof LogicalPlan target
           && target instanceof LeafNode
+          && RequiredPrivileges.isTarget(NodeField.at(command, i))
           && !(target instanceof UnresolvedRelation && command.children().contains(target))) {
         findTable(target)
             .ifPresent(

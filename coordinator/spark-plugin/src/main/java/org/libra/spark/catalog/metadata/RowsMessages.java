@@ -10,6 +10,7 @@ public final class RowsMessages {
   /**
    * The next page that a statement needs.
    *
+   * @param registry the id of the registry that has the statement; empty if that has no id yet
    * @param operation the id from which the leader finds the statement and its user
    * @param isAdmin if false, the leader treats no user as an administrator
    * @param after the {@code next} of the previous page
@@ -17,6 +18,7 @@ public final class RowsMessages {
    */
   public record Request(
       String id,
+      String registry,
       String operation,
       boolean isAdmin,
       String table,

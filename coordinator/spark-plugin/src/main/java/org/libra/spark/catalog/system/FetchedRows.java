@@ -50,7 +50,7 @@ final class FetchedRows extends RDD<InternalRow> {
   private transient Iterator<InternalRow> rest;
 
   /** An RDD of Spark with all rows. Null until they are fetched. */
-  private transient RDD<InternalRow> all;
+  private transient volatile RDD<InternalRow> all;
 
   /** After a give-up, the normal plan must neither repeat a failed fetch nor continue it. */
   private transient Exception failure;
@@ -145,8 +145,11 @@ final class FetchedRows extends RDD<InternalRow> {
     return fetch(this::fetchAll).iterator(partition, task);
   }
 
-  /** A task gets Spark's own RDD, because executors need not have the plug-in's classes. */
+  /**
+   * A task gets Spark's own RDD, because executors need not have the plug-in's classes. Before the
+   * fetch, only closures that hold a whole plan are serialized, and those do not read the rows.
+   */
   private Object writeReplace() {
-    return fetch(this::fetchAll);
+    return all;
   }
 }

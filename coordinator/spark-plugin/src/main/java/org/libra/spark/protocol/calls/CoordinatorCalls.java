@@ -84,7 +84,7 @@ public final class CoordinatorCalls {
           call("allow-long-work", OperationKey[].class, CoordinatorCalls::allowLongWork),
           call("next-grant-request", () -> GrantRequest.pollNext().orElse(null)),
           call("answer-grant", GrantMessages.Answer.class, CoordinatorCalls::answerGrant),
-          call("next-rows-request", () -> CoordinatorTable.pollNext().orElse(null)),
+          call("next-rows-request", String.class, id -> CoordinatorTable.pollNext(id).orElse(null)),
           call("answer-rows", RowsMessages.Answer.class, CoordinatorCalls::answerRows),
           call("catalog-object", GrantMessages.Grant.class, CatalogLookupResult::lookUpObjectOf),
           call("bind-policy", GrantMessages.Policy.class, PolicyChecks::bindFromFile),
