@@ -211,7 +211,10 @@ def members(nodes, fourth, fourth_grpc):
     promoted = nodes[2].call("PromoteNode", node_id=fourth)
     assert any(m.node_id == fourth and m.voter for m in promoted.members), promoted
     new = Client(fourth_grpc)
-    wait_until("the fourth to be registered", lambda: [n for n in node.call("ClusterStatus").nodes if n.node_id == fourth and name_of(n, "state") == "NODE_STATE_UP"])
+    wait_until(
+        "the fourth to be registered",
+        lambda: [n for n in node.call("ClusterStatus").nodes if n.node_id == fourth and name_of(n, "state") == "NODE_STATE_UP"],
+    )
     drained = new.call("DrainNode", node_id=1)
     assert drained.changed and drained.sessions_left == 0 and drained.leader != 1, drained
     until_health(node, "NOT_SERVING")

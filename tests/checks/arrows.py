@@ -40,7 +40,9 @@ MAY_DECLARE = {
     "libra-livy": {"libra-middleware"},
     "libra-thrift": {"libra-middleware"},
     "libra-admin": {"libra-middleware"},
-    "libra-coordinator": {"libra-dev", "libra-cli", "libra-rest", "libra-connect", "libra-flight", "libra-livy", "libra-thrift", "libra-admin", "libra-controllers"},
+    "libra-coordinator": {
+        "libra-dev", "libra-cli", "libra-rest", "libra-connect", "libra-flight", "libra-livy", "libra-thrift", "libra-admin", "libra-controllers",
+    },
     "libra": {"libra-coordinator"},
     "libra-dev": {"libra-spark-plugin"},
     "libra-tests": {"libra-api", "libra-dev"},

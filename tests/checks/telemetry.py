@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Compares alerts and dashboard with the table of metrics, and tests the alerts with promtool.
 
-  tests/checks/telemetry.py
+  python3 tests/checks/telemetry.py
 
 The table is deploy/METRICS.md. The test `stub/telemetry` checks that nodes export exactly these metrics. This script
 checks that alerts and dashboard use only metrics in the table, that each metric is on the dashboard or in an alert,

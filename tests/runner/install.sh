@@ -65,7 +65,7 @@ need_program() {
   if ! command -v "${1##*/}" >/dev/null; then unpack_debian "$@"; fi
 }
 
-# nextest, cargo-deny, and the Python of tests that need no client of Spark.
+# nextest, cargo-deny, ruff, and the Python of tests that need no client of Spark.
 need_tools() {
   venv "$VENV" tests/requirements.txt
   export LIBRA_TEST_PYTHON="$VENV/bin/python"

@@ -202,6 +202,7 @@ stage_unit() {
 stage_lint() {
   local release rules=WIRE_JSON,PACKAGE_SERVICE_NO_DELETE,RPC_NO_DELETE
   need_tools
+  "$VENV/bin/ruff" check --no-cache
   need_promtool
   python3 tests/checks/telemetry.py
   need_buf

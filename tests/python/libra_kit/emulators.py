@@ -53,7 +53,9 @@ class Azurite(Emulator):
         return {
             "fs.abfss.impl": self.file_system,
             # Delta writes its checksums with this. The default one ignores the class above, and tries TLS.
-            "spark.sql.streaming.checkpointFileManagerClass": "org.apache.spark.sql.execution.streaming.checkpointing.FileSystemBasedCheckpointFileManager",
+            "spark.sql.streaming.checkpointFileManagerClass": (
+                "org.apache.spark.sql.execution.streaming.checkpointing.FileSystemBasedCheckpointFileManager"
+            ),
             "fs.azure.always.use.https": "false",
             "fs.azure.abfs.endpoint": f"127.0.0.1:{self.port}",
             "fs.azure.account.hns.enabled": "false",

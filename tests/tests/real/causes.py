@@ -15,11 +15,10 @@ from functools import cache
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
-from pyhive import hive
-
 from libra_kit import LivySession, equal, fails, run_cases, wait_until
 from libra_kit.checks import IS_LONG
 from libra_kit.users import REST, TOKENS, api, flight, session, shell, tool
+from pyhive import hive
 
 THRIFT, LIVY = map(int, sys.argv[5:7])
 directory = tempfile.TemporaryDirectory()

@@ -6,11 +6,10 @@ The argument after those of `libra_kit.users`: the Thrift port.
 import sys
 import uuid
 
-from pyhive import hive
-
 from libra_kit import equal, fails, run_cases, wait_until
 from libra_kit.clients import DENIED
 from libra_kit.users import TOKENS, api, flight, session
+from pyhive import hive
 
 # Other tests use the same Spark.
 SCHEMA = f"probed_{uuid.uuid4().hex}"

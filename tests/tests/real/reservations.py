@@ -6,7 +6,6 @@ import subprocess
 import time
 
 from adbc_driver_flightsql import dbapi
-
 from libra_kit import IS_LONG, fails, run_cases, wait_until
 from libra_kit.pools import api, cancel_all, run, running_tasks, session, set_pool, submit, until_tasks
 

@@ -14,9 +14,9 @@ import warnings
 
 from moves import Moves
 from on_hdfs import WritesOnHdfs
+from privileges import Privileges
 from reads import Reads
 from result_cache import ResultCache
-from privileges import Privileges
 from steps import Setup
 from writes import Pairs, Writes
 

@@ -64,7 +64,8 @@ class Query:
         number = self.dice.choice(["id", f"id % {self.number() + 2}", f"nullif(id % 6, {self.number()})"])
         text = self.dice.choice(["v", "substr(v, -1)", *(f"string({it})" for it in partitions)])
         conditions = ["true", "true", f"id > {self.number()}", f"id <> {self.number()} AND id < {10 * self.number() + 5}.5"]
-        conditions += [f"{it} IS NOT NULL" for it in partitions] + [f"q = {self.number() % 2}"] * ("q" in partitions) + ["p = 'a'"] * ("p" in partitions)
+        conditions += [f"{it} IS NOT NULL" for it in partitions]
+        conditions += [f"q = {self.number() % 2}"] * ("q" in partitions) + ["p = 'a'"] * ("p" in partitions)
         return f"SELECT {number} AS i, {text} AS s FROM {name} WHERE {self.dice.choice(conditions)}"
 
     def condition(self):

@@ -15,8 +15,8 @@ import re
 import runpy
 import subprocess
 import tempfile
-import warnings
 import uuid
+import warnings
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path

@@ -4,6 +4,9 @@ Runs cells one after another, until DIRECTORY has a file `stop`. TARGET has the 
 form for a name with several addresses. Prints the id of its session, and the outcome of each cell.
 """
 
+# The warning filter and the environment variable must be set before PySpark is imported.
+# ruff: noqa: E402
+
 import json
 import os
 import pathlib
@@ -127,6 +130,7 @@ def upload(spark, marker, dice):
 
     def checksum(name):
         import zlib
+
         from pyspark import SparkFiles
 
         with open(SparkFiles.get(name), "rb") as file:

@@ -11,11 +11,25 @@ from pathlib import Path
 
 import pyarrow
 import pyarrow.parquet
-
 from libra_kit import HttpError, LivySession, Rest, equal, fails, request, spark_session, wait_until
 from world import (
-    FORMATS, IS_LAKE, NODES, ORDER, STALENESS_SECONDS, TOKENS, Counter, Reader, Session, admin, connect, directory, is_coordinator_hit,
-    libra, new_name, reading, require,
+    FORMATS,
+    IS_LAKE,
+    NODES,
+    ORDER,
+    STALENESS_SECONDS,
+    TOKENS,
+    Counter,
+    Reader,
+    Session,
+    admin,
+    connect,
+    directory,
+    is_coordinator_hit,
+    libra,
+    new_name,
+    reading,
+    require,
 )
 
 ATTACKS = []

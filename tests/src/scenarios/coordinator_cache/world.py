@@ -13,9 +13,8 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 from adbc_driver_flightsql import dbapi
-from pyhive import hive
-
 from libra_kit import LivySession, Rest, wait_until
+from pyhive import hive
 
 ORDER = json.loads(sys.argv[1])
 NODES, TOKENS, IS_LAKE = ORDER["nodes"], ORDER["tokens"], ORDER["isLake"]

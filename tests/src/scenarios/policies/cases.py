@@ -36,8 +36,10 @@ OF_FILES = [
 ]
 OF_LAKE = [
     "UPDATE $.pay SET note = '1'",
-    "MERGE INTO $.pay t USING (SELECT 4 id, 'd1' dt) s ON t.id = s.id WHEN NOT MATCHED THEN INSERT (id, who, region, ssn, salary, note, addr, dt)"
-    " VALUES (s.id, '', '', '', 0, '', NULL, s.dt)",
+    (
+        "MERGE INTO $.pay t USING (SELECT 4 id, 'd1' dt) s ON t.id = s.id WHEN NOT MATCHED"
+        " THEN INSERT (id, who, region, ssn, salary, note, addr, dt) VALUES (s.id, '', '', '', 0, '', NULL, s.dt)"
+    ),
     "DELETE FROM $.pay WHERE id = 1",
     "MERGE INTO $.pay t USING (SELECT 4 id) s ON t.id = s.id WHEN MATCHED THEN DELETE",
     "SELECT * FROM $.pay TIMESTAMP AS OF @now",
@@ -221,7 +223,9 @@ def plans_and_metrics_leak_no_hidden_data(format):
 def partitions_are_pruned_and_errors_name_no_file():
     directory = tempfile.mkdtemp()
     admin.sql(f"GRANT PATH ON 'file:{directory}' TO alice")
-    table = new_table("SELECT * FROM VALUES (1, 'a'), (2, 'b'), (3, 'SECRET') v(id, p)", f"USING parquet PARTITIONED BY (p) LOCATION 'file:{directory}'")
+    table = new_table(
+        "SELECT * FROM VALUES (1, 'a'), (2, 'b'), (3, 'SECRET') v(id, p)", f"USING parquet PARTITIONED BY (p) LOCATION 'file:{directory}'"
+    )
     alice.sql(f"CREATE POLICY p ON {table} ROW FILTER (id < 3)")
     shell(f"for file in {directory}/p=SECRET/*.parquet; do echo 'not Parquet' > $file; done")
     equal(bob.sql(f"SELECT id FROM {table} WHERE p = 'a'"), [[1]])

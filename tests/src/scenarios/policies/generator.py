@@ -10,10 +10,9 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from pyspark.sql import functions as F
-
 from libra_kit import Rest, wait_until
 from libra_kit.users import TOKENS, session, shell
+from pyspark.sql import functions as F
 from world import MAPPED, MASKS, ORDER, Leak, Tables, admin, alice, damaged_tables, outcome, over_connect, without_mark
 
 QUERIES_IN_ROUND = 100

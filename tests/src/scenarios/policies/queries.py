@@ -1,6 +1,10 @@
 """Queries that must give the same rows, or the same class of error, on a table with policies and on its twin."""
 
-from pyspark.sql import Observation, functions as F
+# The tables have one query in each line.
+# ruff: noqa: E501
+
+from pyspark.sql import Observation
+from pyspark.sql import functions as F
 
 SQL = {
     "star": "SELECT * FROM $.pay",

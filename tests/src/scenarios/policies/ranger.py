@@ -24,12 +24,15 @@ class StandIn(BaseHTTPRequestHandler):
             body = {"roleVersion": 1, "rangerRoles": ROLES}
         elif "/tags/" in self.path:
             resource = {"id": 1, "resourceElements": resources("rg.pay.note")}
-            body = {"tagVersion": 1, "op": "add_update", "tags": {"1": {"id": 1, "type": "PII"}}, "serviceResources": [resource], "resourceToTagIds": {"1": [1]}}
+            tags = {"1": {"id": 1, "type": "PII"}}
+            body = {"tagVersion": 1, "op": "add_update", "tags": tags, "serviceResources": [resource], "resourceToTagIds": {"1": [1]}}
         else:
             served["polls"] += 1
             body = {"policyVersion": version, "policies": served["policies"], "serviceDef": HIVE}
             if served["tagPolicies"]:
-                body["tagPolicies"] = {"serviceName": "tags", "policyVersion": version, "policies": served["tagPolicies"], "serviceDef": tag_definition()}
+                body["tagPolicies"] = {
+                    "serviceName": "tags", "policyVersion": version, "policies": served["tagPolicies"], "serviceDef": tag_definition(),
+                }
         self.send_response(200 if served["isUp"] else 503)
         self.end_headers()
         self.wfile.write(json.dumps(body | {"serviceName": "hive"}).encode())
@@ -92,7 +95,8 @@ def access_is_denied_until_ranger_policies_are_downloaded():
 def allow_and_deny_policies_apply_to_users_roles_and_owners():
     serve()
     alice.sql("""CREATE TABLE rg.pay USING parquet AS SELECT * FROM VALUES
-        (1, 'eu', 'Ab-123456', -987654, DATE '2026-12-30', 1.5D, 'SECRET'), (2, 'SECRET', 'x', 0, NULL, 0D, 'SECRET') v(id, region, ssn, n, day, rate, note)""")
+        (1, 'eu', 'Ab-123456', -987654, DATE '2026-12-30', 1.5D, 'SECRET'),
+        (2, 'SECRET', 'x', 0, NULL, 0D, 'SECRET') v(id, region, ssn, n, day, rate, note)""")
     denied(lambda: alice.sql("CREATE TABLE rg.other (id INT) USING parquet"), "`create`")
     denied(lambda: bob.sql("SELECT id FROM rg.pay"), "No policy of Ranger allows `select`")
     equal(bob.sql("SHOW TABLES IN rg"), [])
@@ -102,7 +106,10 @@ def allow_and_deny_policies_apply_to_users_roles_and_owners():
     denied(lambda: bob.sql("INSERT INTO rg.pay SELECT * FROM rg.pay"), "`update`")
     denied(lambda: bob.sql("DROP TABLE rg.pay"), "`drop`")
     if not IS_SHORT:
-        serve(policy(3, "rg.pay.*", policyItems=[item("select update", users=["bob"])]), policy(4, "rg.pay.note", denyPolicyItems=[item("select", users=["bob"])]))
+        serve(
+            policy(3, "rg.pay.*", policyItems=[item("select update", users=["bob"])]),
+            policy(4, "rg.pay.note", denyPolicyItems=[item("select", users=["bob"])]),
+        )
         denied(lambda: bob.sql("TRUNCATE TABLE rg.pay"), "ranger-4")
 
 
@@ -117,8 +124,8 @@ def row_filters_and_column_masks_apply_to_restricted_users():
 
 def built_in_mask_types_return_the_expected_values():
     sha = "SELECT sha2('Ab-123456', 256)"
-    for type, text, number in [("MASK", "Xx-nnnnnn", -111111), ("MASK_SHOW_FIRST_4", "Ab-1xxxxx", -987611), ("MASK_SHOW_LAST_4", "xx-xx3456", -117654),
-                               ("MASK_NONE", "Ab-123456", -987654)]:
+    for type, text, number in [("MASK", "Xx-nnnnnn", -111111), ("MASK_SHOW_FIRST_4", "Ab-1xxxxx", -987611),
+                               ("MASK_SHOW_LAST_4", "xx-xx3456", -117654), ("MASK_NONE", "Ab-123456", -987654)]:
         serve(READ, mask(11, "ssn", type), mask(12, "n", type))
         equal(bob.sql("SELECT ssn, n FROM rg.pay WHERE id = 1"), [[text, number]], type)
     serve(READ, mask(11, "ssn", "MASK_HASH"), mask(13, "day", "MASK"))
@@ -182,7 +189,12 @@ def cached_policies_apply_while_ranger_is_down():
 
 server = ThreadingHTTPServer(("127.0.0.1", ORDER["port"]), StandIn)
 threading.Thread(target=server.serve_forever, daemon=True).start()
-FIRST = [access_is_denied_until_ranger_policies_are_downloaded, allow_and_deny_policies_apply_to_users_roles_and_owners, row_filters_and_column_masks_apply_to_restricted_users, an_unsupported_ranger_policy_denies_access]
+FIRST = [
+    access_is_denied_until_ranger_policies_are_downloaded,
+    allow_and_deny_policies_apply_to_users_roles_and_owners,
+    row_filters_and_column_masks_apply_to_restricted_users,
+    an_unsupported_ranger_policy_denies_access,
+]
 MORE = [
     built_in_mask_types_return_the_expected_values,
     altering_and_replacing_need_their_access_types,

@@ -6,6 +6,9 @@
 LIBRA_TEST_SEED chooses the cases. The generator is not told which fault it should find.
 """
 
+# The table has one fault in each line.
+# ruff: noqa: E501
+
 import os
 import re
 import shutil

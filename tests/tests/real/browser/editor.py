@@ -462,7 +462,8 @@ def bar_chart(editor, tour):
 
 def chart_in_time_zone(editor, tour):
     editor.run("SET TIME ZONE 'Europe/Berlin'; "
-               "SELECT date_trunc('month', DATE'2026-10-15') AS month, * FROM VALUES ('EU', 1, 5), ('EU', 2, 6), ('US', 1, 7) AS t(region, shop, mean)")
+               "SELECT date_trunc('month', DATE'2026-10-15') AS month, * "
+               "FROM VALUES ('EU', 1, 5), ('EU', 2, 6), ('US', 1, 7) AS t(region, shop, mean)")
     expect(editor.result.get_by_role("cell", name="2026-10-01T00:00:00+02:00")).to_have_count(3)
     editor.button("Line chart").click()
     editor.result.get_by_role("checkbox", name="mean").check()

@@ -235,7 +235,8 @@ def frames(address, table):
     with connect(address) as connection, connection.cursor() as cursor:
         assert pandas.read_sql(query, connection)["id"].tolist() == [1, 2]
         assert polars.read_database(query, connection)["name"].to_list() == ["a", None]
-        fetched = cursor.execute(query).fetch_arrow_table()
+        # DuckDB finds the table by the name of the variable.
+        fetched = cursor.execute(query).fetch_arrow_table()  # noqa: F841
         assert duckdb.sql("SELECT sum(id) FROM fetched").fetchall() == [(3,)]
 
     engine = sqlalchemy.create_engine(f"datafusion://{address}?insecure=true")

@@ -10,10 +10,9 @@ import subprocess
 import sys
 import time
 
+import proxy
 from libra_kit import Rest, equal
 from livy import LivyBatch, LivySession, SessionKind, SessionState
-
-import proxy
 
 DIRECTORY = pathlib.Path(sys.argv[1])
 PORT = proxy.start(sys.argv[2], float(sys.argv[3]))

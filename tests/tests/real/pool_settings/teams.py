@@ -5,7 +5,7 @@ After the arguments of `libra_kit.users` come the addresses of Thrift and Livy, 
 
 import sys
 import tempfile
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 
 from libra_kit import DENIED, LivySession, equal, fails, long_only, ports, run_cases, spark_session, wait_until
@@ -15,7 +15,7 @@ from pyhive import hive
 THRIFT, LIVY = sys.argv[5:7]
 ZONE = "spark.sql.session.timeZone"
 # It is about noon in both zones, because a cached result ends at midnight.
-OFFSET = 12 - datetime.now(timezone.utc).hour
+OFFSET = 12 - datetime.now(UTC).hour
 OF_BOB, OF_ALICE = f"{OFFSET:+03}:15", f"{OFFSET:+03}:45"
 LOCKS = "pool sales locks"
 SHOW = "SELECT current_timezone() || ' ${team.day}'"

@@ -4,11 +4,11 @@ The coordinator has `spark.sql.columnNameOfCorruptRecord: bad` and `spark.sql.ca
 """
 
 import pyspark
+from libra_kit import DENIED, fails, run_cases, wait_until
+from libra_kit.users import call, remote, session, shell, through_all_ports
 from pyspark.sql import SparkSession
 from pyspark.sql.connect import plan, proto
 from pyspark.sql.connect.dataframe import DataFrame
-from libra_kit import DENIED, fails, run_cases, wait_until
-from libra_kit.users import call, remote, session, shell, through_all_ports
 
 USERS = through_all_ports()
 ADMIN, ALICE, BOB = (USERS[name][0] for name in ("admin", "alice", "bob"))

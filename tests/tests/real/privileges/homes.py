@@ -6,13 +6,12 @@ The script runs twice with one catalog, each time on a new Spark server. The las
 import sys
 import tempfile
 
+from libra_kit import DENIED, equal, fails, run_cases
+from libra_kit.users import remote, rest, session
 from pyspark.ml import Pipeline, PipelineModel
 from pyspark.ml.classification import DecisionTreeClassifier
 from pyspark.ml.feature import VectorAssembler
 from pyspark.sql import SparkSession
-
-from libra_kit import DENIED, equal, fails, run_cases
-from libra_kit.users import remote, rest, session
 
 RUN = int(sys.argv[-1])
 # ML uses the first session of the process.

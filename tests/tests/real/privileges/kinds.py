@@ -8,10 +8,10 @@ import tempfile
 import zipfile
 from pathlib import Path
 
-from pyspark.ml.feature import Binarizer
-from pyspark.sql.functions import udf, udtf
 from libra_kit import DENIED, IS_LONG, equal, fails, run_cases
 from libra_kit.users import check_query_only_reads, session, through_all_ports
+from pyspark.ml.feature import Binarizer
+from pyspark.sql.functions import udf, udtf
 
 USERS = through_all_ports()
 admin, alice = USERS["admin"][0], USERS["alice"][0]

@@ -12,9 +12,9 @@ import time
 from pathlib import Path
 
 from adbc_driver_flightsql import dbapi
-from pyhive import hive
 from libra_kit import DENIED, LivySession, Rest, fails, has_ended, request, run_cases, spark_session, wait_until
 from libra_kit.users import TOKENS, add_user, api, call, rest, session, shell
+from pyhive import hive
 
 NODES = json.loads(sys.argv[5])
 DIRECTORY = Path(tempfile.mkdtemp())
@@ -187,4 +187,9 @@ shell(f"libra admin privileges grant CODE --to ann; libra admin privileges grant
 rest("ann")("CREATE TABLE notes AS SELECT 'a' AS text")
 PORTS = [over_rest, over_connect, over_flight, over_thrift, over_livy]
 CLIENTS = {f"{port.__name__} {address}": port(address) for node in NODES for port, address in zip(PORTS, node)}
-run_cases([(a_group_change_updates_the_privileges_and_pool_of_open_sessions, CLIENTS), (leaves, CLIENTS), reassign_owned_transfers_the_tables_of_a_disabled_user, a_former_administrators_view_is_denied_until_reassigned])
+run_cases([
+    (a_group_change_updates_the_privileges_and_pool_of_open_sessions, CLIENTS),
+    (leaves, CLIENTS),
+    reassign_owned_transfers_the_tables_of_a_disabled_user,
+    a_former_administrators_view_is_denied_until_reassigned,
+])

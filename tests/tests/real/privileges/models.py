@@ -3,15 +3,14 @@
 import os
 import tempfile
 
+from libra_kit import DENIED, equal, fails, run_cases
+from libra_kit.users import remote, rest
 from pyspark.ml import Estimator, Pipeline, PipelineModel, classification, clustering, evaluation, feature, fpm, regression, stat
 from pyspark.ml.functions import array_to_vector, vector_to_array
 from pyspark.ml.linalg import Vectors
 from pyspark.ml.recommendation import ALS
 from pyspark.ml.tuning import CrossValidator, CrossValidatorModel
 from pyspark.sql import SparkSession
-
-from libra_kit import DENIED, equal, fails, run_cases
-from libra_kit.users import remote, rest
 
 DIRECTORY = tempfile.TemporaryDirectory()
 OWN, OTHER = f"{DIRECTORY.name}/bob", f"{DIRECTORY.name}/alice"

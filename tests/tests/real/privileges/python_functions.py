@@ -7,7 +7,7 @@ import sys
 import tempfile
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Iterator
+from typing import Iterator  # noqa: UP035 - PySpark infers the kind of a function from this type hint.
 
 import pandas as pd
 import pyarrow as pa

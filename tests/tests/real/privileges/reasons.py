@@ -7,10 +7,9 @@ import re
 import sys
 import urllib.parse
 
-from pyspark.sql.functions import udf
-
 from libra_kit import DENIED, equal, eventually, fails, long_only, request, run_cases, seed, spark_session
 from libra_kit.users import PORTS, REST, add_user, api, call, rest, session, shell
+from pyspark.sql.functions import udf
 
 TABLE = "spark_catalog.hr.salaries"
 ROUNDS = 40

@@ -15,11 +15,11 @@ from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
 
+from libra_kit import DENIED, eventually, fails, fetch_json, has_ended, long_only, run_cases, spark_session, wait_until
+from libra_kit.users import api, call, remote, rest, shell
 from pyspark.ml.feature import StandardScaler, VectorAssembler
 from pyspark.pipelines.spark_connect_graph_element_registry import SparkConnectGraphElementRegistry
 from pyspark.pipelines.spark_connect_pipeline import create_dataflow_graph, start_run
-from libra_kit import DENIED, eventually, fails, fetch_json, has_ended, long_only, run_cases, spark_session, wait_until
-from libra_kit.users import api, call, remote, rest, shell
 
 POOLS = {"alice": "etl", "bob": "reports"}
 OTHER = {"alice": "bob", "bob": "alice"}
@@ -212,7 +212,7 @@ def cancelled_pipelines():
     flows = f"CREATE MATERIALIZED VIEW endless AS {ENDLESS}; CREATE MATERIALIZED VIEW later AS SELECT * FROM endless"
     with ThreadPoolExecutor() as threads:
         run = threads.submit(pipeline, "alice", "endless", flows)
-        wait_until("Alice's flow", lambda: "etl" in running_pools() or run.done() and run.result())
+        wait_until("Alice's flow", lambda: "etl" in running_pools() or (run.done() and run.result()))
         try:
             pipeline("bob", "daily", FLOWS)
         finally:
@@ -331,7 +331,7 @@ def models():
         fails(lambda: fit(user, spark(user).table(f"{OTHER[user]}.src")), "may not read")
     with ThreadPoolExecutor() as threads:
         run = threads.submit(fit, "bob", spark("bob").sql(ENDLESS).toDF("id"))
-        wait_until("the fit", lambda: "reports" in running_pools() or run.done() and run.result())
+        wait_until("the fit", lambda: "reports" in running_pools() or (run.done() and run.result()))
         result = cancel(statement("bob", "MlCommand Fit"))
         assert (result["state"], result["written"]) == ("cancelled", "no"), result
 
@@ -352,7 +352,7 @@ def broadcasts_and_subqueries_run_with_the_callers_user_and_pool():
     ):
         with ThreadPoolExecutor() as threads:
             run = threads.submit(spark(user).sql(sql).collect)
-            wait_until(sql, lambda: POOLS[user] in running_pools() or run.done() and run.result())
+            wait_until(sql, lambda: POOLS[user] in running_pools() or (run.done() and run.result()))
             assert cancel(statement(user, sql))["state"] == "cancelled"
 
 

@@ -6,7 +6,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pyarrow
 import pyarrow.parquet
-
 from libra_kit import DENIED, has_ended, long_only, run_cases, wait_until
 from libra_kit.users import api, call, flight_connection
 

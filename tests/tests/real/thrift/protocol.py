@@ -12,12 +12,11 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from impala import dbapi as impyla
+from libra_kit import eventually, fails
+from libra_kit.users import TOKENS, add_user, call, shell
 from pyhive import hive
 from TCLIService import ttypes
 from thrift.transport.THttpClient import THttpClient
-
-from libra_kit import eventually, fails
-from libra_kit.users import TOKENS, add_user, call, shell
 
 PORT, CA = int(sys.argv[5]), sys.argv[6]
 SLOW = "SELECT reflect('java.lang.Thread', 'sleep', 100L) FROM range(0, 1200, 1, 1)"
@@ -155,7 +154,8 @@ def every_thrift_server_setting_has_a_rule():
         for jar in map(zipfile.ZipFile, jars.glob(f"{name}*.jar")):
             for entry in filter(re.compile(r"HiveConf|SQLConf\$\.|HiveUtils|jdbc/Hive|thriftserver/|hive/service").search, jar.namelist()):
                 # A whole constant of a class: its length comes before it, and the tag of the next one after it.
-                keys.update(re.findall(rb"(?s)\x01\0.((?:hive\.server2|spark\.sql\.(?:hive\.)?thrift[Ss]erver)\.[\w.-]*\w)(?=[\x01-\x13])", jar.read(entry)))
+                key_constant = rb"(?s)\x01\0.((?:hive\.server2|spark\.sql\.(?:hive\.)?thrift[Ss]erver)\.[\w.-]*\w)(?=[\x01-\x13])"
+                keys.update(re.findall(key_constant, jar.read(entry)))
     text = (Path(__file__).parents[4] / "coordinator/ports/middleware/src/gateway_keys.txt").read_text()
     rules = [line for line in text.split("[unknown]")[0].splitlines() if re.match(r"[a-z][^=]*$", line)]
     missing = [key for key in map(bytes.decode, keys) if not any(fnmatchcase(key, rule) for rule in rules)]

@@ -1,5 +1,6 @@
 """Measures for `libra-bench agents`: `agents.py TPCH_DIRECTORY`. Prints each duration as a line of JSON."""
 
+import itertools
 import json
 import random
 import re
@@ -55,6 +56,6 @@ for _ in range(ROUNDS):
             short_queries("with reservations", SHORT_QUERIES // ROUNDS)
         finally:
             stop.set()
-    for duration in sum(agents, []):
+    for duration in itertools.chain(*agents):
         print(json.dumps({"measure": "queries of agents", "side": "with reservations", "ms": 1000 * duration}))
     cancel_all()

@@ -5,10 +5,9 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from pyspark.sql.types import LongType
-
 from libra_kit import wait_until
 from libra_kit.pools import api, cancel_all, run, session, set_pool, until_tasks
+from pyspark.sql.types import LongType
 from short_queries import measure, seconds, short_queries
 
 TPCH = Path(sys.argv[1])

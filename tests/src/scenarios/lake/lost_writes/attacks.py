@@ -10,8 +10,32 @@ import time
 
 from libra_kit import equal, fetch_json
 from writes import (
-    CANCELLED, COMMIT, CTAS, DATA_FILE, HEALED, INSERT, LOST, MERGE, NOT_WRITTEN, OVERWRITE, RAN_AGAIN, RECOVERED, REWRITING_MERGE,
-    ROWS, SETUP, SUCCEEDED, TIME_LIMIT, UNKNOWN, Hold, Table, User, Write, control, new_name, threads, until,
+    CANCELLED,
+    COMMIT,
+    CTAS,
+    DATA_FILE,
+    HEALED,
+    INSERT,
+    LOST,
+    MERGE,
+    NOT_WRITTEN,
+    OVERWRITE,
+    RAN_AGAIN,
+    RECOVERED,
+    REWRITING_MERGE,
+    ROWS,
+    SETUP,
+    SUCCEEDED,
+    TIME_LIMIT,
+    UNKNOWN,
+    Hold,
+    Table,
+    User,
+    Write,
+    control,
+    new_name,
+    threads,
+    until,
 )
 
 # For each case: its fault, its function, and its arguments.

@@ -17,8 +17,27 @@ from attacks import ATTACKS
 from contention import eight_merges
 from libra_kit import fetch_json
 from writes import (
-    COMMIT, CTAS, DATA_FILE, HEALED, INSERT, LOST, MERGE, NOT_WRITTEN, OVERWRITE, PREPARED, RAN_AGAIN, RECOVERED, SETUP, SUCCEEDED,
-    UNKNOWN, Table, User, Write, control, threads, until,
+    COMMIT,
+    CTAS,
+    DATA_FILE,
+    HEALED,
+    INSERT,
+    LOST,
+    MERGE,
+    NOT_WRITTEN,
+    OVERWRITE,
+    PREPARED,
+    RAN_AGAIN,
+    RECOVERED,
+    SETUP,
+    SUCCEEDED,
+    UNKNOWN,
+    Table,
+    User,
+    Write,
+    control,
+    threads,
+    until,
 )
 
 FAULTS = ["kill", "pause", "kill with leader", "fence", "SIGTERM"]

@@ -254,7 +254,7 @@ def writes_take_effect_once_if_spark_is_killed_before_or_after_their_commit(worl
 
     def is_the_moment(it):
         if not it.status:
-            return b"computing" in it.body and b".parquet" in it.body or is_commit(it, "commit_lost")
+            return (b"computing" in it.body and b".parquet" in it.body) or is_commit(it, "commit_lost")
         if is_commit(it, "commit_covered"):
             commit_from_outside(world, it)
         return is_commit(it, "commit_landed") or is_commit(it, "commit_covered")

@@ -27,7 +27,7 @@ def secrets(world):
         "token": ends(map(token_of, exchanges)),
         "vended key": vended("secret-access-key"),
         "vended session": ends(vended("session-token")),
-        "key of the issuer": {line for key in sum(keys.values(), []) for line in key.splitlines() if "-----" not in line},
+        "key of the issuer": {line for group in keys.values() for key in group for line in key.splitlines() if "-----" not in line},
         "key of the store": {ROOT_PASSWORD},
         "canary": {CANARY},
     }
@@ -57,7 +57,11 @@ def seen_by_a_python_worker(spark, table):
     """The environment, the task's properties, all strings that objects refer to, and the readable files near the worker."""
 
     def look(_):
-        import gc, glob, os, sys
+        import gc
+        import glob
+        import os
+        import sys
+
         from pyspark import TaskContext
 
         found = [os.environ, sys.argv, vars(TaskContext.get())]

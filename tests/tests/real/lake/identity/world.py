@@ -4,7 +4,7 @@ import base64
 import contextlib
 import json
 import threading
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from libra_kit import DENIED, equal, spark_session, wait_until
 from libra_kit.lakehouse import ADMIN_TOKEN, PLUGIN, Cluster, ClusterClient, SparkServer, private_spark_home, spark_settings
@@ -68,7 +68,7 @@ class World:
             "spark.eventLog.compress": "false",
             "spark.eventLog.dir": str(self.directory / "events"),
             # The date is in the key of each cached result, so it must not change.
-            "spark.sql.session.timeZone": f"{12 - datetime.now(timezone.utc).hour:+03}:00",
+            "spark.sql.session.timeZone": f"{12 - datetime.now(UTC).hour:+03}:00",
             # Spark must not give up a request that a case holds.
             "spark.sql.catalog.lake.rest.client.socket-timeout-ms": str(1000 * TIME_LIMIT),
         }

@@ -82,7 +82,9 @@ def compare(name, site, schema_of, warm_up, batches, at_most, clients=1, has_tie
         theirs, ours = (runs.take(server, len(queries), lambda: run_all(sessions[server], queries)) for server in site.sides)
         for sql in queries:
             is_equal = are_close(ours[sql], theirs[sql]) or (has_ties and unmatched(ours[sql], theirs[sql]) == ([], []))
-            assert is_equal, f"{sql}\nhas other rows or another order; only in Libra and only in plain Spark: {unmatched(ours[sql], theirs[sql])!s:.2000}"
+            assert is_equal, (
+                f"{sql}\nhas other rows or another order; only in Libra and only in plain Spark: {unmatched(ours[sql], theirs[sql])!s:.2000}"
+            )
         all_rows |= ours
     runs.ratio(CPU, at_most)
     runs.ratio(WITH_JIT)
