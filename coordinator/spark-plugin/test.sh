@@ -10,7 +10,7 @@
 # `write.WriteAttemptTest#NAME` selects one method. Do not mix that with packages or whole classes.
 # With --lake as the first argument, it runs the tests that need Delta Lake and Iceberg, which are for Spark 4.1.
 # Without a version, LIBRA_TEST_PLUGIN can name a jar that is already built for SPARK_HOME.
-# With LIBRA_TEST_TIER=short, ResultKeyTest tries fewer examples. PrivilegeClockTest judges time only with `long`.
+# With LIBRA_TEST_TIER=short, ResultKeyTest tries fewer examples. PrivilegeClockTest checks time only with `long`.
 #
 # Needs a JDK 17 or later, and Maven for the first run, which downloads JUnit.
 set -eu

@@ -72,7 +72,7 @@ print('written by the', helper.template())
 """,
     "counter.py": "from pyspark import SparkContext\nprint('counted', SparkContext().range(10, numSlices=1).count())\n",
     "failing.py": "raise ValueError('no such day')\n",
-    # Notes each start on the shared volume, and ends when it finds a file there.
+    # Records each start on the shared volume, and ends when it finds a file there.
     "waiter.py": """
 import os, sys, time
 path = '/warehouse/' + sys.argv[1]

@@ -56,7 +56,7 @@ def system():
         print("makes a Debian", flush=True)
         new = cache / "new.tar"
         options = ["--variant=minbase", f"--include={PACKAGES}", "--aptopt=Acquire::Check-Valid-Until \"false\""]
-        # The packages of Java want to note their manual pages.
+        # The packages of Java want to register their manual pages.
         options.append('--essential-hook=mkdir -p "$1/usr/share/man/man1"')
         run("mmdebstrap", "--quiet", *options, "bookworm", new)
         new.rename(tar)

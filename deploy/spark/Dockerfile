@@ -37,7 +37,7 @@ ARG BASE=docker.io/library/debian:bookworm-slim
 FROM ${BASE} AS build
 ARG PYSPARK_VERSION=4.3.0
 ENV SPARK_HOME=/opt/venv/lib/python3.11/site-packages/pyspark
-# The packages of Java want to note their manual pages, whose directory a slim Debian may not have.
+# The packages of Java want to register their manual pages, whose directory a slim Debian may not have.
 # hadolint ignore=DL3008
 RUN mkdir -p /usr/share/man/man1 \
     && apt-get update \

@@ -44,11 +44,11 @@ QUERIES = {
 
 def write_tables(directory):
     """Writes a directory for each table. The rows are always the same."""
-    dice = numpy.random.default_rng(1)
+    rng = numpy.random.default_rng(1)
     customers, products, orders, sales = ROWS.values()
 
     def numbers(count, low, high):
-        return dice.integers(low, high, count, dtype="int32")
+        return rng.integers(low, high, count, dtype="int32")
 
     def days(count):
         return numpy.datetime64(FIRST_DAY) + numpy.sort(numbers(count, 0, DAYS))
@@ -59,19 +59,19 @@ def write_tables(directory):
     columns = {
         "customers": {
             "name": names("customer", customers),
-            "country": dice.choice(COUNTRIES, customers),
-            "segment": dice.choice(names("segment", 5), customers),
+            "country": rng.choice(COUNTRIES, customers),
+            "segment": rng.choice(names("segment", 5), customers),
             "age": numbers(customers, 18, 90),
         },
         "products": {
             "name": names("product", products),
-            "category": dice.choice(names("category", 20), products),
+            "category": rng.choice(names("category", 20), products),
             "cost": numbers(products, 100, 50_000) / 100,
         },
         "orders": {
             "customer": numbers(orders, 0, customers),
             "day": days(orders),
-            "status": dice.choice(STATUSES, orders),
+            "status": rng.choice(STATUSES, orders),
             "items": numbers(orders, 1, 10),
             "total": numbers(orders, 100, 200_000) / 100,
         },
@@ -101,27 +101,27 @@ def definitions(location):
 
 def queries(seed):
     """Yields the queries in turns, without end, for tables in the current schema. No text repeats."""
-    dice, seen = random.Random(seed), set()
+    rng, seen = random.Random(seed), set()
     for template in itertools.cycle(QUERIES.values()):
         # A query has at least 1,000 texts. When they are used up, it is left out.
-        texts = (template.format(**_draw_literals(dice)) for _ in range(100))
+        texts = (template.format(**_draw_literals(rng)) for _ in range(100))
         if text := next((it for it in texts if it not in seen), None):
             seen.add(text)
             yield text
 
 
-def _draw_literals(dice):
-    day = FIRST_DAY + timedelta(dice.randrange(DAYS - 90))
+def _draw_literals(rng):
+    day = FIRST_DAY + timedelta(rng.randrange(DAYS - 90))
     return {
         "day": day,
-        "later": day + timedelta(dice.randint(7, 90)),
-        "month": dice.randint(1, 11),
-        "amount": dice.randint(10_000, 190_000) / 100,
-        "price": dice.randint(10_000, 40_000) / 100,
-        "few": dice.randint(1, 5),
-        "age": dice.randint(18, 70),
-        "country": dice.choice(COUNTRIES),
-        "status": dice.choice(STATUSES),
-        "customer": dice.randrange(ROWS["customers"]),
-        "sale": dice.randrange(ROWS["sales"]),
+        "later": day + timedelta(rng.randint(7, 90)),
+        "month": rng.randint(1, 11),
+        "amount": rng.randint(10_000, 190_000) / 100,
+        "price": rng.randint(10_000, 40_000) / 100,
+        "few": rng.randint(1, 5),
+        "age": rng.randint(18, 70),
+        "country": rng.choice(COUNTRIES),
+        "status": rng.choice(STATUSES),
+        "customer": rng.randrange(ROWS["customers"]),
+        "sale": rng.randrange(ROWS["sales"]),
     }

@@ -108,9 +108,9 @@ class Series:
         before, after = self.before, self.state()
         if after != before or end.written != "no":
             self.before = None
-        return end, steps, failed, self.judge(fault, end, steps, before, after)
+        return end, steps, failed, self.find_violation(fault, end, steps, before, after)
 
-    def judge(self, fault, end, steps, before, after):
+    def find_violation(self, fault, end, steps, before, after):
         if end.has_succeeded:
             has_its_effect = after != before if self.write.kept is None else after[0] == sorted(self.write.kept + NEW_ROWS)
             is_right = end.written == "yes" and has_its_effect
@@ -138,15 +138,15 @@ class Series:
         is_commit = lambda step: step.name == "list" and re.search(r"/_temporary/\d+$", step.paths[0])
         commit = 0 if self.write.kept is None else next(n for n, step in enumerate(steps) if is_commit(step))
         for index, step in enumerate(steps):
-            # Libra's health checks add calls to the metastore. With dice for each step, they change no other draw.
-            dice = random.Random(f"{seed} {self.name} {step.name} {sum(it.name == step.name for it in steps[:index])}")
+            # Libra's health checks add calls to the metastore. Each step has its own generator, so these calls change no other draw.
+            rng = random.Random(f"{seed} {self.name} {step.name} {sum(it.name == step.name for it in steps[:index])}")
             kinds = [("before", True)] + [("after", True), ("after", False)] * step.is_change
             if step.service == "files":
                 kinds += [("before", False)] + [("refused", False)] * step.is_change
-            dice.shuffle(kinds)
+            rng.shuffle(kinds)
             for turn, kind in enumerate(kinds):
-                is_early = step.is_change or (turn == 0 and (index >= commit or dice.random() < 0.15))
-                rounds[0 if is_early else turn + 1][Fault(step.service, numbers[step.series], *kind, step.series)] = dice.random()
+                is_early = step.is_change or (turn == 0 and (index >= commit or rng.random() < 0.15))
+                rounds[0 if is_early else turn + 1][Fault(step.service, numbers[step.series], *kind, step.series)] = rng.random()
             numbers[step.series] += 1
         for turn in sorted(rounds):
             self.untried += sorted(rounds[turn], key=rounds[turn].get)
@@ -182,14 +182,14 @@ def main():
             print(broken[-1], flush=True)
         faults.arm(None)
 
-    dice = random.Random(setup["seed"])
+    rng = random.Random(setup["seed"])
     is_sample = setup["short"] and not setup["only"]
     if is_sample:
-        chosen = [(dice.choice(stores), write) for write in dice.sample(WRITES, 4)]
+        chosen = [(rng.choice(stores), write) for write in rng.sample(WRITES, 4)]
     else:
         chosen = list(itertools.product(stores, WRITES))
     if stores[0].name == LocalFiles.name:
-        chosen += [(stores[0], write) for write in (dice.sample(DDL, 1) if is_sample else DDL)]
+        chosen += [(stores[0], write) for write in (rng.sample(DDL, 1) if is_sample else DDL)]
     chosen = [(files, write) for files, write in chosen if re.search(setup["only"], f"{write.name} on {files.name}")]
     all_series = [Series(libra, faults, files, write) for files, write in chosen]
     counts["steps of the writes"] = sum(series.draw_faults(setup["seed"]) for series in all_series)

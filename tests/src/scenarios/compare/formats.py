@@ -6,28 +6,28 @@ from steps import Step
 FORMAT_OF = {"delta1": "delta", "delta2": "delta", "ice.{schema}.one": "iceberg", "ice.{schema}.two": "iceberg"}
 
 
-def draw_statements(setup, dice, **options):
+def draw_statements(setup, rng, **options):
     """On an object store, half of the sequences have table formats in place of plain files."""
-    return (FormatStatements if setup.store and dice.random() < 0.5 else Statements)(dice, **options)
+    return (FormatStatements if setup.store and rng.random() < 0.5 else Statements)(rng, **options)
 
 
 class FormatStatements(Statements):
     is_format = True
 
-    def __init__(self, dice, **options):
-        super().__init__(dice, **options)
-        self.table_names = dice.sample(sorted(FORMAT_OF), 2)
+    def __init__(self, rng, **options):
+        super().__init__(rng, **options)
+        self.table_names = rng.sample(sorted(FORMAT_OF), 2)
         # A name keeps its layout, so that views of it stay valid.
-        self.partitions = {name: dice.choice(PARTITION_COLUMNS) for name in self.table_names}
+        self.partitions = {name: rng.choice(PARTITION_COLUMNS) for name in self.table_names}
 
     def write(self):
         weights = {self.create: 3}
         if self.tables:
             weights |= {self.insert: 6, self.insert_into: 1, self.write_to: 2, self.change_rows: 6, self.maintain: 3}
-        return Step(self.dice.choices(list(weights), list(weights.values()))[0](), "write")
+        return Step(self.rng.choices(list(weights), list(weights.values()))[0](), "write")
 
     def create(self):
-        name = self.dice.choice(self.table_names)
+        name = self.rng.choice(self.table_names)
         table = self.tables.setdefault(name, Table(name, FORMAT_OF[name], self.partitions[name], ""))
         if self.chance(0.25):
             partitions = f".partitionedBy({arguments(table.partitions)})" if table.partitions else ""
@@ -40,11 +40,11 @@ class FormatStatements(Statements):
 
     def write_to(self):
         table = self.table()
-        action = self.dice.choice(["append()", "overwritePartitions()", "overwrite(F.lit(True))"])
+        action = self.rng.choice(["append()", "overwritePartitions()", "overwrite(F.lit(True))"])
         return f'{self.sql(self.query(table.columns))}.writeTo("{table.name}").{action}'
 
     def change_rows(self):
-        table, some = self.table(), f"id % 3 = {self.dice.randint(0, 2)}"
+        table, some = self.table(), f"id % 3 = {self.rng.randint(0, 2)}"
         merge = f"MERGE INTO {table.name} t USING ({self.query(table.columns)}) s ON t.id + 2 = s.id"
         texts = [
             f"UPDATE {table.name} SET v = concat(v, '+') WHERE {some}",
@@ -54,7 +54,7 @@ class FormatStatements(Statements):
             f"{merge} WHEN MATCHED THEN DELETE WHEN NOT MATCHED BY SOURCE THEN UPDATE SET v = 'old'",
             f"BEGIN {self.insert_text()}; DELETE FROM {table.name} WHERE {some}; END",
         ]
-        return self.sql(self.dice.choice(texts))
+        return self.sql(self.rng.choice(texts))
 
     def maintain(self):
         table = self.table()
@@ -73,4 +73,4 @@ class FormatStatements(Statements):
                 "TRUNCATE TABLE %s",
             ],
         }
-        return self.sql(self.dice.choice(texts[table.format]) % table.name)
+        return self.sql(self.rng.choice(texts[table.format]) % table.name)

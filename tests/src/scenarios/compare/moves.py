@@ -37,30 +37,30 @@ MOVE = Step("move()", "move")
 class Session:
     """Draws the steps of a session. It remembers the names that it has defined, so that most steps make sense."""
 
-    def __init__(self, dice):
-        self.dice = dice
+    def __init__(self, rng):
+        self.rng = rng
         self.views, self.functions, self.variables, self.settings = set(), set(), set(), set()
 
     def number(self):
-        return self.dice.randint(1, 9)
+        return self.rng.randint(1, 9)
 
     def source(self):
-        return self.dice.choice(["orders", "orders", "stored", *sorted(self.views) * 3])
+        return self.rng.choice(["orders", "orders", "stored", *sorted(self.views) * 3])
 
     def expression(self, of):
         """A number that is computed from `of`, with what the session has."""
         texts = [f"{of} + {self.number()}", f"twice({of})", f"{of} + hour(timestamp_seconds(0))"]
         texts += [f"{name}({of})" for name in sorted(self.functions)] * 2
         texts += [f"{of} + {name}" for name in sorted(self.variables)] * 2
-        return self.dice.choice(texts)
+        return self.rng.choice(texts)
 
     def query(self):
         text = f"SELECT bigint({self.expression('id')}) AS id, v FROM {self.source()}"
         conditions = ["", "", f" WHERE id % {self.number()} > 0", f" WHERE id IN (SELECT id FROM {self.source()})"]
-        return text + self.dice.choice(conditions)
+        return text + self.rng.choice(conditions)
 
     def frame(self):
-        dice = self.dice
+        rng = self.rng
         starts = [f'spark.table("{self.source()}")'] * 6 + [
             f"spark.sql({literal(self.query())})",
             f'spark.sql("SELECT id, v FROM {self.source()} WHERE id > :least", {{"least": {self.number()}}})',
@@ -77,49 +77,49 @@ class Session:
             ".dropna()",
             ".distinct()",
         ]
-        return dice.choice(starts) + "".join(dice.sample(changes, dice.randint(0, 2)))
+        return rng.choice(starts) + "".join(rng.sample(changes, rng.randint(0, 2)))
 
     def step(self):
         kinds = {self.view: 8, self.function: 3, self.variable: 3, self.setting: 3, self.drop: 1}
-        return Step(self.dice.choices(list(kinds), list(kinds.values()))[0](), "session")
+        return Step(self.rng.choices(list(kinds), list(kinds.values()))[0](), "session")
 
     def view(self):
-        name = self.dice.choice(VIEWS)
+        name = self.rng.choice(VIEWS)
         head = f"CREATE OR REPLACE TEMPORARY VIEW {name}"
         codes = [f'{self.frame()}.createOrReplaceTempView("{name}")'] * 8 + [sql(f"{head} AS {self.query()}")] * 4
         codes += [sql(f"{head} USING parquet OPTIONS (path '{{directory}}')"), sql(f'EXECUTE IMMEDIATE "{head} AS {self.query()}"')]
         codes += [sql(f"ALTER VIEW {name} AS {self.query()}")] * (name in self.views)
         self.views.add(name)
-        return self.dice.choice(codes)
+        return self.rng.choice(codes)
 
     def function(self):
-        name = self.dice.choice(FUNCTIONS)
+        name = self.rng.choice(FUNCTIONS)
         head = f"CREATE OR REPLACE TEMPORARY FUNCTION {name}"
         bodies = [self.expression("n"), self.expression("n"), f"n + (SELECT count(*) FROM {self.source()})"]
         codes = [sql(f"{head}(n BIGINT) RETURNS BIGINT RETURN {body}") for body in bodies] * 2
         codes.append(f'spark.udf.register("{name}", lambda n: n and n + {self.number()}, "bigint")')
         codes.append(sql(f"{head} AS 'org.apache.hadoop.hive.ql.udf.generic.GenericUDFOPNegative'"))
         self.functions.add(name)
-        return self.dice.choice(codes)
+        return self.rng.choice(codes)
 
     def variable(self):
-        name = self.dice.choice(VARIABLES)
-        value = self.dice.choice([self.number(), self.expression("1"), f"(SELECT count(*) FROM {self.source()})"])
-        if name in self.variables and self.dice.random() < 0.7:
-            return sql(f"SET VAR {name} = {self.dice.choice([value, value, 'DEFAULT'])}")
+        name = self.rng.choice(VARIABLES)
+        value = self.rng.choice([self.number(), self.expression("1"), f"(SELECT count(*) FROM {self.source()})"])
+        if name in self.variables and self.rng.random() < 0.7:
+            return sql(f"SET VAR {name} = {self.rng.choice([value, value, 'DEFAULT'])}")
         self.variables.add(name)
         return sql(f"DECLARE OR REPLACE VARIABLE {name} BIGINT DEFAULT {self.number()}")
 
     def setting(self):
-        key = self.dice.choice(sorted(SETTINGS))
-        value = self.dice.choice(SETTINGS[key])
+        key = self.rng.choice(sorted(SETTINGS))
+        value = self.rng.choice(SETTINGS[key])
         self.settings.add(key)
         codes = [sql(f"SET {key} = {value}"), f'spark.conf.set("{key}", "{value}")'] * 3
-        return self.dice.choice([*codes, sql(f"RESET {key}"), sql("USE default") + ", " + sql("USE {schema}")])
+        return self.rng.choice([*codes, sql(f"RESET {key}"), sql("USE default") + ", " + sql("USE {schema}")])
 
     def drop(self):
-        kind, names = self.dice.choice([("VIEW", VIEWS), ("TEMPORARY FUNCTION", FUNCTIONS), ("TEMPORARY VARIABLE", VARIABLES)])
-        name = self.dice.choice(names)
+        kind, names = self.rng.choice([("VIEW", VIEWS), ("TEMPORARY FUNCTION", FUNCTIONS), ("TEMPORARY VARIABLE", VARIABLES)])
+        name = self.rng.choice(names)
         if kind == "VIEW":
             return f'spark.catalog.dropTempView("{name}")'
         return sql(f"DROP {kind} IF EXISTS {name}")
@@ -149,17 +149,17 @@ class Moves:
         self.node.admin("servers", "undrain", self.used)
         self.node.admin("servers", "drain", self.drained)
 
-    def draw(self, dice):
-        session = Session(dice)
+    def draw(self, rng):
+        session = Session(rng)
 
         def change():
-            return Step(sql(dice.choice(CHANGES) % {"n": session.number()}, "other"), "change")
+            return Step(sql(rng.choice(CHANGES) % {"n": session.number()}, "other"), "change")
 
-        tables = [it.replace("parquet", "delta") for it in TABLES] if self.setup.store and dice.random() < 0.5 else TABLES
+        tables = [it.replace("parquet", "delta") for it in TABLES] if self.setup.store and rng.random() < 0.5 else TABLES
         steps = [Step(sql(text, "other"), "change") for text in [*tables, CHANGES[3] % {"n": 1}]]
-        for moves in range(dice.randint(2, 5)):
-            steps += [change() if dice.random() < 0.15 else session.step() for _ in range(dice.randint(2, 4 if moves else 9))]
-            steps += [MOVE, *[change() for _ in range(dice.random() < 0.2)], *session.reads()]
+        for moves in range(rng.randint(2, 5)):
+            steps += [change() if rng.random() < 0.15 else session.step() for _ in range(rng.randint(2, 4 if moves else 9))]
+            steps += [MOVE, *[change() for _ in range(rng.random() < 0.2)], *session.reads()]
         return steps
 
     def move(self):

@@ -128,7 +128,7 @@ class HdfsSchema(Schema):
         self.known_names = self.names(spark=self.session(url), superuser=self.superuser)
 
     def files(self):
-        """Also notes the owners and the snapshots, so that one listing is enough."""
+        """Also records the owners and the snapshots, so that one listing is enough."""
         found, self.access, self.real_files, self.snapshots = [], [], [], []
         for url, status in self.superuser.walk(*self.superuser.roots):
             name = self.neutral(url.removeprefix(f"{self.superuser.hdfs.url}/"))
@@ -147,26 +147,26 @@ class HdfsSchema(Schema):
         return SeenOnHdfs(**vars(seen), access=sorted(self.access), real_files=self.real_files, snapshots=self.snapshots)
 
 
-def draw_obstacles(dice, statements):
+def draw_obstacles(rng, statements):
     """Steps of the superuser, on a table or directory that probably exists."""
     # HDFS allows no colon in a name.
     places = [it for it in [*statements.tables.values()] * 3 + [*statements.directories.values()] if ":" not in it.location]
-    if not places or dice.random() > 0.35:
+    if not places or rng.random() > 0.35:
         return []
-    place = dice.choice(places)
+    place = rng.choice(places)
     directory = literal(place.location)
-    if place.partitions and dice.random() < 0.5:
-        directory = f"superuser.partition({directory}, {dice.randrange(4)})"
-    files = f'give_files({directory}, "{dice.choice(["", "_SUCCESS", "part-00000"])}", {dice.choice([644, 664])})'
-    kind, calls = dice.choice(
+    if place.partitions and rng.random() < 0.5:
+        directory = f"superuser.partition({directory}, {rng.randrange(4)})"
+    files = f'give_files({directory}, "{rng.choice(["", "_SUCCESS", "part-00000"])}", {rng.choice([644, 664])})'
+    kind, calls = rng.choice(
         [
-            ("a foreign owner", [f"give({directory}, {dice.choice([775, 775, 755, 1777])})"]),
-            ("a foreign owner", [f"give({directory}, {dice.choice([775, 1777])})", files][dice.randrange(2) :]),
+            ("a foreign owner", [f"give({directory}, {rng.choice([775, 775, 755, 1777])})"]),
+            ("a foreign owner", [f"give({directory}, {rng.choice([775, 1777])})", files][rng.randrange(2) :]),
             ("a snapshot", [f"snapshot({directory})"]),
-            ("a name quota", [f"limit({directory}, names={dice.choice([0, 3, 6, 9, 12, 100])})"]),
+            ("a name quota", [f"limit({directory}, names={rng.choice([0, 3, 6, 9, 12, 100])})"]),
             # An open file counts one block: 1 MiB, or 128 MiB and more for Parquet and ORC. So a write fits
             # or does not, however many of its tasks run at once.
-            ("a space quota", [f"limit({directory}, mib={dice.choice([0.5, 64, 64, 16_384])})"]),
+            ("a space quota", [f"limit({directory}, mib={rng.choice([0.5, 64, 64, 16_384])})"]),
         ]
     )
     return [Step(f"superuser.{call}", kind) for call in calls]
@@ -210,9 +210,9 @@ def broken_guarantee(step, libra, before):
 class WritesOnHdfs(Writes):
     SETTING = f"{PLACES} `superuser` is the class of `on_hdfs.py`."
 
-    def draw(self, dice):
-        statements = Statements(dice)
-        steps = draw_writes(dice, self.settings, statements, dice.randint(8, 20), lambda: draw_obstacles(dice, statements))
+    def draw(self, rng):
+        statements = Statements(rng)
+        steps = draw_writes(rng, self.settings, statements, rng.randint(8, 20), lambda: draw_obstacles(rng, statements))
         # `written` is about one statement, and a step with LOAD DATA has two.
         return [Step(code, it.kind) for it in steps for code in re.split(r', (?=spark.sql\(f"LOAD DATA)', it.code)]
 

@@ -88,23 +88,23 @@ class Privileges:
         setup.first.admin("settings", "set", "authorization", "on")
         setup.first.admin("privileges", "grant", "PATH", setup.url_of(f"{setup.directory}/directories"), "--to", "alice")
 
-    def draw(self, dice):
-        statements = draw_statements(self.setup, dice, may_run_code=False)
+    def draw(self, rng):
+        statements = draw_statements(self.setup, rng, may_run_code=False)
         followers = []
 
         def uses():
             if not statements.tables:
                 return []
             table = {"t": statements.table().name}
-            if dice.random() < 0.25:
+            if rng.random() < 0.25:
                 # The files of a table format have random names.
                 calls = [it for it in CALLS if "inputFiles" not in it or not statements.is_format]
-                return [Step(dice.choice(calls) % table, "read")]
-            text = dice.choice(followers if followers and dice.random() < 0.5 else USES)
+                return [Step(rng.choice(calls) % table, "read")]
+            text = rng.choice(followers if followers and rng.random() < 0.5 else USES)
             followers.extend(it for key, texts in FOLLOWERS.items() if key in text and "CREATE OR" in text for it in texts)
             return [Step(f"spark.sql({literal(text % table)}).collect()", "read")]
 
-        return draw_writes(dice, self.settings, statements, dice.randint(6, 12), uses)
+        return draw_writes(rng, self.settings, statements, rng.randint(6, 12), uses)
 
     def compare(self, steps, counts):
         # Only who names the directory of a managed table needs a privilege on its path.

@@ -17,47 +17,47 @@ class Reads:
         self.setup = setup
         self.SETTING += f" tables.writers is {setup.table_writers}."
 
-    def draw(self, dice):
-        statements = draw_statements(self.setup, dice, may_run_code=False)
+    def draw(self, rng):
+        statements = draw_statements(self.setup, rng, may_run_code=False)
         statements.table_names, statements.directory_names = statements.table_names[:2], statements.directory_names[:2]
         steps = [Step(f'{it}.conf.set("hive.exec.dynamic.partition.mode", "nonstrict")', "setting") for it in [*USERS, "program"]]
         for key in ["hive.convertMetastoreParquet", "hive.convertMetastoreOrc", "hive.manageFilesourcePartitions"]:
-            if dice.random() < 0.2:
+            if rng.random() < 0.2:
                 steps += [Step(f'{it}.conf.set("spark.sql.{key}", "false")', "setting") for it in [*USERS, "program"]]
-        if dice.random() < 0.15:
+        if rng.random() < 0.15:
             steps += [Step(f'{it}.conf.set("spark.sql.sources.useV1SourceList", "")', "setting") for it in [*USERS, "program"]]
         # What each user can read, beside the tables.
         sources = {user: [] for user in USERS}
-        for _ in range(dice.randint(8, 14)):
-            steps.append(draw_write(self.setup, dice, statements, USERS))
+        for _ in range(rng.randint(8, 14)):
+            steps.append(draw_write(self.setup, rng, statements, USERS))
             if not statements.tables:
                 continue
-            statements.user = dice.choice(USERS)
-            if dice.random() < 0.6:
-                steps.append(self.draw_memory(dice, statements, sources))
-            for user in dice.choices(USERS, k=dice.randint(1, 3)):
+            statements.user = rng.choice(USERS)
+            if rng.random() < 0.6:
+                steps.append(self.draw_memory(rng, statements, sources))
+            for user in rng.choices(USERS, k=rng.randint(1, 3)):
                 tables = [f'{user}.table("{name}")' for name in statements.tables]
-                steps.append(Step(f"{dice.choice(tables + sources[user] * 2)}.collect()", "read"))
+                steps.append(Step(f"{rng.choice(tables + sources[user] * 2)}.collect()", "read"))
         return steps
 
-    def draw_memory(self, dice, statements, sources):
+    def draw_memory(self, rng, statements, sources):
         """A step after which a session or a server remembers something about a table."""
         user, table, sql = statements.user, statements.table(), statements.sql
-        files = dice.choice([it for it in [table, *statements.directories.values()] if it.has_path] or [None])
-        rows = f'{user}.table("{table.name}")' + dice.choice(["", '.filter("id > 1")', '.groupBy("v").count()'])
-        if files and dice.random() < 0.3:
+        files = rng.choice([it for it in [table, *statements.directories.values()] if it.has_path] or [None])
+        rows = f'{user}.table("{table.name}")' + rng.choice(["", '.filter("id > 1")', '.groupBy("v").count()'])
+        if files and rng.random() < 0.3:
             rows = f'{user}.read.format("{files.format}").schema("id BIGINT, v STRING").load({literal(files.location)})'
-        query = f"SELECT id, v FROM {table.name} WHERE id > {dice.randint(0, 3)}"
+        query = f"SELECT id, v FROM {table.name} WHERE id > {rng.randint(0, 3)}"
         choices = [
             ("cache", sql(f"CACHE {statements.maybe(0.3, 'LAZY ')}TABLE {table.name}"), None),
-            ("cache", f"{dice.choice(sources[user] or [rows])}.cache().count()", None),
+            ("cache", f"{rng.choice(sources[user] or [rows])}.cache().count()", None),
             ("of_sql", sql(f"CREATE OR REPLACE TEMP VIEW of_sql AS {query}"), '%s.table("of_sql")'),
             ("of_frame", f'{rows}.createOrReplaceTempView("of_frame")', '%s.table("of_frame")'),
             ("kept", f"kept_by_{user} = {rows}", "kept_by_%s"),
             ("stored", sql(f"CREATE OR REPLACE VIEW stored AS {query}"), '%s.table("stored")'),
             ("stored", sql(f"CREATE OR REPLACE FUNCTION total() RETURN (SELECT sum(id) FROM ({query}))"), '%s.sql("SELECT total()")'),
         ]
-        kind, code, source = dice.choice(choices)
+        kind, code, source = rng.choice(choices)
         for reader in USERS if kind == "stored" else [user] * bool(source):
             if source % reader not in sources[reader]:
                 sources[reader].append(source % reader)
@@ -112,9 +112,9 @@ class Reads:
         return None
 
 
-def draw_write(setup, dice, statements, users):
+def draw_write(setup, rng, statements, users):
     """A write of one of these users, or of `program`."""
-    statements.user = dice.choice([*users, *users, "program"])
+    statements.user = rng.choice([*users, *users, "program"])
     step = statements.write()
     if statements.user != "program" or setup.table_writers == "any":
         return step

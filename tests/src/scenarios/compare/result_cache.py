@@ -56,29 +56,29 @@ class ResultCache:
         self.SETTING += f" tables.writers is {setup.table_writers}."
         setup.first.admin("settings", "set", "authorization", "on")
 
-    def draw(self, dice):
-        statements = draw_statements(self.setup, dice, may_run_code=False)
+    def draw(self, rng):
+        statements = draw_statements(self.setup, rng, may_run_code=False)
         statements.table_names, statements.directory_names = statements.table_names[:2], statements.directory_names[:2]
         steps = [Step(f'{it}.conf.set("hive.exec.dynamic.partition.mode", "nonstrict")', "change") for it in ("first", "second", "program")]
         while not statements.tables:
-            steps.append(draw_write(self.setup, dice, statements, ["first", "second"]))
+            steps.append(draw_write(self.setup, rng, statements, ["first", "second"]))
         for user in USERS:
-            steps += self.draw_definitions(dice, statements, user)
-        queries = dice.sample(QUERIES, 2)
+            steps += self.draw_definitions(rng, statements, user)
+        queries = rng.sample(QUERIES, 2)
         for _ in range(12):
-            if dice.random() < 0.5 or not statements.tables:
-                steps.append(draw_write(self.setup, dice, statements, ["first", "second"]))
+            if rng.random() < 0.5 or not statements.tables:
+                steps.append(draw_write(self.setup, rng, statements, ["first", "second"]))
             else:
-                steps.append(self.draw_change(dice, statements, dice.choice(USERS)))
+                steps.append(self.draw_change(rng, statements, rng.choice(USERS)))
             texts = ["TABLE mine"] + [query % name for query in queries for name in statements.tables]
-            steps += [Step(f"{dice.choice(USERS)}.ask({literal(text)})", "query") for text in dice.choices(texts, k=12)]
-        if dice.random() < 0.5:
+            steps += [Step(f"{rng.choice(USERS)}.ask({literal(text)})", "query") for text in rng.choices(texts, k=12)]
+        if rng.random() < 0.5:
             # The coordinator cache is exact only without outside writers.
             steps = [Step(it.code.replace("program.", "second."), "query" if it.kind == "query" else "change") for it in steps]
         return steps
 
-    def draw_definitions(self, dice, statements, user):
-        table, number = statements.table().name, dice.randint(0, 2)
+    def draw_definitions(self, rng, statements, user):
+        table, number = statements.table().name, rng.randint(0, 2)
         lines = [
             ("first.sql", f"GRANT SELECT ON SCHEMA {{schema}} TO {user}"),
             *[("first.sql", f"GRANT SELECT ON SCHEMA ice.{{schema}} TO {user}")] * statements.is_format,
@@ -89,14 +89,14 @@ class ResultCache:
         ]
         return [Step(f"{call}({literal(text)})", "change") for call, text in lines]
 
-    def draw_change(self, dice, statements, user):
-        key = dice.choice(sorted(SETTINGS))
+    def draw_change(self, rng, statements, user):
+        key = rng.choice(sorted(SETTINGS))
         others = [
-            f'{user}.ask("SET {key} = {dice.choice(SETTINGS[key])}")',
+            f'{user}.ask("SET {key} = {rng.choice(SETTINGS[key])}")',
             f'{user}.ask("RESET")',
             f'second.sql(f"REVOKE SELECT ON SCHEMA {{schema}} FROM {user}")',
         ]
-        return dice.choice(self.draw_definitions(dice, statements, user) + [Step(it, "change") for it in others])
+        return rng.choice(self.draw_definitions(rng, statements, user) + [Step(it, "change") for it in others])
 
     def compare(self, steps, counts):
         setup = self.setup

@@ -84,6 +84,6 @@ class Settings:
         others = [(key, value) for key, values in OTHER_VALUES.items() for value in values]
         self.lists = [[it for it in of_spark(setup) if it[0] not in without], of_hadoop(setup), others]
 
-    def draw(self, dice):
+    def draw(self, rng):
         """A key and a value. Spark's list is by far the longest, and must not crowd out the others."""
-        return dice.choice(dice.choices(self.lists, [6, 3, 1])[0])
+        return rng.choice(rng.choices(self.lists, [6, 3, 1])[0])

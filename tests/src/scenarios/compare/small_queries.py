@@ -71,8 +71,8 @@ def sql_tests():
 
 def random_tables():
     def compare(number):
-        dice = random.Random(f"{options.seed} small-queries {number}")
-        statements = draw_statements(setup, dice, may_fail=False, may_run_code=False)
+        rng = random.Random(f"{options.seed} small-queries {number}")
+        statements = draw_statements(setup, rng, may_fail=False, may_run_code=False)
         with Schema(setup) as schema, Session(setup, schema.name, findings, f"sequence-{number}") as session:
             names, tables = schema.names(spark=schema.session(setup.plain)), []
             names["spark"].conf.set("hive.exec.dynamic.partition.mode", "nonstrict")
@@ -85,8 +85,8 @@ def random_tables():
             # The first half has Spark's defaults.
             for share in (1 / 2, 1 / 6, 1 / 6, 1 / 6):
                 count = math.ceil(share * min(options.count, QUERIES_IN_SEQUENCE))
-                session.compare(random_queries.draw(dice, tables, count), are_deterministic=True)
-                session.set(random_queries.draw_settings(dice))
+                session.compare(random_queries.draw(rng, tables, count), are_deterministic=True)
+                session.set(random_queries.draw_settings(rng))
 
     numbers = range(math.ceil(options.count / QUERIES_IN_SEQUENCE))
     in_two_sessions(compare, [it for it in numbers if is_selected(f"sequence-{it}")])

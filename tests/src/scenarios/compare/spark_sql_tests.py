@@ -30,14 +30,14 @@ class File:
     dimensions: list
     statements: list
 
-    def play(self, session, dice, directory, count):
+    def play(self, session, rng, directory, count):
         """Runs each command once, and each query on both paths, until `count` queries of all files have been compared."""
         session.set(SETTINGS | self.settings)
         for alternatives in self.dimensions:
             # Spark's defaults are as likely as all alternatives together.
-            session.set(dice.choice([{}, dice.choice(alternatives)]))
+            session.set(rng.choice([{}, rng.choice(alternatives)]))
         session.ask(TEST_DATA)
-        numbers, stores_views = itertools.count(), dice.random() < 0.5
+        numbers, stores_views = itertools.count(), rng.random() < 0.5
         for is_query, statements in itertools.groupby(self.statements, lambda it: bool(QUERY.match(it))):
             if (missing := count - session.findings.counts["compared"]) <= 0:
                 return

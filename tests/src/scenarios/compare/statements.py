@@ -53,18 +53,18 @@ class Statements:
 
     is_format = False
 
-    def __init__(self, dice, *, may_fail=True, may_read=True, may_run_code=True):
-        self.dice = dice
+    def __init__(self, rng, *, may_fail=True, may_read=True, may_run_code=True):
+        self.rng = rng
         self.may_fail, self.may_read, self.may_run_code = may_fail, may_read, may_run_code
         self.user = "spark"
         self.tables, self.directories = {}, {}
         self.last_id = 0
-        self.values = ["'a'", "'b'", *dice.sample(PARTITION_VALUES, 2)]
-        self.table_names = sorted(set(dice.sample(TABLE_NAMES, 3)))
-        self.directory_names = sorted(set(dice.sample(DIRECTORY_NAMES, 3)))
+        self.values = ["'a'", "'b'", *rng.sample(PARTITION_VALUES, 2)]
+        self.table_names = sorted(set(rng.sample(TABLE_NAMES, 3)))
+        self.directory_names = sorted(set(rng.sample(DIRECTORY_NAMES, 3)))
 
     def chance(self, share):
-        return self.dice.random() < share
+        return self.rng.random() < share
 
     def maybe(self, share, text):
         return text if self.chance(share) else ""
@@ -79,20 +79,20 @@ class Statements:
             weights |= {self.insert: 14, self.insert_into: 3, self.other_write: 3, self.alter: 4}
         if any(table.partitions for table in self.tables.values()):
             weights[self.alter_partition] = 3
-        return Step(self.dice.choices(list(weights), list(weights.values()))[0](), "write")
+        return Step(self.rng.choices(list(weights), list(weights.values()))[0](), "write")
 
     def table(self):
         """A table that probably exists."""
-        return self.dice.choice(list(self.tables.values()))
+        return self.rng.choice(list(self.tables.values()))
 
     def directory(self):
-        return "{directory}/" + self.dice.choice(self.directory_names)
+        return "{directory}/" + self.rng.choice(self.directory_names)
 
     def new_table(self, formats):
         free = [name for name in self.table_names if name not in self.tables]
-        name = self.dice.choice(free if free and self.chance(0.8) else self.table_names)
+        name = self.rng.choice(free if free and self.chance(0.8) else self.table_names)
         location = self.directory() if self.chance(0.3) else default_location(name)
-        table = Table(name, self.dice.choice(formats), self.dice.choice(PARTITION_COLUMNS), location)
+        table = Table(name, self.rng.choice(formats), self.rng.choice(PARTITION_COLUMNS), location)
         table.has_buckets = self.chance(0.15)
         return table
 
@@ -104,9 +104,9 @@ class Statements:
             source = f"{table.format}.`{table.location}`" if by_path else table.name
             source = f"(SELECT id + 1000 AS id FROM {source} ORDER BY id LIMIT 8)"
         else:
-            first, self.last_id = self.last_id + 1, self.last_id + self.dice.choice([0, 1, 3, 3, 4, 6])
-            source = f"range({first}, {self.last_id + 1}, 1, {self.dice.choice([1, 1, 2, 3])})"
-        values = self.dice.sample(self.values, self.dice.choice([1, 2, 2]))
+            first, self.last_id = self.last_id + 1, self.last_id + self.rng.choice([0, 1, 3, 3, 4, 6])
+            source = f"range({first}, {self.last_id + 1}, 1, {self.rng.choice([1, 1, 2, 3])})"
+        values = self.rng.sample(self.values, self.rng.choice([1, 2, 2]))
         text = f"string({values[0]})" if len(values) == 1 else f"if(id % 2 = 0, {values[0]}, {values[1]})"
         expressions = {"id": self.id(), "v": "concat('v', id)", "w": "'w'", "p": text, "_p": text, "q": "int(id % 2)"}
         return f"SELECT {', '.join(f'{expressions[name]} AS {name}' for name in columns)} FROM {source}"
@@ -139,11 +139,11 @@ class Statements:
         return self.sql(text)
 
     def value(self, column):
-        return self.dice.choice(["0", "1"] if column == "q" else self.values)
+        return self.rng.choice(["0", "1"] if column == "q" else self.values)
 
     def partition(self, table, least=1):
         """The values of the first partition columns."""
-        columns = table.partitions[: self.dice.randint(min(least, len(table.partitions)), len(table.partitions))]
+        columns = table.partitions[: self.rng.randint(min(least, len(table.partitions)), len(table.partitions))]
         return {name: self.value(name) for name in columns}
 
     def insert_head(self, table):
@@ -170,9 +170,9 @@ class Statements:
         return self.sql(self.insert_text()) + self.maybe(0.1, ".columns")
 
     def other_write(self):
-        kind = self.dice.choice(["several", "script", "immediate", "load", "writeTo"])
+        kind = self.rng.choice(["several", "script", "immediate", "load", "writeTo"])
         if kind == "several":
-            targets = self.dice.sample(list(self.tables.values()), min(2, len(self.tables)))
+            targets = self.rng.sample(list(self.tables.values()), min(2, len(self.tables)))
             parts = [f"{head} SELECT {', '.join(columns)}" for head, columns in map(self.insert_head, targets)]
             return self.sql(f"FROM ({self.query(list(TYPES))}) {' '.join(parts)}")
         if kind == "script":
@@ -180,7 +180,7 @@ class Statements:
         if kind == "immediate":
             return self.sql(f'EXECUTE IMMEDIATE "{self.insert_text()}"')
         if kind == "load":
-            table = self.dice.choice([it for it in self.tables.values() if it.is_hive] or [self.table()])
+            table = self.rng.choice([it for it in self.tables.values() if it.is_hive] or [self.table()])
             directory = f"{{directory}}/load{self.last_id}"
             target = f"{self.maybe(0.5, 'OVERWRITE ')}INTO TABLE {table.name}{spec(self.partition(table, 2))}"
             stored = table.format if table.is_hive else "PARQUET"
@@ -195,7 +195,7 @@ class Statements:
         return f'{rows}.writeTo("{table.name}").using("{table.format}"){partitions}.create()'
 
     def insert_directory(self):
-        stored = self.dice.choice([f"USING {it}" for it in FORMATS] + [f"STORED AS {it}" for it in HIVE_FORMATS])
+        stored = self.rng.choice([f"USING {it}" for it in FORMATS] + [f"STORED AS {it}" for it in HIVE_FORMATS])
         return self.sql(f"INSERT OVERWRITE DIRECTORY '{self.target().location}' {stored} {self.query(['id', 'v'])}")
 
     def writer(self, table, mode, *, names_layout=True):
@@ -209,11 +209,11 @@ class Statements:
 
     def insert_into(self):
         table = self.table()
-        writer = self.writer(table, self.dice.choice(["append", "overwrite"]), names_layout=False)
+        writer = self.writer(table, self.rng.choice(["append", "overwrite"]), names_layout=False)
         return f'{writer}.insertInto("{table.name}")'
 
     def save_as_table(self):
-        mode = self.dice.choice(MODES)
+        mode = self.rng.choice(MODES)
         table = self.new_table([*FORMATS, "PARQUET"])
         if self.tables and mode != "error" and self.chance(0.6):
             table = self.table() if mode == "append" else dataclasses.replace(table, name=self.table().name)
@@ -228,22 +228,22 @@ class Statements:
         """A directory to write by its path. It can be that of a table, or of one of its partitions."""
         tables = [it for it in self.tables.values() if not it.is_hive and not it.has_buckets]
         if tables and self.chance(0.3):
-            table = self.dice.choice(tables)
+            table = self.rng.choice(tables)
             if table.partitions and self.chance(0.5):
                 below = f"{table.location}/{table.partitions[0]}=a"
                 return dataclasses.replace(table, location=below, partitions=table.partitions[1:])
             return table
         directory = self.directory()
-        new = Table("", self.dice.choice(FORMATS), self.dice.choice(PARTITION_COLUMNS), directory)
+        new = Table("", self.rng.choice(FORMATS), self.rng.choice(PARTITION_COLUMNS), directory)
         return self.directories.setdefault(directory, new)
 
     def save(self):
         target = self.target()
-        return f"{self.writer(target, self.dice.choice(MODES))}.save({literal(target.location)})"
+        return f"{self.writer(target, self.rng.choice(MODES))}.save({literal(target.location)})"
 
     def alter(self):
         table = self.table()
-        kind = self.dice.choice(["drop", "drop", "truncate", "truncate", "rename", "column", "location", "other"])
+        kind = self.rng.choice(["drop", "drop", "truncate", "truncate", "rename", "column", "location", "other"])
         if kind == "drop":
             del self.tables[table.name]
             return self.sql(f"DROP TABLE {self.maybe(0.3, 'IF EXISTS ')}{table.name}{self.maybe(0.2, ' PURGE')}")
@@ -262,10 +262,10 @@ class Statements:
             table.location = self.directory()
             return self.sql(f"ALTER TABLE {table.name} SET LOCATION '{table.location}'")
         texts = ["ANALYZE TABLE %s COMPUTE STATISTICS", "ALTER TABLE %s SET TBLPROPERTIES ('k' = 'v')", "REFRESH TABLE %s"]
-        return self.sql(self.dice.choice(texts) % table.name)
+        return self.sql(self.rng.choice(texts) % table.name)
 
     def alter_partition(self):
-        table = self.dice.choice([it for it in self.tables.values() if it.partitions])
+        table = self.rng.choice([it for it in self.tables.values() if it.partitions])
         one, other = (spec(self.partition(table, 2)) for _ in range(2))
         texts = [
             f"ALTER TABLE {table.name} ADD IF NOT EXISTS{one}",
@@ -275,7 +275,7 @@ class Statements:
             f"ALTER TABLE {table.name}{one} SET LOCATION '{self.directory()}'",
             f"MSCK REPAIR TABLE {table.name}{self.maybe(0.5, ' SYNC PARTITIONS')}",
         ]
-        return self.sql(self.dice.choice(texts))
+        return self.sql(self.rng.choice(texts))
 
 
 def default_location(table):

@@ -22,12 +22,12 @@ class Seen:
     is_blocked_by_leftovers: bool = dataclasses.field(default=False, compare=False)
 
 
-def draw_settings(dice, settings, user="spark"):
+def draw_settings(rng, settings, user="spark"):
     """None for a third of the sequences, and up to eight for the others."""
-    drawn = [settings.draw(dice) for _ in range(dice.choice([0, 0, 2, 4, 6, 8]))]
+    drawn = [settings.draw(rng) for _ in range(rng.choice([0, 0, 2, 4, 6, 8]))]
     # Without this, Hive's writer refuses most writes to partitions.
     drawn.insert(0, ("hive.exec.dynamic.partition.mode", "nonstrict"))
-    if dice.random() < 0.25:
+    if rng.random() < 0.25:
         drawn.append(("spark.sql.sources.partitionOverwriteMode", "dynamic"))
     return [Step(f'{user}.conf.set("{key}", "{value}")', "setting") for key, value in drawn]
 
@@ -45,12 +45,12 @@ def look_at_all(statements):
     return [*steps, Step(CATALOG, "read")]
 
 
-def draw_writes(dice, settings, statements, length, between=lambda: []):
+def draw_writes(rng, settings, statements, length, between=lambda: []):
     """Settings, then writes. Reads follow only some of them, because a read also refreshes what a session remembers."""
-    steps = draw_settings(dice, settings)
+    steps = draw_settings(rng, settings)
     for _ in range(length):
         steps.append(statements.write())
-        if statements.tables and dice.random() < 0.25:
+        if statements.tables and rng.random() < 0.25:
             steps += look_at(statements.table())[:1]
         steps += between()
     return steps + look_at_all(statements)
@@ -137,8 +137,8 @@ class Writes:
     def __init__(self, setup):
         self.setup, self.settings = setup, Settings(setup)
 
-    def draw(self, dice):
-        return draw_writes(dice, self.settings, draw_statements(self.setup, dice), dice.randint(8, 20))
+    def draw(self, rng):
+        return draw_writes(rng, self.settings, draw_statements(self.setup, rng), rng.randint(8, 20))
 
     def compare(self, steps, counts):
         def run(url):
@@ -155,13 +155,13 @@ class Pairs(Writes):
     COUNTED = "pairs of writes at once"
     SETTING = f"{PLACES} `other` is on another server. The lines marked `at once` run at the same time."
 
-    def draw(self, dice):
+    def draw(self, rng):
         # A reader is not isolated from an OVERWRITE, so the queries read no table.
-        statements = Statements(dice, may_fail=False, may_read=False)
+        statements = Statements(rng, may_fail=False, may_read=False)
         statements.table_names, statements.directory_names = statements.table_names[:1], statements.directory_names[:1]
-        steps = draw_settings(dice, self.settings)
+        steps = draw_settings(rng, self.settings)
         steps += [Step(step.code.replace("spark.", "other.", 1), step.kind) for step in steps]
-        steps += [statements.write() for _ in range(dice.randint(1, 3))]
+        steps += [statements.write() for _ in range(rng.randint(1, 3))]
         for statements.user in ("spark", "other"):
             # These are two statements, and nothing keeps another writer from coming between them.
             while re.search("BEGIN|LOAD DATA", code := statements.write().code):

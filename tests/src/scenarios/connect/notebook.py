@@ -81,13 +81,13 @@ def short(spark, marker, _):
     assert [row.id for row in rows] == [marker], rows
 
 
-def long(spark, marker, dice):
-    rows = spark.sql(sleeping(marker, dice.randrange(1000, 5000))).collect()
+def long(spark, marker, rng):
+    rows = spark.sql(sleeping(marker, rng.randrange(1000, 5000))).collect()
     assert [row.id for row in rows] == [marker], rows
 
 
-def insert(spark, marker, dice):
-    spark.sql(f"INSERT INTO {TABLE} {sleeping(marker, dice.randrange(0, 1500))}")
+def insert(spark, marker, rng):
+    spark.sql(f"INSERT INTO {TABLE} {sleeping(marker, rng.randrange(0, 1500))}")
 
 
 def action(spark, marker, _):
@@ -95,13 +95,13 @@ def action(spark, marker, _):
     assert len(groups) == 7 and sum(row["count"] for row in groups) == 1000, groups
 
 
-def download(spark, marker, dice):
+def download(spark, marker, rng):
     """Partitions end one after another, so that rows arrive all the time."""
     columns = ", ".join(f"id * {n + 2} + {marker} AS c{n}" for n in range(COLUMNS))
-    pause = f"reflect('java.lang.Thread', 'sleep', bigint(id * {dice.randrange(500, 3000)} / {ROWS}))"
+    pause = f"reflect('java.lang.Thread', 'sleep', bigint(id * {rng.randrange(500, 3000)} / {ROWS}))"
     query = f"SELECT id, {columns} FROM range(0, {ROWS}, 1, {PARTITIONS}) WHERE id % {ROWS // PARTITIONS} != 0 OR {pause} IS NOT NULL"
     frame = spark.sql(query)
-    table = frame.toArrow().to_pandas() if dice.random() < 0.5 else frame.toPandas()
+    table = frame.toArrow().to_pandas() if rng.random() < 0.5 else frame.toPandas()
     assert len(table) == ROWS, f"{len(table)} rows, not {ROWS}"
     ids = numpy.arange(ROWS, dtype="int64")
     assert (table["id"].to_numpy() == ids).all(), "rows are missing, doubled or in another order"
@@ -121,8 +121,8 @@ def slow(spark, marker, _):
     assert next_id == LONG_ROWS, f"{next_id} rows, not {LONG_ROWS}"
 
 
-def upload(spark, marker, dice):
-    content = dice.randbytes(UPLOAD_BYTES)
+def upload(spark, marker, rng):
+    content = rng.randbytes(UPLOAD_BYTES)
     path = DIRECTORY / f"upload-{marker}"
     path.write_bytes(content)
     spark.addArtifact(str(path), file=True)
@@ -140,9 +140,9 @@ def upload(spark, marker, dice):
     assert seen == zlib.crc32(content), f"Spark has another file: {seen}"
 
 
-def frame(spark, marker, dice):
+def frame(spark, marker, rng):
     """A large local data frame is uploaded, too."""
-    texts = [dice.randbytes(TEXT_BYTES).hex() for _ in range(TEXTS)]
+    texts = [rng.randbytes(TEXT_BYTES).hex() for _ in range(TEXTS)]
     uploaded = spark.createDataFrame(pandas.DataFrame({"text": texts}))
     seen = tuple(uploaded.agg(F.sum(F.crc32("text")), F.lit(marker)).first())
     assert seen == (sum(zlib.crc32(text.encode()) for text in texts), marker), f"Spark has another frame: {seen}"
@@ -152,7 +152,7 @@ def frame(spark, marker, dice):
 CELLS = {short: 5, long: 4, insert: 3, action: 3, download: 3, slow: 1, upload: 1, frame: 1}
 
 
-def next_cell(dice):
+def next_cell(rng):
     """Chooses the kind of cell that the next kill waits for, if no other notebook has taken it. Otherwise a random one."""
     try:
         taken = (DIRECTORY / "wanted").rename(DIRECTORY / f"taken-{NUMBER}")
@@ -160,7 +160,7 @@ def next_cell(dice):
         taken.rename(DIRECTORY / f"begun-{NUMBER}")
         return globals()[wanted]
     except FileNotFoundError:
-        return dice.choices(list(CELLS), CELLS.values())[0]
+        return rng.choices(list(CELLS), CELLS.values())[0]
 
 
 def main():
@@ -170,22 +170,22 @@ def main():
     spark = SparkSession.builder.channelBuilder(builder).create()
     spark.sql(f"CREATE TABLE {TABLE} (marker BIGINT, slept STRING) USING parquet")
     print(f"session {spark.session_id}", flush=True)
-    dice = random.Random(SEED * 1000 + NUMBER)
+    rng = random.Random(SEED * 1000 + NUMBER)
     # Markers have 18 digits, and the ranges of different cells do not overlap.
     marker = 10**17 + NUMBER * 10**14
     while not (DIRECTORY / "stop").exists():
-        cell = next_cell(dice)
+        cell = next_cell(rng)
         marker += 10**4
         calls.forget()
         error = None
         try:
-            cell(spark, marker, dice)
+            cell(spark, marker, rng)
         except Exception as caught:
             error = f"{type(caught).__name__}: {caught}"[:2000]
         repeats = {"reattached operations": calls.attached, "repeated plans": calls.sent, "repeated uploads": max(calls.uploads - 1, 0)}
         outcome = dict(kind=cell.__name__, marker=marker, error=error, operations=calls.ids, repeats=repeats)
         print(f"step {json.dumps(outcome)}", flush=True)
-        time.sleep(dice.choice((0, 0, 0.2)))
+        time.sleep(rng.choice((0, 0, 0.2)))
     spark.stop()
     print("notebook stopped", flush=True)
 

@@ -9,7 +9,7 @@ import traceback
 from concurrent.futures import ThreadPoolExecutor
 
 from attacks import ATTACKS, pyspark, registries_are_equal
-from world import FORMATS, IS_LAKE, ORDER, STALENESS_SECONDS, USERS, Counter, Reader, Session, admin, counts, dice, libra, new_name, reading
+from world import FORMATS, IS_LAKE, ORDER, STALENESS_SECONDS, USERS, Counter, Reader, Session, admin, counts, libra, new_name, reading, rng
 
 PORTS = ["Thrift", "Flight SQL", "Livy", "MCP"]
 differences = []
@@ -25,7 +25,7 @@ def write(counter, session, spark):
         if counter.format in ("delta", "iceberg"):
             merge = f"MERGE INTO {name} t USING ({row}) s ON t.n = s.n WHEN NOT MATCHED THEN INSERT *"
             ways += [merge, f"INSERT OVERWRITE {name} {row}", f"UPDATE {name} SET n = {n} WHERE n = {n - 1}"]
-        if sql := dice.choice(ways):
+        if sql := rng.choice(ways):
             session.sql(sql)
         else:
             spark.sql(row).write.insertInto(name)
@@ -39,7 +39,7 @@ def change_leader():
 
 def attacks_7_and_8_writers_overlap_with_readers():
     counters, spark = [Counter(it) for it in FORMATS], pyspark()
-    readers = [Reader(dice.choice(USERS), port) for port in PORTS]
+    readers = [Reader(rng.choice(USERS), port) for port in PORTS]
     readers += [Reader(USERS[node % 2], "REST", node, pool) for node, pool in [(0, "default"), (1, "default"), (2, "default"), (1, "stale")]]
     # The pool `elastic` has another server.
     writers = [Session("admin", 1), Session("admin", 2, pool="default" if ORDER["short"] else "elastic")]
@@ -47,13 +47,13 @@ def attacks_7_and_8_writers_overlap_with_readers():
     wanted = counts["queries"] + ORDER["count"]
     while counts["queries"] < wanted:
         with reading(readers, counters), ThreadPoolExecutor() as threads:
-            running = [threads.submit(write, it, dice.choice(writers), spark) for it in dice.sample(counters, dice.choice([1, 1, 2]))]
-            dice.choice(others)()
+            running = [threads.submit(write, it, rng.choice(writers), spark) for it in rng.sample(counters, rng.choice([1, 1, 2]))]
+            rng.choice(others)()
             for it in running:
                 it.result()
         # A cache entry that has outlasted a write shows now.
         for _ in range(100):
-            dice.choice(readers + readers[len(PORTS) :]).read(dice.choice(counters))
+            rng.choice(readers + readers[len(PORTS) :]).read(rng.choice(counters))
         print(dict(counts), flush=True)
     assert all(counts[f"coordinator cache hits: {port}"] for port in PORTS), counts
     counts["small queries"] = sum(Session(it).count_small_queries() for it in USERS)

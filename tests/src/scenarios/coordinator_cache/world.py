@@ -21,7 +21,7 @@ NODES, TOKENS, IS_LAKE = ORDER["nodes"], ORDER["tokens"], ORDER["isLake"]
 FORMATS = ["parquet", "partitioned"] + ["delta", "iceberg"] * IS_LAKE
 USERS = ["alice", "bob"]
 STALENESS_SECONDS = 8
-dice = random.Random(ORDER["seed"])
+rng = random.Random(ORDER["seed"])
 counts = collections.Counter()
 
 

@@ -52,46 +52,46 @@ def count(*names):
         counts.update(names)
 
 
-def random_sql(dice, depth):
+def random_sql(rng, depth):
     """A query with the columns i INT and s STRING."""
     if depth == 0:
-        return f"SELECT {dice.choice(['id', 'salary'])} i, {dice.choice(TEXTS)} s FROM {dice.choice(['$.pay', '$.pay', '$_v', 'own_$'])}"
-    a, b = (f"({random_sql(dice, it)})" for it in (depth - 1, dice.randrange(depth)))
-    test, on = dice.choice(CONDITIONS), dice.choice(KEYS)
-    return dice.choice([
+        return f"SELECT {rng.choice(['id', 'salary'])} i, {rng.choice(TEXTS)} s FROM {rng.choice(['$.pay', '$.pay', '$_v', 'own_$'])}"
+    a, b = (f"({random_sql(rng, it)})" for it in (depth - 1, rng.randrange(depth)))
+    test, on = rng.choice(CONDITIONS), rng.choice(KEYS)
+    return rng.choice([
         f"SELECT * FROM {a} a WHERE {test}",
         f"SELECT * FROM {a} a WHERE {test}",
-        f"SELECT a.i, b.s FROM {a} a {dice.choice(['', 'LEFT', 'FULL'])} JOIN {b} b ON {on} WHERE {test}",
-        f"SELECT * FROM {a} a WHERE {dice.choice(['', 'NOT'])} EXISTS (SELECT 1 FROM {b} b WHERE {on}) AND ({test})",
-        f"SELECT * FROM ({a} {dice.choice(['UNION ALL', 'UNION', 'EXCEPT', 'INTERSECT'])} {b}) a WHERE {test}",
+        f"SELECT a.i, b.s FROM {a} a {rng.choice(['', 'LEFT', 'FULL'])} JOIN {b} b ON {on} WHERE {test}",
+        f"SELECT * FROM {a} a WHERE {rng.choice(['', 'NOT'])} EXISTS (SELECT 1 FROM {b} b WHERE {on}) AND ({test})",
+        f"SELECT * FROM ({a} {rng.choice(['UNION ALL', 'UNION', 'EXCEPT', 'INTERSECT'])} {b}) a WHERE {test}",
         f"SELECT * FROM (SELECT max(i) i, s FROM {a} GROUP BY s) a WHERE {test}",
         f"SELECT * FROM (SELECT max(i) OVER (PARTITION BY s) i, s FROM {a}) a WHERE {test}",
         f"WITH c{depth} AS {a} SELECT a.i, b.s FROM c{depth} a JOIN c{depth} b ON {on} WHERE {test}",
     ])
 
 
-def random_frame(dice, depth, table):
+def random_frame(rng, depth, table):
     """Like `random_sql`, from the DataFrame of a table."""
     if depth == 0:
-        return table.select(F.col(dice.choice(["id", "salary"])).alias("i"), F.expr(dice.choice(TEXTS)).alias("s"))
-    a, b = random_frame(dice, depth - 1, table).alias("a"), random_frame(dice, 0, table).alias("b")
-    on = F.expr(dice.choice(KEYS))
-    combined = dice.choice([
+        return table.select(F.col(rng.choice(["id", "salary"])).alias("i"), F.expr(rng.choice(TEXTS)).alias("s"))
+    a, b = random_frame(rng, depth - 1, table).alias("a"), random_frame(rng, 0, table).alias("b")
+    on = F.expr(rng.choice(KEYS))
+    combined = rng.choice([
         lambda: a,
-        lambda: a.join(b, on, dice.choice(["inner", "left"])).select("a.i", "b.s"),
-        lambda: a.join(b, on, dice.choice(["semi", "anti"])),
+        lambda: a.join(b, on, rng.choice(["inner", "left"])).select("a.i", "b.s"),
+        lambda: a.join(b, on, rng.choice(["semi", "anti"])),
         lambda: a.unionByName(b.select("s", "i")),
         lambda: a.groupBy("s").agg(F.max("i").alias("i")).select("i", "s"),
         lambda: a.distinct(),
     ])()
-    return combined.alias("a").filter(dice.choice(CONDITIONS))
+    return combined.alias("a").filter(rng.choice(CONDITIONS))
 
 
 class Attacker:
     """A session over REST, and one of PySpark. Their views, DataFrames and caches outlive the changes of policies."""
 
     def __init__(self, number):
-        self.dice = random.Random(f"{ORDER['seed']} {number}")
+        self.rng = random.Random(f"{ORDER['seed']} {number}")
         self.rest = Rest(ORDER["nodes"][number], TOKENS["bob"], {"X-Libra-Client-Session": str(uuid.uuid4())})
         self.spark = session("bob")
         self.runs = [self.rest.sql, over_connect(self.spark)]
@@ -100,11 +100,11 @@ class Attacker:
             self.frames[schema] = self.spark.table(f"{schema}.pay")
             self.frames[schema].createTempView(Tables.text("own_$", schema))
             self.rest.sql(Tables.text("CREATE TEMPORARY VIEW own_$ AS SELECT * FROM $.pay", schema))
-        self.dashboard = [random_sql(self.dice, 1).replace("own_$", "$_v") for _ in range(2)]
+        self.dashboard = [random_sql(self.rng, 1).replace("own_$", "$_v") for _ in range(2)]
 
     def change_settings(self):
         for key, values in SETTINGS.items():
-            value = self.dice.choice(values[1:]) if self.dice.random() < 0.15 else values[0]
+            value = self.rng.choice(values[1:]) if self.rng.random() < 0.15 else values[0]
             if self.settings.get(key) != value:
                 self.settings[key] = value
                 for run in self.runs:
@@ -144,9 +144,9 @@ class Attacker:
             differences.append(f"Leak: {sql}: {leak}")
 
     def ask(self, tables):
-        kind, depth = self.dice.choices(["REST", "dashboard", "SQL in PySpark", "DataFrame"], [3, 3, 1, 3])[0], self.dice.choice([1, 1, 1, 2])
-        sql = self.dice.choice(self.dashboard) if kind == "dashboard" else random_sql(self.dice, depth)
-        seed, looks_everywhere = self.dice.random(), self.dice.random() < 0.1
+        kind, depth = self.rng.choices(["REST", "dashboard", "SQL in PySpark", "DataFrame"], [3, 3, 1, 3])[0], self.rng.choice([1, 1, 1, 2])
+        sql = self.rng.choice(self.dashboard) if kind == "dashboard" else random_sql(self.rng, depth)
+        seed, looks_everywhere = self.rng.random(), self.rng.random() < 0.1
         if kind == "DataFrame":
             sql = f"random_frame(Random({seed}), {depth})"
             action = lambda schema: random_frame(random.Random(seed), depth, self.frames[schema]).collect()
@@ -165,7 +165,7 @@ class Attacker:
         self.change_settings()
         for table in damaged:
             self.read_damaged_table(table)
-        cached = [tables.text("own_$", it) for it in (tables.hr, tables.twin)] * (self.dice.random() < 0.3)
+        cached = [tables.text("own_$", it) for it in (tables.hr, tables.twin)] * (self.rng.random() < 0.3)
         for view in cached:
             self.runs[1](f"CACHE TABLE {view}")
             count("caches")
@@ -179,10 +179,10 @@ class Attacker:
             self.runs[1](f"UNCACHE TABLE {view}")
 
 
-def change_policies(dice, tables):
-    regions = dice.choice([["eu"], ["ch"], ["eu", "ch"]])
-    masks = {column: dice.choice([MASKS, OTHER_MASKS])[column] for column in MASKS}
-    condition = dice.choice([MAPPED, "is_member(lower(region))", f"region IN {*regions, '', ''}"])
+def change_policies(rng, tables):
+    regions = rng.choice([["eu"], ["ch"], ["eu", "ch"]])
+    masks = {column: rng.choice([MASKS, OTHER_MASKS])[column] for column in MASKS}
+    condition = rng.choice([MAPPED, "is_member(lower(region))", f"region IN {*regions, '', ''}"])
     for region in ("eu", "ch"):
         shell(f"libra admin groups add {region} bob" + f"; libra admin groups remove {region} bob" * (region not in regions))
     alice.sql(f"INSERT OVERWRITE {tables.hr}.acl SELECT 'bob', explode(array{*regions, '', ''}) UNION ALL SELECT 'SECRET-u', 'us'")
@@ -202,7 +202,7 @@ def move_sessions(attacker):
 
 
 logging.disable()
-dice = random.Random(ORDER["seed"])
+rng = random.Random(ORDER["seed"])
 all_tables = [Tables(it) for it in ORDER["formats"]]
 damaged = damaged_tables()
 attackers = [Attacker(number) for number in range(2)]
@@ -210,11 +210,11 @@ rounds = -(-ORDER["count"] // QUERIES_IN_ROUND)
 for number in range(rounds):
     # Each format gets one round. The first one is the fastest, and gets the rest.
     tables = all_tables[number] if number < len(all_tables) else all_tables[0]
-    change_policies(dice, tables)
+    change_policies(rng, tables)
     for attacker in attackers:
         attacker.ask(tables)
         attacker.uncache()
-    is_cached_by_owner = dice.random() < 0.2
+    is_cached_by_owner = rng.random() < 0.2
     if is_cached_by_owner:
         alice.sql(f"CACHE TABLE {tables.pay}")
     with ThreadPoolExecutor() as threads:

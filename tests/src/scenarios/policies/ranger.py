@@ -1,4 +1,4 @@
-"""Ranger's engine in Spark judges the policies that a stand-in serves in the place of Ranger's server."""
+"""Ranger's engine in Spark evaluates the policies that a stand-in serves in the place of Ranger's server."""
 
 import json
 import threading

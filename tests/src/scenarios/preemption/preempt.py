@@ -87,11 +87,11 @@ def preempted():
 
 
 def load(user):
-    dice = random.Random(f"{SEED} {user}")
+    rng = random.Random(f"{SEED} {user}")
     preemptible = [scan, aggregate, shuffle_by_chance, write_after_shuffle]
     kinds = preemptible + [write, nested_loop, effects]
     # The two users begin with each kind once.
-    for number, kind in enumerate(kinds[user::2] + dice.choices(kinds + preemptible * 3, k=COUNT)):
+    for number, kind in enumerate(kinds[user::2] + rng.choices(kinds + preemptible * 3, k=COUNT)):
         if number >= 4 and number % 4 == 0 and preempted() >= COUNT:
             return
         kind(f"{user}-{number}")

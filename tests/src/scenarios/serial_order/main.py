@@ -29,31 +29,31 @@ counts, broken = collections.Counter(), []
 numbers = itertools.count(10)
 
 
-def deck(cards, dice):
+def deck(cards, rng):
     """Yields each card once in a random order, and then begins again. So a short run covers as much as it can."""
     while True:
-        yield from dice.sample(cards, len(cards))
+        yield from rng.sample(cards, len(cards))
 
 
 class Series:
     """The pairs of one format. Each pair uses the table that the last one has left, as long as that has enough rows."""
 
     def __init__(self, format):
-        self.format, self.dice = format, random.Random(f"{SETUP['seed']} {format}")
+        self.format, self.rng = format, random.Random(f"{SETUP['seed']} {format}")
         kinds = [it for it in model.KINDS if format in it.formats]
         self.firsts = self.decks([it for it in kinds if it.writes_files])
         self.seconds = self.decks(kinds)
-        self.groups = deck(list(itertools.product(self.firsts, self.seconds)), self.dice)
+        self.groups = deck(list(itertools.product(self.firsts, self.seconds)), self.rng)
         self.name = self.table = None
 
     def decks(self, kinds):
-        return {it.group: deck([kind for kind in kinds if kind.group == it.group], self.dice) for it in kinds}
+        return {it.group: deck([kind for kind in kinds if kind.group == it.group], self.rng) for it in kinds}
 
     def draw(self):
         first, second = next(self.groups)
         # Spark refuses a static overwrite of files that the query reads, and Hive's writer knows only the dynamic mode.
-        is_dynamic = self.dice.random() < 0.5 or self.format in model.FILES
-        return [(kind, self.dice.randrange(2)) for kind in (next(self.firsts[first]), next(self.seconds[second]))], is_dynamic
+        is_dynamic = self.rng.random() < 0.5 or self.format in model.FILES
+        return [(kind, self.rng.randrange(2)) for kind in (next(self.firsts[first]), next(self.seconds[second]))], is_dynamic
 
     def prepare(self):
         if self.table and {0, 1} <= {p for _, _, p in self.table.rows} and len(self.table.rows) <= MAX_ROWS:

@@ -43,7 +43,7 @@ class Tour:
         assert self.page.goto(self.node + path).ok, path
 
     def check(self, name):
-        """Notes the faults of the open page, so that one run shows those of all pages."""
+        """Records the faults of the open page, so that one run shows those of all pages."""
         page = self.page
         page.evaluate(Axe().axe_script)
         for screen, size in reversed(SCREENS.items()):

@@ -260,10 +260,10 @@ def a_dataframe_on_a_missing_directory_fails_unless_cached(it):
 def setting_sparks_default_commit_protocol_is_ignored_with_a_warning(it):
     ana, table = it.ana, it.table
     assert ana.sql(f"SET {PROTOCOL}={SPARKS_PROTOCOL}").first().value.startswith("ignored: ")
-    with warnings.catch_warnings(record=True) as notes:
+    with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")
         ana.conf.set(PROTOCOL, SPARKS_PROTOCOL)
-    assert any(f"{PROTOCOL} is ignored: " in str(note.message) for note in notes), notes
+    assert any(f"{PROTOCOL} is ignored: " in str(warning.message) for warning in caught), caught
     fails(lambda: ana.conf.set(PROTOCOL, "com.example.Protocol"), "CANNOT_MODIFY_STATIC_CONFIG")
     ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 1L AS id")
     fails(lambda: ana.sql(f"INSERT OVERWRITE {table} {FAILING}"), "USER_RAISED_EXCEPTION")

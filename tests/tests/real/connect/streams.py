@@ -12,7 +12,7 @@ USER, TABLE, DIRECTORY = "ann@example.org", f"t{uuid.uuid4().hex}", tempfile.mkd
 api, spark = Rest(sys.argv[1]), spark_session(f"sc://{sys.argv[2]}/;user_id={USER}")
 
 
-def note(name):
+def record_call(name):
     """Spark calls each function in a process of its own."""
     open(f"{DIRECTORY}/{name}", "w").close()
 
@@ -20,12 +20,12 @@ def note(name):
 def save(batch, _):
     batch.sparkSession.sql("SELECT 1").collect()
     batch.write.mode("append").saveAsTable(TABLE)
-    note("batches")
+    record_call("batches")
 
 
 class Listener(StreamingQueryListener):
     def onQueryStarted(self, _):
-        note("started")
+        record_call("started")
 
     onQueryProgress = onQueryTerminated = lambda *_: None
 
@@ -41,7 +41,7 @@ def streams():
 
 def three_streams_run_and_end():
     spark.streams.addListener(Listener())
-    queries = [it.start() for it in (writer().foreachBatch(save), writer().foreach(lambda _: note("rows")), writer().format("noop"))]
+    queries = [it.start() for it in (writer().foreachBatch(save), writer().foreach(lambda _: record_call("rows")), writer().format("noop"))]
     errors = lambda: [error for it in queries if (error := it.exception())]
     eventually(lambda: errors() or sorted(os.listdir(DIRECTORY)), ["batches", "rows", "started"], "the calls", seconds=180)
     running = streams()

@@ -137,13 +137,13 @@ asks_sql, asks_columns = (spark_session(f"sc://{CONNECT}") for _ in range(2))
 reattached = threading.Event()
 
 
-def note_reattach(request, call=spark.client._stub.ReattachExecute, **options):
+def record_reattach(request, call=spark.client._stub.ReattachExecute, **options):
     if request.last_response_id:
         reattached.set()
     return call(request, **options)
 
 
-spark.client._stub.ReattachExecute = note_reattach
+spark.client._stub.ReattachExecute = record_reattach
 
 
 def read_carefully():

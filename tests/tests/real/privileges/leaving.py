@@ -1,7 +1,7 @@
 """Ann changes her team, and then leaves. She has open connections on each port of three nodes.
 
 The last argument has for each node the URL of REST, and the ports of Spark Connect,
-Flight SQL, Thrift and Livy. The script prints times and does not judge them, because tests share the machine.
+Flight SQL, Thrift and Livy. The script prints times and does not check them, because tests share the machine.
 """
 
 import json

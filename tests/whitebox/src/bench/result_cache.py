@@ -14,7 +14,7 @@ QUERIES = [(TPCH / f"q{number}.sql").read_text().strip().rstrip(";") for number 
 SPARK_PID = run("SELECT reflect('java.lang.ProcessHandle', 'current')")[0][0]
 
 
-def note(measure, side, ms):
+def print_duration(measure, side, ms):
     print(json.dumps({"measure": measure, "side": side, "ms": ms}))
 
 
@@ -32,7 +32,7 @@ def new_queries(kind, queries):
             before = clocks()
             api.sql(sql, cache=side == "with the result cache", parameters={"unused": str(uuid.uuid4())})
             for what, after in clocks().items():
-                note(f"new query, {kind}, {what}", side, 1000 * (after - before[what]))
+                print_duration(f"new query, {kind}, {what}", side, 1000 * (after - before[what]))
 
 
 for table in TPCH.glob("*.parquet"):

@@ -63,7 +63,7 @@ REQUESTS = {"parquet": (12, 32, 19), "partitioned": (12, 36, 22), "delta": (8, 8
 HIT = "random writes that lost their server"
 IN_COMMIT = "INSERTs and MERGEs on Delta and Iceberg, lost in their commit"
 
-dice, began = random.Random(SETUP["seed"]), time.monotonic()
+rng, began = random.Random(SETUP["seed"]), time.monotonic()
 counted, broken = [], []
 # Later writes use the tables again. That is cheaper, and shows that a recovery leaves a table usable.
 free_tables = collections.defaultdict(list)
@@ -124,8 +124,8 @@ def random_writes():
     """Yields the arguments of `random_write`: each combination once, before any comes again."""
     combinations = [it for it in itertools.product(COMMIT, KINDS, MOMENTS) if not re.match(UNSUPPORTED, " ".join(it))]
     while True:
-        dice.shuffle(combinations)
-        yield from ([*it, dice.randrange(100) / 100] for it in combinations)
+        rng.shuffle(combinations)
+        yield from ([*it, rng.randrange(100) / 100] for it in combinations)
 
 
 class Loss:

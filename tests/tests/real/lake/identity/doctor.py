@@ -1,4 +1,4 @@
-"""The doctor names the cure when real Nessie refuses Libra's tokens. No Spark runs."""
+"""The doctor names the remedy when real Nessie refuses Libra's tokens. No Spark runs."""
 
 import json
 import os

@@ -27,9 +27,9 @@ _serial_numbers = itertools.count(1)
 def reference():
     """Writes the files, and returns a DuckDB that has them as tables."""
     dashboard.write_tables(ROOT)
-    dice = numpy.random.default_rng(1)
+    rng = numpy.random.default_rng(1)
     for part in range(OPEN_CORES):
-        columns = {"id": numpy.arange(ROWS_PER_TASK), "customer": dice.integers(0, dashboard.ROWS["customers"], ROWS_PER_TASK)}
+        columns = {"id": numpy.arange(ROWS_PER_TASK), "customer": rng.integers(0, dashboard.ROWS["customers"], ROWS_PER_TASK)}
         (ROOT / f"events/part={part}").mkdir(parents=True)
         parquet.write_table(pa.table(columns), ROOT / f"events/part={part}/rows.parquet")
     database = duckdb.connect()

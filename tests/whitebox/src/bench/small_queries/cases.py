@@ -197,15 +197,15 @@ def gives_up(site):
 
 def different_shapes():
     """Yields small queries on the small tables. They differ in more than their literals, so nearly each has new code."""
-    dice = random.Random(1)
+    rng = random.Random(1)
 
     def number(columns, depth=2):
-        return f"({number(columns, depth - 1)} {dice.choice('+-')} {number(columns, dice.randrange(depth))})" if depth else dice.choice(columns)
+        return f"({number(columns, depth - 1)} {rng.choice('+-')} {number(columns, rng.randrange(depth))})" if depth else rng.choice(columns)
 
     for serial in itertools.count():
         columns = ["c.id", "c.age", "length(c.name)", "ascii(c.country)"]
-        source = dice.choice(["customers c"] * 3 + ["customers c JOIN products p ON c.id = p.id"])
-        function, key = dice.choice(["min", "max", "sum", "count", "avg"]), dice.choice(["country", "segment", "age"])
+        source = rng.choice(["customers c"] * 3 + ["customers c JOIN products p ON c.id = p.id"])
+        function, key = rng.choice(["min", "max", "sum", "count", "avg"]), rng.choice(["country", "segment", "age"])
         yield f"SELECT {key}, {function}({number(columns)}) AS v{serial} FROM {source} WHERE {number(columns)} < {serial} GROUP BY {key}"
 
 

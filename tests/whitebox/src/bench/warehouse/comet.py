@@ -10,7 +10,7 @@ from libra_kit import equal
 from measure import CPU, TIME, Measure, turns
 from servers import Libra, Spark, rows, sessions
 
-JUDGED = [1, 3, 6, 12, 13, 14]
+CHECKED_QUERIES = [1, 3, 6, 12, 13, 14]
 _ratios = {}
 
 
@@ -54,14 +54,14 @@ def compare(both, numbers, count):
 def tpch():
     with sessions(*servers()) as both:
         for session in both.values():
-            for number in JUDGED:
+            for number in CHECKED_QUERIES:
                 rows(session, query(number))
-        compare(both, JUDGED, len(turns(2)))
-    figure("TPC-H, processor time, geometric mean of the six queries", geometric_mean(_ratios[it] for it in JUDGED), at_most=0.5)
+        compare(both, CHECKED_QUERIES, len(turns(2)))
+    figure("TPC-H, processor time, geometric mean of the six queries", geometric_mean(_ratios[it] for it in CHECKED_QUERIES), at_most=0.5)
 
 
 def tpch_others():
     """These queries have no warm-up of their own. The case `tpch` warms up the servers."""
     with sessions(*servers()) as both:
-        compare(both, [it for it in range(1, 23) if it not in JUDGED], len(turns(1)))
+        compare(both, [it for it in range(1, 23) if it not in CHECKED_QUERIES], len(turns(1)))
     figure(f"TPC-H, processor time, geometric mean of {len(_ratios)} queries", geometric_mean(_ratios.values()))
