@@ -13,16 +13,15 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 from adbc_driver_flightsql import dbapi
-from pyhive import hive
-
 from libra_kit import LivySession, Rest, wait_until
+from pyhive import hive
 
 ORDER = json.loads(sys.argv[1])
 NODES, TOKENS, IS_LAKE = ORDER["nodes"], ORDER["tokens"], ORDER["isLake"]
 FORMATS = ["parquet", "partitioned"] + ["delta", "iceberg"] * IS_LAKE
 USERS = ["alice", "bob"]
 STALENESS_SECONDS = 8
-dice = random.Random(ORDER["seed"])
+rng = random.Random(ORDER["seed"])
 counts = collections.Counter()
 
 
