@@ -31,8 +31,7 @@ pub(crate) fn spawn(
 
 /// Calls the fatal hook if openraft's core ends although nobody has stopped it.
 pub(crate) async fn watch_failure(inner: Arc<Inner>, on_fatal: FatalHook) {
-    // openraft closes the channel of the server metrics when its core ends. These metrics seldom change, so the loop
-    // costs little.
+    // openraft closes the channel of the server metrics when its core ends. They change less often than the others.
     let mut changes = inner.raft.server_metrics();
     while changes.changed().await.is_ok() {}
     let reason = failure(&inner.raft.metrics().borrow_watched());

@@ -232,6 +232,7 @@ impl Node {
         self.stop_tasks();
         // If openraft's core has failed, this was reported already.
         let _ = Box::pin(self.handle.inner().raft.shutdown()).await;
+        self.handle.inner().peers.shut_down.send_replace(true);
         match self.store.take() {
             Some(store) => store.close().await,
             None => Ok(()),

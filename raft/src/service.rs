@@ -16,7 +16,7 @@ use libra_proto::raft as wire;
 use libra_proto::raft::raft_server::{Raft as RaftRpc, RaftServer};
 use libra_proto::registry::Command;
 use libra_proto::types::NodeId;
-use openraft::raft::StreamAppendError;
+use openraft::raft::AppendError;
 use prost::Message;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
@@ -31,7 +31,7 @@ use crate::network::wire::{
 };
 use crate::store::Raft;
 use crate::store::codec::vote_to_disk;
-use crate::type_config::StreamAppendResult;
+use crate::type_config::AppendResult;
 
 /// The node that sent a request, according to the certificate of its connection; `None` if nodes have no certificates.
 /// The gRPC server puts this value into the extensions of the request.
@@ -194,8 +194,8 @@ async fn take_entries(
 }
 
 /// Whether the log entries came from the present leader. An earlier leader gets the result `HigherVote`.
-fn is_of_the_leader(result: &StreamAppendResult) -> bool {
-    !matches!(result, Err(StreamAppendError::HigherVote(_)))
+fn is_of_the_leader(result: &AppendResult) -> bool {
+    !matches!(result, Err(AppendError::HigherVote(_)))
 }
 
 #[tonic::async_trait]
@@ -239,10 +239,9 @@ impl RaftRpc for Service {
         let converted = vote_request_from(&request).map_err(malformed)?;
         let answer = if request.pre_vote {
             Box::pin(inner.raft.pre_vote(converted)).await
+        } else if request.leadership_transfer {
+            inner.vote_out_of_turn(converted).await
         } else {
-            if request.leadership_transfer {
-                succession.note_out_of_turn(converted.vote.leader_id.term);
-            }
             Box::pin(inner.raft.vote(converted)).await
         };
         let answer = answer.map_err(unavailable)?;

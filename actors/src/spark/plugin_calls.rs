@@ -846,7 +846,7 @@ mod tests {
             Call::AnswerRows(&read("rows-answer")),
         ]
         .map(|call| json!(call)["call"].take());
-        assert_eq!(json!(names), example("calls"));
+        assert_eq!(json!(names[..]), example("calls"));
         assert_eq!(
             json!(read::<PolicyBinding>("policy-binding")),
             example("policy-binding")

@@ -302,6 +302,7 @@ mod tests {
     #[tokio::test]
     async fn a_request_survives_a_restart_of_the_coordinator() {
         // In production, the program installs the crypto provider when it starts.
+        #[expect(deprecated, reason = "Libra uses ring: see deny.toml")]
         let _ = rustls::crypto::ring::default_provider().install_default();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -327,6 +328,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_error_after_a_lost_response_leaves_the_outcome_unknown() {
+        #[expect(deprecated, reason = "Libra uses ring: see deny.toml")]
         let _ = rustls::crypto::ring::default_provider().install_default();
         for loses_answer in [false, true] {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -134,6 +134,7 @@ mod tests {
 
     /// In production, the program installs the crypto provider when it starts.
     fn install_crypto_provider() {
+        #[expect(deprecated, reason = "Libra uses ring: see deny.toml")]
         let _ = rustls::crypto::ring::default_provider().install_default();
     }
 

@@ -203,6 +203,7 @@ async fn trusting(file: &Path) -> Result<Arc<ClientConfig>, Failure> {
     for certificate in CertificateDer::pem_slice_iter(&pem) {
         roots.add(certificate?)?;
     }
+    #[expect(deprecated, reason = "the process has a default provider")]
     let config = ClientConfig::builder().with_root_certificates(roots);
     Ok(Arc::new(config.with_no_client_auth()))
 }

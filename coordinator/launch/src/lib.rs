@@ -29,6 +29,7 @@ use groups::ByGroup;
 use host::Host;
 use kubernetes::Kubernetes;
 use libra_config::{Config, Launch, Manager, Spark};
+use libra_proto::text::hex;
 use local::Local;
 pub use local::runs_on_coordinator;
 pub use settings::mebibytes;
@@ -112,7 +113,7 @@ fn hash_of(spark: &Spark, launch: &Launch, spark_home: Option<&Path>) -> String 
     for (_, source) in libra_spark_plugin::sources() {
         hash.update(source);
     }
-    format!("{:x}", hash.finalize())
+    hex(&hash.finalize())
 }
 
 /// Why a driver was not submitted.

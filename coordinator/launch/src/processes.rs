@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
 use libra_config::Config;
+use libra_proto::text::hex;
 use sha2::{Digest as _, Sha256};
 
 /// The paths in a directory; none if it cannot be read.
@@ -27,7 +28,7 @@ impl Machine {
         let read = |path| fs::read_to_string(path).unwrap_or_default();
         let hash = |text: &str| match text.trim() {
             "" => String::new(),
-            text => format!("{:.12x}", Sha256::digest(text)),
+            text => hex(&Sha256::digest(text)[..6]),
         };
         let namespace = fs::read_link("/proc/self/ns/pid").unwrap_or_default();
         let name = read("/proc/sys/kernel/hostname");

@@ -53,6 +53,7 @@ pub fn main(arguments: ArgsOs) -> ExitCode {
         return libra_dev::main(options, libra_identity::issuer::create_missing_key_files);
     }
     // Chooses the crypto provider for all TLS connections. An error means that a provider is installed already.
+    #[expect(deprecated, reason = "Libra uses ring: see deny.toml")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     match execute(cli.command) {
         Ok(code) => ExitCode::from(code),

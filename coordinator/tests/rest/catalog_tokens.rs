@@ -36,6 +36,7 @@ struct Site {
 
 impl Site {
     async fn start(mut config: Config, mut lake: CatalogLogin) -> Self {
+        #[expect(deprecated, reason = "Libra uses ring: see deny.toml")]
         let _ = rustls::crypto::ring::default_provider().install_default();
         let directory = TempDir::new().unwrap();
         let [signing, tickets, audit] =

@@ -159,6 +159,7 @@ struct Provider {
 impl Provider {
     async fn start() -> Self {
         // The node's HTTP client needs it.
+        #[expect(deprecated, reason = "Libra uses ring: see deny.toml")]
         let _ = rustls::crypto::ring::default_provider().install_default();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());

@@ -21,7 +21,8 @@ pub(crate) const READ_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 /// Keeps [`Inner::leadership`] up to date until the node stops.
 pub(crate) async fn watch_leadership(inner: Arc<Inner>, heartbeat: Duration) {
     let mut metrics = inner.raft.metrics();
-    // `metrics` changes with each log entry, but `server` changes rarely. So the loop waits for `server` where it can.
+    // `metrics` changes with each log entry. `server` changes rarely on a leader, and once for each message from the
+    // leader on a follower. So the loop waits for `server` where it can.
     // openraft updates `server` first, so `metrics` may still be stale after a change.
     let mut server = inner.raft.server_metrics();
     let mut known = None;

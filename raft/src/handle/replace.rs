@@ -21,13 +21,15 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::future::join_all;
 use libra_proto::types::NodeId;
+use openraft::errors::RaftError;
 use tokio::time::{sleep, timeout};
 
 use super::{Handle, HiddenInner, Inner};
 use crate::network::peers::ConnectionKind;
 use crate::network::wire::{transfer_to, vote_request_to, vote_response_from};
 use crate::type_config::{
-    Fatal, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse, vote,
+    Fatal, TransferLeaderRequest, TransferLeaderResponse, TypeConfig, VoteRequest, VoteResponse,
+    vote,
 };
 
 /// Timeout for the response of another node, which may have crashed too.
@@ -95,6 +97,19 @@ impl Inner {
         Box::pin(self.raft.handle_transfer_leader(request)).await
     }
 
+    /// Answers the candidate of a leadership transfer, even though the previous leader's lease has not expired.
+    pub(crate) async fn vote_out_of_turn(
+        &self,
+        mut request: VoteRequest,
+    ) -> Result<VoteResponse, RaftError<TypeConfig>> {
+        self.succession
+            .note_out_of_turn(request.vote.leader_id.term);
+        // openraft ignores the lease only if the request names the leader that this node follows. The protocol has
+        // only a flag. That is enough, because no read relies on the lease.
+        request.leadership_transfer_from = self.position().await.map(|here| here.vote);
+        Box::pin(self.raft.vote(request)).await
+    }
+
     /// Checks at the interval `every` whether the votes are divided, and starts another election if they are.
     async fn elect_if_divided(inner: Weak<HiddenInner>, every: Duration) {
         let mut before = None;
@@ -158,7 +173,7 @@ impl Inner {
 /// and its term.
 fn position_request() -> VoteRequest {
     let mut position_request = VoteRequest::new(vote(0, 0, false), None);
-    // A node that has just started answers only vote requests with this flag.
-    position_request.leadership_transfer = true;
+    // A node that has just started answers only the vote requests of a leadership transfer.
+    position_request.leadership_transfer_from = Some(position_request.vote);
     position_request
 }

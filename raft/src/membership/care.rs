@@ -68,7 +68,7 @@ fn chore(inner: &Inner, metrics: &RaftMetrics, configured: &BTreeSet<NodeId>) ->
     if noted.is_some_and(|noted| *noted != inner.peers.myself()) {
         return Some(Chore::NoteMyself);
     }
-    let mut learners = membership.learner_ids();
+    let mut learners = membership.non_write_voter_ids();
     let ready = |id: &u64| configured.contains(&NodeId(*id)) && has_caught_up(metrics, *id);
     learners.find(ready).map(Chore::Promote)
 }

@@ -61,7 +61,10 @@ impl Inner {
                     ChangeMembershipError::EmptyMembership(_)
                     | ChangeMembershipError::LearnerNotFound(_)
                     | ChangeMembershipError::UnsupportedMembershipTransition(_)
-                    | ChangeMembershipError::NodeMetadataChanged(_),
+                    | ChangeMembershipError::NodeMetadataChanged(_)
+                    | ChangeMembershipError::UnprovenReadWriteIntersection(_)
+                    | ChangeMembershipError::WriteVoterWithoutReceiveLogs(_)
+                    | ChangeMembershipError::UserDefined(_),
                 ) => ChangeResponse::Refused(error.to_string()),
                 ClientWriteError::ChangeMembershipError(
                     ChangeMembershipError::InProgress(_)

@@ -23,9 +23,9 @@ use super::{append, snapshot_send};
 use crate::store::snapshot_file::{Snapshot, SnapshotFile};
 use crate::succession::Succession;
 use crate::type_config::{
-    AppendRequest, AppendResponse, NetworkError, Peer, RpcError, SnapshotResponse,
-    StreamAppendResult, StreamingError, Timeout, TransferLeaderRequest, TransferLeaderResponse,
-    TypeConfig, Unreachable, Vote, VoteRequest, VoteResponse,
+    AppendRequest, AppendResult, NetworkError, Peer, RpcError, SnapshotResponse, StreamingError,
+    Timeout, TransferLeaderRequest, TransferLeaderResponse, TypeConfig, Unreachable, Vote,
+    VoteRequest, VoteResponse,
 };
 
 /// Pauses between attempts to reach a peer. They stay short, so that a peer that works again is noticed soon.
@@ -161,7 +161,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         &mut self,
         rpc: AppendRequest,
         option: RPCOption,
-    ) -> Result<AppendResponse, RpcError> {
+    ) -> Result<AppendResult, RpcError> {
         let limit = option.soft_ttl();
         let answer = async {
             let requests = futures::stream::iter([rpc]);
@@ -169,7 +169,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
             answers.next().await.transpose()
         };
         match tokio::time::timeout(limit, answer).await {
-            Ok(Ok(Some(result))) => Ok(result.into()),
+            Ok(Ok(Some(result))) => Ok(result),
             Ok(Ok(None)) => Err(NetworkError::from_string("no answer").into()),
             Ok(Err(error)) => Err(error),
             Err(_elapsed) => Err(self.timed_out(RPCTypes::AppendEntries, limit)),
@@ -180,7 +180,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult, RpcError>>, RpcError>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult, RpcError>>, RpcError>>
     where
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
@@ -227,7 +227,10 @@ impl RaftNetworkV2<TypeConfig> for Client {
                 let goes_on = matches!(result, Ok(Ok(_)));
                 Some((result, goes_on.then_some((answers, gate))))
             });
-            let results: BoxStream<'s, _> = Box::pin(results);
+            // Even after its shutdown, openraft waits for the end of the stream, and keeps the log open meanwhile.
+            let mut shut_down = this.peers.shut_down.subscribe();
+            let shut_down = async move { shut_down.wait_for(|done| *done).await.is_ok() };
+            let results: BoxStream<'s, _> = Box::pin(results.take_until(shut_down));
             Ok(results)
         })
     }

@@ -10,8 +10,7 @@
 //! openraft has three clients for each peer: for replication, for heartbeats and for snapshots. Each kind has its own
 //! connection, so that no message waits for one of another kind.
 //!
-//! **Invariant:** messages go to and from openraft unchanged. A message for another node, cluster or store is
-//! refused before openraft sees it.
+//! **Invariant:** a message for another node, cluster or store is refused before openraft sees it.
 
 pub(crate) mod append;
 pub(crate) mod client;

@@ -10,6 +10,7 @@ use libra_proto::raft as wire;
 use libra_proto::raft::raft_client::RaftClient;
 use libra_proto::types::NodeId;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use tonic::transport::Channel;
 
 use super::connector::{Dial, InvalidAddress, endpoint};
@@ -50,6 +51,8 @@ pub(crate) struct Peers {
     configured: BTreeSet<String>,
     members: Mutex<BTreeMap<u64, Peer>>,
     channels: Mutex<BTreeMap<(String, ConnectionKind), Channel>>,
+    /// Becomes true when openraft has shut down.
+    pub(crate) shut_down: watch::Sender<bool>,
 }
 
 /// Why no message can be sent to a node.
@@ -76,6 +79,7 @@ impl Peers {
             configured: options.peers.values().cloned().collect(),
             members: Mutex::default(),
             channels: Mutex::default(),
+            shut_down: watch::Sender::new(false),
         }
     }
 

@@ -2,15 +2,14 @@
 //! ([`crate::store::codec`]).
 
 use libra_proto::raft as wire;
-use openraft::raft::StreamAppendError;
+use openraft::raft::AppendError;
 
 use crate::store::codec::{
     Damage, entry_from_message, entry_to_disk, log_id_from_disk, log_id_to_disk, vote_from_disk,
     vote_to_disk,
 };
 use crate::type_config::{
-    AppendRequest, LogId, StreamAppendResult, TransferLeaderRequest, Vote, VoteRequest,
-    VoteResponse,
+    AppendRequest, AppendResult, LogId, TransferLeaderRequest, Vote, VoteRequest, VoteResponse,
 };
 
 /// Why a received message is invalid.
@@ -60,30 +59,30 @@ pub(crate) fn append_from(request: wire::AppendRequest) -> Result<AppendRequest,
     })
 }
 
-pub(crate) fn appended_to(result: &StreamAppendResult) -> wire::AppendResponse {
+pub(crate) fn appended_to(result: &AppendResult) -> wire::AppendResponse {
     use wire::append_response::Result as Answer;
     let answer = match result {
         Ok(log_id) => Answer::Matched(wire::Matched {
             log_id: id_to(*log_id),
         }),
-        Err(StreamAppendError::Conflict(log_id)) => Answer::Conflict(log_id_to_disk(log_id)),
-        Err(StreamAppendError::HigherVote(vote)) => Answer::HigherVote(vote_to_disk(vote)),
+        // The protocol has no field for the hint. Without a hint, the leader finds the common log by binary search.
+        Err(AppendError::Conflict { log_id, hint: _ }) => Answer::Conflict(log_id_to_disk(log_id)),
+        Err(AppendError::HigherVote(vote)) => Answer::HigherVote(vote_to_disk(vote)),
     };
     wire::AppendResponse {
         result: Some(answer),
     }
 }
 
-pub(crate) fn appended_from(
-    response: &wire::AppendResponse,
-) -> Result<StreamAppendResult, Malformed> {
+pub(crate) fn appended_from(response: &wire::AppendResponse) -> Result<AppendResult, Malformed> {
     use wire::append_response::Result as Answer;
     match &response.result {
         Some(Answer::Matched(matched)) => Ok(Ok(id_from(matched.log_id.as_ref()))),
-        Some(Answer::Conflict(id)) => Ok(Err(StreamAppendError::Conflict(log_id_from_disk(id)))),
-        Some(Answer::HigherVote(vote)) => {
-            Ok(Err(StreamAppendError::HigherVote(vote_from_disk(vote))))
-        }
+        Some(Answer::Conflict(id)) => Ok(Err(AppendError::Conflict {
+            log_id: log_id_from_disk(id),
+            hint: None,
+        })),
+        Some(Answer::HigherVote(vote)) => Ok(Err(AppendError::HigherVote(vote_from_disk(vote)))),
         None => Err(Malformed::Missing("result")),
     }
 }
@@ -97,16 +96,18 @@ pub(crate) fn vote_request_to(
         envelope: Some(envelope),
         vote: Some(vote_to_disk(&request.vote)),
         last_log_id: id_to(request.last_log_id),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
         pre_vote,
     }
 }
 
+/// Ignores the flag `leadership_transfer`, which the caller must handle.
 pub(crate) fn vote_request_from(request: &wire::VoteRequest) -> Result<VoteRequest, Malformed> {
     let vote = vote_from(request.vote.as_ref())?;
-    let mut vote_request = VoteRequest::new(vote, id_from(request.last_log_id.as_ref()));
-    vote_request.leadership_transfer = request.leadership_transfer;
-    Ok(vote_request)
+    Ok(VoteRequest::new(
+        vote,
+        id_from(request.last_log_id.as_ref()),
+    ))
 }
 
 pub(crate) fn vote_response_to(response: &VoteResponse, out_of_turn: bool) -> wire::VoteResponse {
@@ -189,8 +190,8 @@ mod tests {
 
         #[test]
         fn raft_votes_and_append_responses_survive_encoding(vote in votes(), id in log_ids(), granted in any::<bool>()) {
-            let conflict = id.map(|id| Err(StreamAppendError::Conflict(id)));
-            let results = [Some(Ok(id)), conflict, Some(Err(StreamAppendError::HigherVote(vote)))];
+            let conflict = id.map(|log_id| Err(AppendError::Conflict { log_id, hint: None }));
+            let results = [Some(Ok(id)), conflict, Some(Err(AppendError::HigherVote(vote)))];
             for result in results.into_iter().flatten() {
                 prop_assert_eq!(appended_from(&appended_to(&result)), Ok(result));
             }

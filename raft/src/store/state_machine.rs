@@ -227,7 +227,7 @@ fn members_changed(membership: &Membership, index: u64, at_ms: u64) -> Option<Ev
     }
     let members = MembersChanged {
         voters: membership.voter_ids().collect(),
-        learners: membership.learner_ids().collect(),
+        learners: membership.non_write_voter_ids().collect(),
     };
     Some(Event {
         position: Some(Position { index, ordinal: 0 }),

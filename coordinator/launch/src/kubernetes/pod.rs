@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use libra_proto::text::hex;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
@@ -39,7 +40,7 @@ const DEFAULT_OVERHEAD_FACTOR: f64 = 0.1;
 /// The pod's name. It ends with a hash of the launch's secret, because another Libra cluster in the same namespace can
 /// have a batch with the same number. A repeated submission has the same name.
 pub(super) fn name(spec: &LaunchSpec) -> String {
-    let hash = format!("{:x}", Sha256::digest(&spec.secret));
+    let hash = hex(&Sha256::digest(&spec.secret));
     // The name is also the value of a label, which has at most 63 characters.
     let id = spec
         .id

@@ -72,6 +72,7 @@ async fn api_server(listener: TcpListener, statuses: &[u16]) -> Vec<String> {
 
 #[tokio::test]
 async fn a_driver_pod_is_created_only_if_an_executor_also_fits() {
+    #[expect(deprecated, reason = "Libra uses ring: see deny.toml")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let launch = Launch {

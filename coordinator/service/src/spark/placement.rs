@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use libra_config::Config;
 use libra_proto::registry::{CreateSession, NewServer, ServerGroupSettings, Sharing};
+use libra_proto::text::hex;
 use libra_proto::types::{
     AS_USER_PREFIX, FILE_HASH_KEY, MAX_FAILED_STARTS, exclusive_name, group_name,
 };
@@ -37,7 +38,7 @@ pub fn launch_conf(
     };
     conf.insert(
         FILE_HASH_KEY.to_owned(),
-        format!("{prefix}{:x}", Sha256::digest(text)),
+        format!("{prefix}{}", hex(&Sha256::digest(text))),
     );
     conf
 }

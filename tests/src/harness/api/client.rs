@@ -28,6 +28,7 @@ pub(in super::super) fn http_client() -> Result<reqwest::Client> {
 /// Builder of [`http_client`], for more options.
 pub(in super::super) fn http_client_builder() -> reqwest::ClientBuilder {
     // Another test of this process may have installed it already.
+    #[expect(deprecated, reason = "Libra uses ring: see deny.toml")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     reqwest::Client::builder()
         .no_proxy()

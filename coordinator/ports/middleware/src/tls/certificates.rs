@@ -173,6 +173,7 @@ impl Identity {
         trusted: Option<Arc<dyn ClientCertVerifier>>,
         protocols: &[&[u8]],
     ) -> Result<Arc<ServerConfig>, CertificateError> {
+        #[expect(deprecated, reason = "the process has a default provider")]
         let builder = ServerConfig::builder();
         let builder = match trusted {
             Some(trusted) => builder.with_client_cert_verifier(trusted),
@@ -185,6 +186,7 @@ impl Identity {
     }
 
     fn client(&self, trusted: RootCertStore) -> Result<Arc<ClientConfig>, CertificateError> {
+        #[expect(deprecated, reason = "the process has a default provider")]
         let builder = ClientConfig::builder().with_root_certificates(trusted);
         let made = builder.with_client_auth_cert(self.chain.clone(), self.key.clone_key());
         let mut config = made.map_err(|source| self.pair_error(source))?;
@@ -338,6 +340,7 @@ fn refused_as_server(
     let address = config.cluster.peers.get(&config.node.id)?;
     let host = address.host().trim_end_matches('.').to_owned();
     let name = ServerName::try_from(host).ok()?;
+    #[expect(deprecated, reason = "the process has a default provider")]
     let verifier = WebPkiServerVerifier::builder(Arc::new(trusted))
         .build()
         .ok()?;
@@ -386,6 +389,7 @@ fn verifier(
     if authorities.is_empty() {
         return Ok(None);
     }
+    #[expect(deprecated, reason = "the process has a default provider")]
     let builder = WebPkiClientVerifier::builder(Arc::new(roots(authorities)));
     let built = builder.allow_unauthenticated().build();
     built
