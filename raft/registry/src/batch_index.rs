@@ -56,7 +56,7 @@ impl BatchIndex {
         count(&mut self.live_bytes, bytes, present);
         edit(&mut self.pools, &batch.pool, |n| count(n, 1, present));
         if batch.restart_at_ms().is_some() {
-            // It cannot take a driver yet, so nobody must leave one to it.
+            // The batch cannot take a driver yet, so no driver is kept free for it.
         } else if batch.state() == BatchState::Queued {
             edit(&mut self.queued, &batch.pool, |users| {
                 edit(users, &batch.user, |n| count(n, 1, present));

@@ -52,7 +52,7 @@ impl Registry {
     }
 
     /// The batches that have a driver or may get one now, in the order of their acceptance. A queued batch is left out
-    /// while it pauses before a restart, or its user must leave the next driver to others.
+    /// while it pauses before a restart, or while its user must leave the next driver to other users.
     pub fn live_batches(&self) -> impl Iterator<Item = &Arc<BatchRecord>> {
         self.unfinished_batches().filter(move |batch| {
             batch.state() != BatchState::Queued
@@ -66,7 +66,7 @@ impl Registry {
             .any(|it| !it.locks.is_empty() && it.server.parse().ok() == Some(id))
     }
 
-    /// [`Self::is_gone`] for a process of a batch. Its id is `BATCH/ATTEMPT/…`.
+    /// [`Self::is_gone`] for a process of a batch. The process id has the form `BATCH/ATTEMPT/…`.
     pub(super) fn is_program_gone(&self, id: BatchId, owner: &LockOwner) -> bool {
         let Some(batch) = self.batch(id) else {
             return owner.locks.is_empty();
@@ -132,7 +132,7 @@ impl Registry {
         let waits = |batch: &&Arc<BatchRecord>| {
             let launch = batch.launch.as_ref();
             launch.is_some_and(|launch| {
-                // Without an answer no other batch could start either.
+                // While the cluster manager does not answer, no other batch could start either.
                 let is_waiting =
                     !launch.waits_for.is_empty() && !launch.waits_for.starts_with(WAITS_FOR_ANSWER);
                 is_waiting && launch.at_ms <= since_ms
@@ -398,7 +398,7 @@ impl Registry {
         }
     }
 
-    /// Removes an uploaded file. Returns whether it was there.
+    /// Removes an uploaded file. Returns whether the file existed.
     pub(super) fn remove_file(&mut self, user: &str, name: &str) -> bool {
         let key = (user.to_owned(), name.to_owned());
         let removed = self.records.files.remove(&key);

@@ -44,7 +44,7 @@ impl Registry {
         })
     }
 
-    /// Charges a statement's pool for the new part of `total_ms`. Returns whether there was one.
+    /// Charges a statement's pool for the new part of `total_ms`. Returns whether the total has increased.
     pub(super) fn charge_statement(&mut self, job: JobId, total_ms: u64, now_ms: u64) -> bool {
         let Some(statement) = self.statement(job).filter(|it| it.usage_at_ms == 0) else {
             return false;
@@ -70,7 +70,7 @@ impl Registry {
         self.update_batch(id, |it| it.usage = usage);
     }
 
-    /// Removes the counts of written files while a node may not know them.
+    /// Removes the counts of written files while some node may not support these fields.
     pub(super) fn storable_usage(&self, mut usage: Option<Usage>) -> Option<Usage> {
         if let Some(usage) = &mut usage
             && self.feature_level() < THIRD_LEVEL
@@ -95,7 +95,8 @@ impl Registry {
     }
 }
 
-/// Whether a driver opens or tests its connection. If that were refused, a dashboard could not ask for cached results.
+/// Whether a driver opens or tests its connection. If such a test were refused, a dashboard could not ask for cached
+/// results.
 pub(super) fn is_exempt_from_budget(command: &Submit) -> bool {
     matches!(
         command.source(),

@@ -15,7 +15,7 @@ use super::state::Registry;
 #[derive(Debug, Clone, PartialEq)]
 pub struct UnderReplicated {
     pub job: JobId,
-    /// The manifest of the result. It lists the nodes that should have a replica.
+    /// The manifest of the result. The manifest lists the nodes that should have a replica.
     pub manifest: ResultManifest,
     /// The nodes that have a replica and can be reached.
     pub reachable_replicas: Vec<NodeId>,

@@ -1,7 +1,8 @@
-//! Looks up a statement in the coordinator cache. An entry is an earlier statement whose result it can get without Spark.
+//! Looks up a statement in the coordinator cache. An entry is an earlier statement whose result the new statement can
+//! get without Spark.
 //!
-//! **Invariant (I19):** both have the same cache key, and no writer has ended since the earlier one was accepted. No writer
-//! runs now, unless the pool allows staleness. In any doubt there is no hit.
+//! **Invariant (I19):** both statements have the same cache key, and no writer has ended since the earlier statement
+//! was accepted. No writer runs now, unless the pool allows staleness. In any doubt there is no hit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,12 +23,12 @@ use super::state::Registry;
 const MAX_STATE_BYTES: usize = 64 << 10;
 /// The newest entries of a cache key can be from servers with other settings.
 const MAX_CANDIDATES: usize = 8;
-/// The kinds of session objects whose value says all about them.
+/// The kinds of session objects that are fully described by their value.
 const DESCRIBED_OBJECTS: [&str; 6] = ["function", "path", "schema", "setting", "variable", "view"];
 
 /// A statement that needs no Spark.
 pub(super) struct Hit {
-    /// The statement that has left the cache entry, and the one that has stored the rows.
+    /// The statement that has created the cache entry, and the statement that has stored the rows.
     pub(super) confirmed: Arc<StatementRecord>,
     pub(super) source: Arc<StatementRecord>,
     /// `None` if the hit is exact.
@@ -80,15 +81,16 @@ impl Registry {
         matches!(self.look_up_cache_entry(command, now_ms), Lookup::Hit(_))
     }
 
-    /// The result files that `apply` may give to this statement. Its proposer checks that they can be read.
+    /// The result files that `apply` may give to this statement. The statement's proposer checks that the files can be
+    /// read.
     pub fn cached_files(&self, command: &Submit) -> BTreeMap<JobId, ResultManifest> {
         let session = self.records.sessions.get(&command.session_id);
         let live = session.filter(|it| it.state().is_live());
         let cache_key = self.cache_key_text(command).and_then(|text| {
-            let new = command.create_if_missing.as_ref().map(|it| Context {
-                owner: &it.user,
-                group: group_name(&it.server_group),
-                conf: &it.conf,
+            let new = command.create_if_missing.as_ref().map(|create| Context {
+                owner: &create.user,
+                group: group_name(&create.server_group),
+                conf: &create.conf,
                 objects: &[],
             });
             Some(cache_key(
@@ -105,7 +107,7 @@ impl Registry {
         files.collect()
     }
 
-    /// What stands for the statement in its cache key. `None` if it bypasses the coordinator cache.
+    /// The text that represents the statement in its cache key. `None` if the statement bypasses the coordinator cache.
     fn cache_key_text<'a>(&self, command: &'a Submit) -> Option<&'a str> {
         let is_on = self.is_sole_writer() || self.pool(&command.pool)?.max_staleness_seconds != 0;
         if !is_on || !self.caches_results() || !command.allows_coordinator_cache {
@@ -126,7 +128,7 @@ impl Registry {
         // Without a Spark session, the registry's state is the only one.
         let lacks_report = session.unreported_change_job != 0 && session.incarnation.is_some();
         Some(if command.code.contains("${") {
-            // Spark replaces it also in comments, which the cache key leaves out.
+            // Spark replaces variables even in comments, which the cache key leaves out.
             "its text refers to a variable with ${…}"
         } else if session.has_connect_client {
             "its session belongs to a Spark Connect client"
@@ -171,15 +173,18 @@ impl Registry {
         }
         let environment = self.environment_of(session).ok_or(None)?;
         let age_ms = |it: &StatementRecord| now_ms.saturating_sub(it.submitted_at_ms);
-        let found = self.valid_cache_entries(cache_key).find(|(it, source)| {
-            it.cache_entry
-                .as_ref()
-                .is_some_and(|it| it.environment == environment)
-                && it
-                    .cache_entry_terms()
-                    .is_some_and(|terms| age_ms(it) < terms.valid_for_ms)
-                && !command.unreadable_jobs.contains(&source.job)
-        });
+        let found = self
+            .valid_cache_entries(cache_key)
+            .find(|(confirmed, source)| {
+                confirmed
+                    .cache_entry
+                    .as_ref()
+                    .is_some_and(|it| it.environment == environment)
+                    && confirmed
+                        .cache_entry_terms()
+                        .is_some_and(|terms| age_ms(confirmed) < terms.valid_for_ms)
+                    && !command.unreadable_jobs.contains(&source.job)
+            });
         let (confirmed, source) = found.ok_or(None)?;
         let terms = confirmed.cache_entry_terms().ok_or(None)?;
         let doubt = if terms.needs_staleness {
@@ -247,7 +252,8 @@ fn query_of(command: &Submit) -> Option<&str> {
     cache.refusal.is_empty().then_some(&cache.query)
 }
 
-/// A cryptographic hash, because users choose most of its input, and a collision would show them the rows of others.
+/// A cryptographic hash, because users choose most of its input, and a collision would show one user the rows of
+/// another.
 fn cache_key(text: &str, command: &Submit, context: &Context<'_>) -> Vec<u8> {
     let mut hash = Sha256::new();
     let mut add = |part: &[u8]| {

@@ -1,8 +1,9 @@
 //! The sessions that the name `default` can mean in SHARED mode: the shared session, or a session of each user. The
 //! sharing level of each server group selects one kind.
 //!
-//! When the level changes, the sessions of the other kind are *superseded*. They accept no more statements, finish
-//! those that they have, and are closed then. No state is copied: a user who had state there is refused once.
+//! When the level changes, the sessions of the other kind are *superseded*. A superseded session accepts no more
+//! statements, finishes the accepted ones, and is then closed. No state is copied: a user who had state there is
+//! refused once.
 
 use libra_proto::registry::{Mode, SessionRecord, Sharing};
 use libra_proto::types::{DEFAULT_GROUP, session_of_server};
@@ -44,8 +45,8 @@ impl Registry {
             || is_shared_default(id) && self.has_default_per_user(group_of_default(id))
     }
 
-    /// Whether a user's `default` is on a shared server, although the level is now `server-per-user`. It must be closed,
-    /// because all new clients of its user would follow it there.
+    /// Whether a user's `default` is on a shared server, although the level is now `server-per-user`. Such a session
+    /// must be closed, because all new clients of its user would use the shared server too.
     pub(super) fn lacks_own_server(&self, session: &SessionRecord) -> bool {
         is_user_default(&session.session_id)
             && session_of_server(&session.server).is_none()

@@ -77,7 +77,7 @@ impl Registry {
 
     fn entry_state(&self, job: JobId, statement: &StatementRecord) -> EntryState {
         if waits_for_other(statement) {
-            // It is out of the queue until then, so that it does not block the statements behind it.
+            // The statement stays out of the queue while it cannot start, so that it does not block later statements.
             return EntryState::Ended;
         }
         if waits_for_slot(statement) {

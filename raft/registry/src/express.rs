@@ -41,8 +41,8 @@ impl Registry {
         self.express_demand_at(server, self.clock_ms())
     }
 
-    /// The first statements that may take an express slot at `now_ms`, because their sessions have not moved to a server
-    /// with a free slot. No change of the registry tells the scheduler of that.
+    /// The first statements that may take an express slot at `now_ms`, because their sessions have not moved to a
+    /// server with a free slot. This timeout causes no change of the registry, so the scheduler must ask.
     pub fn overdue_first_statements(&self, now_ms: u64) -> Vec<JobId> {
         let mut overdue = Vec::new();
         for server in self.servers_in_use() {
@@ -107,7 +107,7 @@ impl Registry {
                 }
                 wanted.extend(first.into_iter().map(|job| (job, ExpressSlot::Long)));
             }
-            // If a first statement is known to be small, it needs none of the slots for long ones.
+            // If a first statement is known to be small, it needs no slot for long statements.
             let lanes = usage.small.values();
             let small = lanes.flat_map(|jobs| jobs.iter().take(demand.slots as usize));
             wanted.extend(small.map(|job| (*job, ExpressSlot::Small)));
@@ -125,7 +125,7 @@ impl Registry {
             .is_some_and(|it| self.room_to_assign(server, it) > 0)
     }
 
-    /// The ordinary slots of each user who has some. Those of orphaned operations count too.
+    /// Number of ordinary slots of each user who holds any. The slots of orphaned operations count too.
     fn ordinary_slots_by_user<'a>(
         &'a self,
         server: &'a str,
@@ -173,7 +173,7 @@ impl Registry {
             .collect()
     }
 
-    /// Records in the candidates when their users and sessions last got an express slot, if several of them compete.
+    /// Records in the candidates when their users and sessions last got an express slot, if several candidates compete.
     fn record_last_turns(&self, demand: &mut ExpressDemand) {
         let mut pairs = demand
             .candidates
@@ -203,7 +203,8 @@ impl Registry {
         }
     }
 
-    /// Whether a statement waits, and has no verdict. One that waits to run again has lost its verdict with its server.
+    /// Whether a statement waits, and has no verdict. A statement that waits to run again has lost its verdict with its
+    /// server.
     pub fn lacks_probe_verdict(statement: &StatementRecord) -> bool {
         (statement.state() == StatementState::Queued || statement.waits_again)
             && statement.probe_verdict() == ProbeVerdict::Unspecified
@@ -234,19 +235,21 @@ impl Registry {
             && self.has_room_in_pool(server, pool)
     }
 
-    /// The running statements that have started on an express slot as small ones. Each may have to wait in Spark.
+    /// The running statements that have started on an express slot as small statements. Each of these statements may
+    /// have to wait in Spark.
     pub fn statements_started_as_small(&self) -> impl Iterator<Item = &StatementRecord> {
         let running = self.running_statements().map(AsRef::as_ref);
-        running.filter(|it| {
-            holds_slot(it)
-                && (it.express_slot() == ExpressSlot::Small
-                    || it.probe_verdict() == ProbeVerdict::GaveUp)
+        running.filter(|statement| {
+            holds_slot(statement)
+                && (statement.express_slot() == ExpressSlot::Small
+                    || statement.probe_verdict() == ProbeVerdict::GaveUp)
         })
     }
 }
 
 /// Frees the express slot of a statement that waits, or will run again. `keeps_server`: whether the same Spark process
-/// will get it. Another one may have another catalog, or a plug-in that does not hold back what gives up.
+/// will get the statement. Another process may have another catalog, or a plug-in that does not suspend statements that
+/// give up.
 pub(super) fn forget_express_slot(statement: &mut StatementRecord, keeps_server: bool) {
     statement.set_express_slot(ExpressSlot::Unspecified);
     statement.promoted_at_ms = 0;

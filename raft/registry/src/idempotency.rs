@@ -1,8 +1,8 @@
 //! Finds the statement, batch or session that was created with an Idempotency-Key.
 //!
-//! An agent sends no key, so Libra derives one from its call. The agent may mean the same call again later, so such a key
-//! is released: ten minutes after its statement has ended, at once if that has written nothing, or when the agent has got
-//! the outcome and its user has gone on to another write.
+//! An agent sends no key, so Libra derives a key from the agent's call. The agent may later repeat the call on purpose,
+//! so a derived key is released in three cases: ten minutes after its statement has ended; at once if the statement has
+//! written nothing; or when the agent has received the outcome and its user has begun another write.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -58,7 +58,8 @@ impl Registry {
         }
     }
 
-    /// A node only knows that it has sent an answer. The user's next write shows that the agent no longer waits for it.
+    /// A node only knows that it has sent an answer. The user's next write shows that the agent no longer waits for
+    /// that answer.
     fn has_write_after_answer(&self, statement: &StatementRecord) -> bool {
         let after = JobId(statement.answered_after_job);
         let mut later = self
@@ -68,7 +69,8 @@ impl Registry {
         after.0 != 0 && later.any(|(_, it)| it.user == statement.user && it.can_write())
     }
 
-    /// Frees a key for a new statement. Returns the statement that has lost it, if the registry still has that.
+    /// Frees a key for a new statement. Returns the statement that had the key, if the registry still has this
+    /// statement.
     pub(super) fn release_key(&mut self, key: &str) -> Option<Arc<StatementRecord>> {
         if let Some(at) = self.index.past_keys.remove(&PastKey::of(key, &[]).key_hash) {
             self.records.past_keys.remove(&at);

@@ -61,7 +61,7 @@ pub(super) struct PoolUsage {
     pub(super) eligible: BTreeSet<JobId>,
     /// `eligible`, by user.
     pub(super) eligible_by_user: BTreeMap<String, BTreeSet<JobId>>,
-    /// Those of `eligible` that a probe has found small, by user and session.
+    /// The statements in `eligible` that a probe has found small, by user and session.
     pub(super) small: BTreeMap<(String, String), BTreeSet<JobId>>,
     /// Running statements that are long on an express slot, or suspended. They wait for an ordinary slot.
     pub(super) promotable: BTreeSet<JobId>,
@@ -154,7 +154,7 @@ pub(super) struct Indexes {
     pub(super) batches: BatchIndex,
     /// The statements whose results are cached, by the hash of their query.
     pub(super) cached_results: BTreeMap<String, BTreeSet<JobId>>,
-    /// For each statement, those that have got its result or its cache entry, or wait for it.
+    /// For each statement, the other statements that use its result or its cache entry, or wait for its result.
     pub(super) dependents: BTreeMap<u64, BTreeSet<JobId>>,
     /// Size of all results that are stored in the registry itself, in bytes.
     pub(super) inline_bytes: u64,
@@ -218,7 +218,8 @@ impl Indexes {
         index
     }
 
-    /// Adds a new token. Nothing removes one, because the registry keeps the tokens of administrators for ever.
+    /// Adds a new token. No token is removed from this index, because the registry keeps the tokens of administrators
+    /// for ever.
     pub(super) fn add_token(&mut self, token: &TokenRecord) {
         if token.is_admin() {
             let ids = self.admin_tokens.entry(token.user.clone()).or_default();

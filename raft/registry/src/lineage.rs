@@ -11,7 +11,7 @@ use super::state::Registry;
 
 /// How long an ended statement waits for the record of its tables, in milliseconds. That usually takes 10 s.
 const TABLES_WAIT_MS: u64 = 60_000;
-/// Nodes get this many milliseconds to write the tables to their histories. They write once a second.
+/// Nodes get this many milliseconds to write the tables to their histories. Each node writes once a second.
 const HISTORY_WAIT_MS: u64 = 3_000;
 /// For how long `doctor` reports a loss, in milliseconds.
 const RECENT_LOSS_MS: u64 = 86_400_000;
@@ -40,7 +40,7 @@ impl Registry {
         })
     }
 
-    /// At most `limit` runs with the number `first` or a higher one, in order. Retired ones are only in the history.
+    /// At most `limit` runs with the number `first` or a higher one, in order. Retired runs are only in the history.
     pub fn lineage_runs(&self, first: u64, limit: usize) -> Vec<LineageRun> {
         let from = (first, Submission::Statement(JobId(0)));
         let ids = self.index.lineage.range(from..).take(limit);
@@ -55,16 +55,18 @@ impl Registry {
 
     /// Whether an ended statement must stay, because its tables may not be in the histories yet.
     pub(super) fn is_kept_for_lineage(&self, job: JobId, now_ms: u64) -> bool {
-        let until_ms = self.statement(job).map_or(0, |it| match it.usage_at_ms {
-            0 => it.completed_at_ms.saturating_add(TABLES_WAIT_MS),
-            at_ms => at_ms.saturating_add(HISTORY_WAIT_MS),
-        });
+        let until_ms = self
+            .statement(job)
+            .map_or(0, |statement| match statement.usage_at_ms {
+                0 => statement.completed_at_ms.saturating_add(TABLES_WAIT_MS),
+                at_ms => at_ms.saturating_add(HISTORY_WAIT_MS),
+            });
         now_ms < until_ms && self.has_lineage()
     }
 }
 
-/// The progress after a restore. The backup's history can have runs from after its registry, so `skipped` numbers stay
-/// unused. Nobody knows whether the unsent runs were sent later, so they count as dropped.
+/// The progress after a restore. The backup's history can have runs that are newer than the backup's registry, so
+/// `skipped` numbers stay unused. Nobody knows whether the unsent runs were sent later, so they count as dropped.
 pub(super) fn restored(backup: LineageProgress, skipped: u64, now_ms: u64) -> LineageProgress {
     let last_number = backup.last_number.saturating_add(skipped);
     LineageProgress {

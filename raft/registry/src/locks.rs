@@ -14,7 +14,7 @@ use super::writers::server_of;
 const KEEP_DEAD_MS: u64 = 600_000;
 
 impl Registry {
-    /// Tells this registry from those of other clusters. `None` until the first node has registered.
+    /// Distinguishes this registry from the registries of other clusters. `None` until the first node has registered.
     pub fn registry_id(&self) -> Option<&str> {
         Some(&self.records.directory_versions.as_ref()?.registry_id)
     }
@@ -28,13 +28,13 @@ impl Registry {
         self.records.lock_owners.get(process)
     }
 
-    /// All locks, whether they are held or wait.
+    /// All locks, both held and requested.
     pub fn locks(&self) -> impl Iterator<Item = (&LockOwner, &Lock)> {
         let owners = self.lock_owners();
         owners.flat_map(|owner| owner.locks.iter().map(move |lock| (owner, lock)))
     }
 
-    /// The locks that must end before this one is held. Locks are given in the order of their requests.
+    /// The locks that must end before `lock` is granted. Locks are given in the order of their requests.
     pub fn locks_before(&self, lock: &Lock) -> impl Iterator<Item = (&LockOwner, &Lock)> {
         let all = self.locks();
         all.filter(move |(_, other)| other.ticket < lock.ticket && conflicts(lock, other))
@@ -87,16 +87,16 @@ impl Registry {
     pub(super) fn allows(&self, process: &str, request: &WriteRequest) -> bool {
         let mut writes = self.running_statements().filter_map(|it| it.write.as_ref());
         safety::is_off(Safety::WriteGate)
-            || writes.any(|it| {
+            || writes.any(|write| {
                 let is_granted =
-                    it.has_grant && ["", &request.receipt].contains(&it.receipt.as_str());
-                it.attempt == request.attempt
-                    && it.process == process
+                    write.has_grant && ["", &request.receipt].contains(&write.receipt.as_str());
+                write.attempt == request.attempt
+                    && write.process == process
                     && (is_granted || !request.asks_for_grant)
             })
     }
 
-    /// The running statement whose current attempt this is.
+    /// The running statement that has this attempt as its current attempt.
     pub(super) fn with_current_attempt(
         &self,
         owner: &LockOwner,
@@ -104,20 +104,20 @@ impl Registry {
     ) -> Option<&StatementRecord> {
         let (session, rest) = attempt.split_once('/')?;
         let (operation, user) = rest.split_once('/')?;
-        // Clients choose their ids, so those of two users can be equal.
-        let is_of_user = |it: &StatementRecord| {
-            let session = self.records.sessions.get(&it.session_id);
-            let incarnation = session.and_then(|session| it.incarnation_in(session));
+        // Clients choose their operation ids, so the ids of two users can be equal.
+        let is_of_user = |statement: &StatementRecord| {
+            let session = self.records.sessions.get(&statement.session_id);
+            let incarnation = session.and_then(|session| statement.incarnation_in(session));
             incarnation.is_some_and(|it| it.spark_user_id == user)
         };
         let mut running = self.running_statements().map(AsRef::as_ref);
-        running.find(|it: &&StatementRecord| {
-            it.operation_id == operation
-                && it.spark_session_id == session
-                && !it.waits_again
-                && is_of_user(it)
+        running.find(|statement: &&StatementRecord| {
+            statement.operation_id == operation
+                && statement.spark_session_id == session
+                && !statement.waits_again
+                && is_of_user(statement)
                 // A fixed server can have several addresses. All other processes speak only for themselves.
-                && (it.server == owner.server || owner.server.starts_with("sc://"))
+                && (statement.server == owner.server || owner.server.starts_with("sc://"))
         })
     }
 
@@ -150,10 +150,10 @@ impl Registry {
         writes.any(|it| it.has_grant && it.process == owner.process)
     }
 
-    /// The commits that a process has begun, which are abandoned if it is dead.
+    /// The commits that a process has begun, which are abandoned if the process is dead.
     ///
-    /// Some statements announce their changes long before they commit. So an operation counts only if it also has a grant
-    /// for a lock with a name.
+    /// Some statements announce their changes long before they commit. So an operation counts only if it also holds a
+    /// named lock that has a commit grant.
     pub fn open_commits(&self, owner: &LockOwner) -> Vec<AbandonedCommit> {
         let mut by_operation: BTreeMap<&str, Vec<&Lock>> = BTreeMap::new();
         for lock in owner

@@ -45,8 +45,8 @@ pub(super) fn record_loss(session: &mut SessionRecord, reason: &str, now: u64) {
     }
 }
 
-/// Records that the session begins anew. So it also loses the state that only the registry has, because it is suspended or
-/// between two servers.
+/// Records that the session begins anew. A session that is suspended, or between two servers, has state only in the
+/// registry. This state is lost too.
 pub(super) fn record_new_beginning(session: &mut SessionRecord, reason: &str, now: u64) {
     if session.incarnation.is_some() || session.keeps_state {
         lose_all(session, reason, now);

@@ -35,7 +35,7 @@ mod tests {
             (&[(1, 2), (2, 1), (3, 1)], &[], Some(2)),
             (&[(7, 0), (5, 0), (6, 0)], &[], Some(5)),
             (&[(1, 0), (2, 5), (3, 4)], &[1], Some(3)),
-            // All nodes are barred, so none of them counts as barred.
+            // All nodes are barred, so the bar is ignored.
             (&[(1, 1), (2, 0)], &[1, 2], Some(2)),
             (&[(1, 1)], &[1, 9], Some(1)),
         ];

@@ -40,12 +40,13 @@ impl Registry {
         }
     }
 
-    /// The service in Ranger that decides. `None` if no node has one. If nodes differ, the lowest id wins.
+    /// The service in Ranger that decides. `None` if no node has one. If the nodes differ, the node with the lowest id
+    /// decides.
     pub fn ranger(&self) -> Option<&RangerSource> {
         self.nodes().find_map(|it| it.ranger.as_ref())
     }
 
-    /// The last good download from that service.
+    /// The last good download from the Ranger service that decides.
     pub fn ranger_copy(&self) -> Option<&RangerCopy> {
         let source = self.ranger()?;
         let copy = self.records.ranger_copy.as_ref();

@@ -46,13 +46,13 @@ impl Registry {
         pool: &'a str,
     ) -> impl Iterator<Item = &'a OrphanedOperationRecord> {
         let kept = self.records.orphaned_operations.values();
-        kept.filter(move |it| {
-            it.pool == pool && (it.server == server || self.counts_everywhere(it))
+        kept.filter(move |orphan| {
+            orphan.pool == pool && (orphan.server == server || self.counts_everywhere(orphan))
         })
     }
 
-    /// Whether a kept slot also counts on other servers. That ends when its session has left the Spark server. The
-    /// server may be dead then, and would never confirm that the slot is free.
+    /// Whether a kept slot also counts on other servers. The slot stops counting there when its session has left the
+    /// Spark server. That server may be dead, and would never confirm that the slot is free.
     fn counts_everywhere(&self, kept: &OrphanedOperationRecord) -> bool {
         let session = self.records.sessions.get(&kept.session_id);
         session.is_some_and(|session| is_open(session) && session.server == kept.server)
@@ -96,7 +96,7 @@ impl Registry {
     }
 
     /// The servers on which statements wait in a pool that is below its limit. A change on any other server can give
-    /// them room.
+    /// these servers room.
     pub fn servers_waiting_for_pools(&self) -> Vec<String> {
         let pools = self
             .pools()
@@ -108,8 +108,8 @@ impl Registry {
 
     /// How many statements of the pool the server's arbiter may start now.
     ///
-    /// In a FIFO pool, the oldest statements get the room. In a FAIR pool, the servers take turns: first comes the one
-    /// that runs the fewest statements of the pool, then the one that was served least recently.
+    /// In a FIFO pool, the oldest statements get the room. In a FAIR pool, the servers take turns: first comes the
+    /// server that runs the fewest statements of the pool, then the server that was served least recently.
     pub(super) fn room_to_assign(&self, server: &str, pool: &PoolRecord) -> u32 {
         let own_room = self.room_in_pool(server, pool);
         if own_room == 0 || pool.max_running == 0 {
@@ -142,8 +142,8 @@ impl Registry {
         own.map_or(0, |claim| claim.given)
     }
 
-    /// What each server could start. A server without a free slot claims one statement if the pool runs nothing
-    /// there. Otherwise the other servers could always take the room before one of its slots is free.
+    /// What each server could start. A server without a free slot claims one statement if the pool runs nothing there.
+    /// Otherwise the other servers could always take the room before this server has a free slot.
     fn claims<'a>(&'a self, pool: &'a PoolRecord) -> Vec<Claim<'a>> {
         let claim = |(server, usage): (&'a str, &'a PoolUsage)| {
             let free = self.free_slots(server, &pool.name);

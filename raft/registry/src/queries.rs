@@ -368,7 +368,7 @@ impl Registry {
             .any(|it| it.user != user)
     }
 
-    /// The statements with this operation id, in any session. One can occur twice.
+    /// The statements with this operation id, in any session. A statement can occur twice.
     pub fn statements_of_operation<'a>(
         &'a self,
         operation_id: &'a str,
@@ -394,8 +394,10 @@ impl Registry {
     ) -> impl Iterator<Item = &'a Arc<StatementRecord>> {
         self.active_statements().filter(move |statement| {
             let forwarded = statement.forwarded.as_ref();
-            forwarded.is_some_and(|it| {
-                it.boot_id == boot_id && it.left_at_ms == 0 && it.streaming_query.is_none()
+            forwarded.is_some_and(|forwarded| {
+                forwarded.boot_id == boot_id
+                    && forwarded.left_at_ms == 0
+                    && forwarded.streaming_query.is_none()
             })
         })
     }

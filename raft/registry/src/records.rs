@@ -34,8 +34,8 @@ const REATTACH_TIMEOUT_MS: u64 = 300_000;
 /// milliseconds. This timeout applies only if the client cannot reattach.
 const RECONNECT_TIMEOUT_MS: u64 = 10_000;
 
-/// The id of the session that all users share in SHARED mode. If each user has their own, this is the name under
-/// which each user sees a session of their own.
+/// The id of the session that all users share in SHARED mode. If each user has a separate session, each user sees that
+/// session under this name.
 pub const SHARED_SESSION: &str = "default";
 
 /// All records of the registry. A snapshot contains exactly these.
@@ -64,7 +64,7 @@ pub(super) struct Records {
     pub(super) owners: BTreeMap<(Vec<String>, i32), Ownership>,
     /// By table and name.
     pub(super) policies: BTreeMap<(Vec<String>, String), PolicyRecord>,
-    /// It may be of another source than that of the nodes, and then does not count.
+    /// The copy does not count if it comes from another Ranger service than the one that the nodes use.
     pub(super) ranger_copy: Option<RangerCopy>,
     pub(super) ranger_polls: RangerPolls,
     pub(super) users: BTreeMap<String, UserRecord>,

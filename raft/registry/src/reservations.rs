@@ -9,15 +9,15 @@ use super::indexes::ServerUsage;
 use super::records::has_intent;
 use super::state::Registry;
 
-/// A statement counts as the reservation of its pool for this long. The plug-in has the same time for cores.
+/// A statement uses up its pool's reservation for this long. The plug-in uses the same time for cores.
 const YOUNG_FOR_MS: u64 = 10_000;
 
 impl Registry {
-    /// The reserved slots of each pool that wants some on the server. An exclusive server has none.
+    /// The reserved slots of each pool with a reservation on the server. An exclusive server has no reserved slots.
     pub fn slot_reservations(&self, server: &str) -> Vec<(&PoolRecord, u32)> {
         let record = self.shared_server(server);
-        record.map_or_else(Vec::new, |it| {
-            self.reservations_in_group(it.group(), self.slots_of(server))
+        record.map_or_else(Vec::new, |record| {
+            self.reservations_in_group(record.group(), self.slots_of(server))
         })
     }
 
@@ -34,8 +34,9 @@ impl Registry {
         )
     }
 
-    /// The number of slots that are kept free now, by pool. A pool that runs less than its reservation always gets the rest.
-    /// What is kept in place of long statements comes after that, and leaves one slot to the pools without a reservation.
+    /// The number of slots that are kept free now, by pool. A pool that runs less than its reservation always gets the
+    /// unused part. Slots that are kept to make up for long statements come second, and leave one slot to the pools
+    /// without a reservation.
     pub(super) fn unused_reservations(&self, server: &str) -> BTreeMap<&str, u32> {
         let reservations = self.slot_reservations(server);
         let found = self.index.servers.get(server);
@@ -64,8 +65,8 @@ impl Registry {
         kept
     }
 
-    /// Long statements do not use up the reservation. So that they cannot push other pools out, nothing is kept beyond twice
-    /// the reservation, or the pool's share if that is larger.
+    /// Long statements do not use up the reservation. So that long statements cannot push other pools out, nothing is
+    /// kept beyond twice the reservation, or the pool's share if that is larger.
     fn unused_reservation(&self, server: &str, pool: &str, reservation: u32) -> u32 {
         let found = self.index.servers.get(server);
         let Some((found, usage)) = found.and_then(|it| Some((it, it.pools.get(pool)?))) else {

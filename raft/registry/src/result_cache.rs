@@ -1,4 +1,4 @@
-//! Finds the cached results of a query, and the pools whose queries it may wait for.
+//! Finds the cached results of a query, and the pools whose equal queries the query may wait for.
 
 use std::sync::Arc;
 
@@ -56,8 +56,8 @@ impl Registry {
         self.statement(statement.cache_source()?)
     }
 
-    /// Whether a result of the new query is stored, which Spark may find valid. Only results that its pool or its user
-    /// has got count, because the answer must not tell which queries others run.
+    /// Whether a result of the new query is stored, which Spark may find valid. Only results of the same pool or user
+    /// count, because the answer must not reveal which queries other users run.
     pub(super) fn may_hit_in_spark(&self, command: &Submit) -> bool {
         let cache = command.cache.as_ref();
         let Some(cache) = cache.filter(|it| it.refusal.is_empty() && self.caches_results()) else {
@@ -94,13 +94,13 @@ impl Registry {
     /// Whether a working node has all rows of the statement.
     pub(super) fn has_whole_result(&self, statement: &StatementRecord) -> bool {
         let result = statement.result.as_ref().filter(|it| !it.truncated);
-        result.is_some_and(|it| {
-            !it.inline.is_empty() || it.replicas.iter().any(|it| self.is_reachable(it))
+        result.is_some_and(|result| {
+            !result.inline.is_empty() || result.replicas.iter().any(|it| self.is_reachable(it))
         })
     }
 }
 
-/// Whether `pool` gets cores at least as soon as `other`, by each of its terms.
+/// Whether `pool` gets cores at least as soon as `other`, according to each scheduling setting.
 fn is_at_least(pool: &PoolRecord, other: &PoolRecord) -> bool {
     let patience_ms = |it: &PoolRecord| it.preempt_after_ms.unwrap_or(u32::MAX);
     pool.weight >= other.weight

@@ -20,7 +20,7 @@ const MIN_CODE_RETENTION_MS: u64 = 3_600_000;
 /// another client.
 pub(super) const MIN_ABANDONED_IDLE_MS: u64 = 600_000;
 
-/// A suspended session costs Spark nothing, so in SHARED mode it outlasts a night.
+/// A suspended session costs Spark nothing, so in SHARED mode its idle timeout is at least one night.
 const MIN_SUSPENDED_TIMEOUT_MS: u64 = 86_400_000;
 
 impl Registry {
@@ -69,16 +69,20 @@ impl Registry {
         let clients = self
             .live_sessions()
             .filter(|it| counts_as_client(it) && user.is_none_or(|user| it.user == user));
-        let idle = clients.filter(|it| {
-            let since = it.last_activity_ms.saturating_add(MIN_ABANDONED_IDLE_MS);
-            since <= now_ms && !self.is_busy(&it.session_id) && !self.is_needed_by_guests(it)
+        let idle = clients.filter(|session| {
+            let since = session
+                .last_activity_ms
+                .saturating_add(MIN_ABANDONED_IDLE_MS);
+            since <= now_ms
+                && !self.is_busy(&session.session_id)
+                && !self.is_needed_by_guests(session)
         });
         let longest = idle.min_by_key(|it| it.last_activity_ms);
         longest.map(|it| it.session_id.clone())
     }
 
-    /// Whether the session's server runs sessions that Libra has put there by itself: those of Thrift clients, or all of
-    /// its user. They would end with the server.
+    /// Whether the session's server runs sessions that Libra has placed there: the sessions of Thrift clients, or all
+    /// sessions of the host's user. These sessions would end with the server.
     fn is_needed_by_guests(&self, host: &SessionRecord) -> bool {
         let is_of_user = host.mode() == Mode::Shared;
         !host.exclusive_server_id.is_empty()
@@ -197,8 +201,12 @@ impl Registry {
 
     /// Whether the session is displaced, and would not have reached its idle timeout yet.
     fn awaits_client(&self, id: &str, now_ms: u64) -> bool {
-        self.records.sessions.get(id).is_some_and(|it| {
-            it.is_displaced() && now_ms < it.last_activity_ms.saturating_add(it.idle_timeout_ms)
+        self.records.sessions.get(id).is_some_and(|session| {
+            session.is_displaced()
+                && now_ms
+                    < session
+                        .last_activity_ms
+                        .saturating_add(session.idle_timeout_ms)
         })
     }
 

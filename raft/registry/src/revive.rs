@@ -106,7 +106,7 @@ pub(super) fn revive(
         grants: backup.grants,
         owners: backup.owners,
         policies: backup.policies,
-        // A copy that the new cluster has downloaded is the newer one.
+        // A Ranger copy that the new cluster has downloaded is newer than the backup's copy.
         ranger_polls: match present.ranger_copy {
             Some(_) => present.ranger_polls.clone(),
             None => backup.ranger_polls,
@@ -136,8 +136,8 @@ pub(super) fn revive(
     Ok((records, summary))
 }
 
-/// Returns the users of the backup and those of the new cluster, with the groups of both. A user who is disabled in
-/// either of them stays disabled.
+/// Returns the users of the backup and those of the new cluster, with the groups of both. A user who is disabled in the
+/// backup or in the new cluster stays disabled.
 fn users(
     present: &Records,
     mut users: BTreeMap<String, UserRecord>,
@@ -157,8 +157,8 @@ fn users(
     users
 }
 
-/// Returns the tokens of the new cluster and those of the backup. The new cluster's tokens stay, because its operator
-/// uses one. A token that is revoked in either of them stays revoked.
+/// Returns the tokens of the new cluster and those of the backup. The new cluster's tokens stay, because the operator
+/// uses one of them. A token that is revoked in the backup or in the new cluster stays revoked.
 fn tokens(
     present: &Records,
     backup: BTreeMap<String, TokenRecord>,
@@ -174,7 +174,7 @@ fn tokens(
     tokens
 }
 
-/// Creates a server with the settings of the old one. It still has to be launched.
+/// Creates a server with the settings of the old server. The new server still has to be launched.
 fn launched_anew(old: &ServerRecord, session: &SessionRecord, now: u64) -> ServerRecord {
     ServerRecord {
         // The id of the Spark session is unique, so the server can have the same id.
@@ -204,8 +204,8 @@ fn up_nodes(present: &Records) -> Load {
     up.map(|node| (node.node_id, 0)).collect()
 }
 
-/// The groups of the new cluster, and those that only the backup has. The new cluster decides which servers
-/// `default` has. The backup decides which sessions it has.
+/// The groups of the new cluster, and those that only the backup has. The group `default` gets its servers from the new
+/// cluster, and its sessions from the backup.
 fn server_groups(present: &Records, backup: &Records) -> BTreeMap<String, ServerGroupRecord> {
     let mut groups = present.server_groups.clone();
     let old = backup
@@ -296,10 +296,10 @@ fn orphaned_operations(
     let known = known.map(|(job, orphan)| (*job, orphan.clone()));
     known
         .chain(left)
-        .filter(|(_, it)| {
+        .filter(|(_, orphan)| {
             !backup
                 .servers
-                .get(&it.server)
+                .get(&orphan.server)
                 .is_some_and(ServerRecord::is_elastic)
         })
         .filter(|(_, orphan)| session_of_server(&orphan.server).is_none())
@@ -336,7 +336,7 @@ fn end_of(
         cache.key.clear();
         cache.followed_job = 0;
     }
-    // Its revision is one of the old cluster.
+    // The cache entry has a revision of the old cluster.
     statement.cache_entry = None;
     let is_own = statement.cache_source().is_none();
     if let Some(result) = statement.result.as_mut().filter(|_| is_own) {

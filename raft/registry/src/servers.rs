@@ -18,15 +18,15 @@ const MAX_KEPT_SLOT_MS: u64 = 300_000;
 /// The slots that a session holds and waits for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SessionDemand<'a> {
-    /// Slots that it holds on its own server.
+    /// Slots that the session holds on its own server.
     pub running: u32,
-    /// Slots of the statements that it has left behind on other servers.
+    /// Slots of the statements that the session has left behind on other servers.
     pub left_behind: u32,
     /// Statements that wait for nothing but a slot or a server.
     pub waiting: u32,
-    /// When the oldest of them was accepted.
+    /// When the oldest waiting statement was accepted.
     pub waiting_since_ms: u64,
-    /// The pool of that statement, or else of a running one. Empty if there is none.
+    /// The pool of the oldest waiting statement, or else of a running statement. Empty if there is neither.
     pub pool: &'a str,
 }
 
@@ -85,11 +85,11 @@ impl Registry {
         let fitting = self
             .servers()
             .filter(|it| it.is_spare() && it.group() == group && it.conf == *conf);
-        fitting.max_by_key(|it| {
+        fitting.max_by_key(|server| {
             (
-                it.state() == ServerState::Ready,
-                it.warm,
-                Reverse(it.since_ms),
+                server.state() == ServerState::Ready,
+                server.warm,
+                Reverse(server.since_ms),
             )
         })
     }
@@ -155,7 +155,7 @@ impl Registry {
         self.server_group(name)?.settings.as_ref()
     }
 
-    /// Whether the group's servers are shared, and come and go with its load.
+    /// Whether the group's servers are shared, and are started and stopped by autoscaling.
     pub fn is_elastic(&self, group: &str) -> bool {
         self.group_settings(group)
             .is_some_and(ServerGroupSettings::is_elastic)
@@ -189,7 +189,7 @@ impl Registry {
         }
     }
 
-    /// The reserved slots of each pool of the group that wants some, on a server with so many slots.
+    /// The reserved slots of each pool of the group that has a reservation, on a server with `slots` slots.
     pub fn reservations_in_group(&self, group: &str, slots: u32) -> Vec<(&PoolRecord, u32)> {
         let pools = self
             .pools()
@@ -210,7 +210,8 @@ impl Registry {
         (!hash.is_empty() && hashes.all(|it| it == hash)).then_some(hash)
     }
 
-    /// Why a launched server must be replaced; `None` if it need not. `conf` = the settings that it should have.
+    /// Why a launched server must be replaced; `None` if the server is up to date. `conf` = the settings that the
+    /// server should have.
     pub fn why_outdated(
         &self,
         server: &ServerRecord,
@@ -253,7 +254,8 @@ impl Registry {
             .map(move |session| (session, self.demand_of_session(session, &mut room)))
     }
 
-    /// `room` = how many more statements each pool may run. The session's waiting statements are taken off it.
+    /// `room` = how many more statements each pool may run. The session's waiting statements are subtracted from
+    /// `room`.
     fn demand_of_session(
         &self,
         session: &SessionRecord,
@@ -299,7 +301,7 @@ impl Registry {
     /// When the session last opened or started a statement in Spark; 0 = never.
     pub fn last_use_ms(&self, session: &SessionRecord) -> u64 {
         let last = self.statement(JobId(session.last_spark_job));
-        // A move is no use, so only the first Spark session counts.
+        // A move to another server is not activity, so only the first Spark session counts.
         let first = session
             .incarnation
             .as_ref()

@@ -38,7 +38,8 @@ pub(super) fn counts_as_client(session: &SessionRecord) -> bool {
         || session.mode() == Mode::Shared && is_user_default(&session.session_id)
 }
 
-/// Thrift clients open many short sessions. So these count towards `limits.client-sessions` in ISOLATED mode too.
+/// Thrift clients open many short sessions. So their sessions count towards `limits.client-sessions` in ISOLATED mode
+/// too.
 pub(super) fn is_of_thrift(session: &SessionRecord) -> bool {
     session
         .client

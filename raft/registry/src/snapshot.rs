@@ -118,8 +118,8 @@ pub(super) fn read_records(
     known_level: u32,
     records: impl IntoIterator<Item = SnapshotRecord>,
 ) -> Result<Records, RestoreError> {
-    let mut input = records.into_iter().map(|it| SnapshotRecord {
-        entity: it.entity.map(Entity::with_new_names),
+    let mut input = records.into_iter().map(|record| SnapshotRecord {
+        entity: record.entity.map(Entity::with_new_names),
     });
     let Some(SnapshotRecord {
         entity: Some(Entity::Header(header)),

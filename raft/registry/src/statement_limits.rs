@@ -76,7 +76,8 @@ impl Registry {
         })
     }
 
-    /// A statement that waits to run again is not in the state `queued`. It has started, so it is exempt.
+    /// A statement that waits to run again is not in the state `queued`. Such a statement has started already, so the
+    /// limit does not apply.
     fn exceeded_queue_time(
         &self,
         statement: &StatementRecord,

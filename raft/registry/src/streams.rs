@@ -54,11 +54,11 @@ fn streams_of<'a>(
             streams
                 .iter()
                 .filter(|it| !it.is_stopped)
-                .map(|it| ListedStream {
+                .map(|stream| ListedStream {
                     part_of: id.to_string(),
                     user: user.to_owned(),
                     pool: pool.to_owned(),
-                    progress: it.clone(),
+                    progress: stream.clone(),
                 }),
         );
     };

@@ -132,7 +132,7 @@ impl Registry {
     /// time of their own.
     pub(super) fn remove_statement(&mut self, job: JobId) {
         if let Some(statement) = self.records.statements.remove(&job) {
-            // A hit may be repeated, and a flood of their keys would displace those of writes.
+            // A cache hit may safely be repeated, and a flood of keys of hits would displace the keys of writes.
             if !statement.is_coordinator_hit() {
                 self.keep_key(&statement);
             }
@@ -157,7 +157,7 @@ impl Registry {
         }
     }
 
-    /// Adds an answered request. If there are too many of them, removes the oldest ones.
+    /// Adds an answered request. If there are too many answered requests, removes the oldest ones.
     pub(super) fn insert_request(&mut self, request: RequestRecord) {
         self.index.mark_request(&request, true);
         let position = position_of(&request);

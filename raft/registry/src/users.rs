@@ -41,7 +41,8 @@ impl Registry {
         sorted_names(own.chain(&token.groups))
     }
 
-    /// The user's live sessions. A session that all users share is nobody's, whoever has opened it.
+    /// The user's live sessions. A session that all users share belongs to no user, not even to the user who has opened
+    /// it.
     pub fn sessions_of_user(&self, user: &str) -> impl Iterator<Item = &SessionRecord> {
         let is_shared =
             |it: &SessionRecord| is_shared_default(&it.session_id) && it.mode() != Mode::Isolated;
@@ -63,10 +64,11 @@ impl Registry {
             .filter(move |it| it.user == user || it.proxy == user)
     }
 
-    /// Sets `is_admin` for the users who have a valid token with that role. Returns whether that has changed anything.
+    /// Sets `is_admin` for the users who have a valid token with that role. Returns whether any user has changed.
     pub(super) fn mark_admins(&mut self, now: u64) -> bool {
         let Records { tokens, users, .. } = &mut self.records;
-        // The first tokens of a cluster are meant to be replaced. Views that were made with them must go on working.
+        // The first tokens of a cluster are meant to be replaced. Views that were created with these tokens must keep
+        // working.
         let counts = |it: &TokenRecord| !it.has_ended(now) || it.created_by == "libra";
         let mut has_changed = false;
         for (name, ids) in &self.index.admin_tokens {
@@ -80,7 +82,7 @@ impl Registry {
 }
 
 impl Records {
-    /// The record of a user. Creates it if there is none.
+    /// The record of a user. Creates the record if it does not exist.
     pub(super) fn user_entry(&mut self, name: &str) -> &mut UserRecord {
         let new = || UserRecord {
             user: name.to_owned(),

@@ -29,7 +29,7 @@ pub enum WaitReason {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Waiting {
     pub reason: WaitReason,
-    /// Number of queued statements in the same pool that will start before this one. Those on other servers count
+    /// Number of queued statements in the same pool that will start before this one. Statements on other servers count
     /// only if the pool has a limit. With [`WaitReason::EarlierStatement`]: the earlier statements of its session that
     /// have not ended.
     pub ahead: u64,
@@ -55,7 +55,8 @@ struct Turn {
 }
 
 impl Registry {
-    /// Returns why each queued statement in `statements` waits, and each one that waits to run again. Others are left out.
+    /// Returns why each queued statement in `statements` waits, and why each statement waits that must run again. Other
+    /// statements are left out.
     ///
     /// The cost depends on the length of the queues, not on the number of statements.
     pub fn waiting<'a>(

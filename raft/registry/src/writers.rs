@@ -1,7 +1,8 @@
 //! Writers, and the revisions that their ends raise.
 //!
-//! **Invariant:** all work of the cluster counts as changing everything, unless it is known not to. It is a writer until its
-//! end raises a revision. So if no writer runs and no revision has risen since a moment, nothing has changed since.
+//! **Invariant:** a statement or batch counts as changing all tables, unless it is known to change less. Such work is a
+//! writer until its end raises a revision. So if no writer runs, and no revision has risen since some time, no table
+//! has changed since that time.
 
 use std::ops::Bound::{Included, Unbounded};
 
@@ -16,7 +17,7 @@ use super::state::Registry;
 pub(super) const EVERYTHING: &str = "";
 /// With more directories, the catalog revision rises instead.
 const MAX_DIRECTORIES: usize = 4_096;
-/// A statement that has run for less is not worth an operator's attention.
+/// A statement is reported to operators as a cache blocker only after it has run for this long.
 const LONG_RUN_MS: u64 = 60_000;
 
 impl Registry {
@@ -83,8 +84,9 @@ impl Registry {
         if !self.is_sole_writer() || !self.caches_results() {
             return Vec::new();
         }
-        let statements = self.writing_statements().filter(|it| {
-            it.write_scope() == EVERYTHING && now_ms.saturating_sub(it.started_at_ms) > LONG_RUN_MS
+        let statements = self.writing_statements().filter(|statement| {
+            statement.write_scope() == EVERYTHING
+                && now_ms.saturating_sub(statement.started_at_ms) > LONG_RUN_MS
         });
         let running = statements
             .map(|it| JobId(it.job).to_string())
@@ -96,9 +98,9 @@ impl Registry {
         let detached = self.records.revisions.detached_writers.iter();
         let detached =
             detached.filter(|(_, it)| it.needs_confirmed_termination || it.until_ms > now_ms);
-        let detached = detached.map(|(owner, it)| CacheBlocker {
-            writer: it.name.clone(),
-            lost_with: if it.needs_confirmed_termination {
+        let detached = detached.map(|(owner, writer)| CacheBlocker {
+            writer: writer.name.clone(),
+            lost_with: if writer.needs_confirmed_termination {
                 owner.clone()
             } else {
                 String::new()
@@ -132,8 +134,8 @@ impl Registry {
             .filter(|it| it.state() != BatchState::Queued);
         batches
             .take(self.index.batches.launched as usize)
-            .filter(|it| {
-                it.state() == BatchState::Running && !safety::is_off(Safety::BatchIsWriter)
+            .filter(|batch| {
+                batch.state() == BatchState::Running && !safety::is_off(Safety::BatchIsWriter)
             })
             .map(|it| BatchId(it.batch).to_string())
     }
@@ -148,7 +150,7 @@ pub(super) fn server_of(owner: &LockOwner) -> &str {
     }
 }
 
-/// The revisions of a directory, of those above it, and of those below it.
+/// The revisions of a directory, of its ancestors, and of its descendants.
 fn around<'a>(revisions: &'a Revisions, directory: &'a str) -> impl Iterator<Item = u64> + 'a {
     let slashes = directory.match_indices('/');
     let above = slashes.filter_map(|(at, _)| revisions.directories.get(&directory[..=at]));

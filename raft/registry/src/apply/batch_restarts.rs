@@ -12,7 +12,7 @@ use super::{Outcome, Step, done};
 use crate::error::reject;
 
 const FIRST_PAUSE_MS: u64 = 1_000;
-/// After an attempt that has run this long, the pauses begin anew.
+/// After an attempt that has run this long, the backoff starts again at its minimum.
 const HEALTHY_RUN_MS: u64 = 600_000;
 /// A batch can restart without end, but its record must stay small.
 const MAX_EARLIER_LOGS: usize = 1_000;
@@ -42,7 +42,7 @@ impl Step<'_> {
                 pause_ms,
                 due_at_ms: now.saturating_add(pause_ms),
             }));
-            // The numbers of launches go on, so that a late command about an earlier one is refused.
+            // Launch numbers continue across attempts, so that a late command about an earlier launch is refused.
             batch.launch = Some(Launch {
                 attempt: launches,
                 ..Launch::default()
@@ -65,7 +65,8 @@ impl Step<'_> {
         let id = BatchId(command.batch);
         let batch = self.batch(id)?;
         let is_due = batch.restart_at_ms().is_some_and(|at| at <= self.now);
-        // The leader frees the locks of the last attempt in a moment. The next one must not meet them.
+        // The leader frees the locks of the last attempt in a moment. The next attempt must not start while these locks
+        // are held.
         if !is_due || batch.attempts != command.attempt || self.registry.batch_has_locks(id) {
             return Err(reject(RejectionCode::IllegalTransition, id.to_string()));
         }

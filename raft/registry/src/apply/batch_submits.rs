@@ -156,7 +156,7 @@ impl Step<'_> {
         self.check_limit(&queue, || self.registry.queued_batches(pool, Some(user)))
     }
 
-    /// Refuses the batch if there is no room in its pool's queue, or for its program.
+    /// Refuses the batch if there is no room in the pool's queue, or for the batch's program.
     fn check_batch_queue(
         &self,
         command: &SubmitBatch,

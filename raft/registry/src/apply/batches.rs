@@ -307,7 +307,7 @@ impl Step<'_> {
         }
     }
 
-    /// Removes an ended batch. Returns whether the registry had it.
+    /// Removes an ended batch. Returns whether the registry had the batch.
     pub(super) fn retire_batch(&mut self, id: BatchId) -> bool {
         let has_ended = self.batch(id).is_ok_and(|it| it.state().has_ended());
         if has_ended {

@@ -151,7 +151,8 @@ impl Step<'_> {
         Ok(done(true))
     }
 
-    /// Compares and sets, so that two nodes never send different pages for one call. No actor needs to hear of it.
+    /// Moves the cursor by compare-and-set, so that two nodes never send different pages for one call. No actor is
+    /// notified.
     pub(super) fn move_cursor(&mut self, command: &MoveCursor) -> Outcome {
         let job = JobId(command.job);
         let is_expected = self.statement(job)?.cursor == command.expected;

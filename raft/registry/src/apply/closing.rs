@@ -40,7 +40,7 @@ impl Step<'_> {
         if command.by_its_user {
             self.registry.update_session(id, lost_state::discard_state);
         }
-        // The reaper closes a superseded session like an idle one. Its users must hear the real reason.
+        // The reaper closes a superseded session like an idle one. The session's users must get the real reason.
         let reason = if self.registry.is_superseded(id)
             || self.registry.lacks_own_server(self.session(id)?)
         {
@@ -90,7 +90,7 @@ impl Step<'_> {
         if self.registry.is_busy(id) {
             return Err(reject(RejectionCode::IllegalTransition, id));
         }
-        // The owner only reports that the session has ended. The events must name the user who closed it.
+        // The owner only reports that the session has ended. The events must name the user who closed the session.
         self.asked_by = session.closed_by.as_deref().cloned();
         self.close_now(id);
         Ok(done(true))

@@ -1,4 +1,4 @@
-//! Makes coordinator cache entries from statements that Spark has confirmed, and answers the statements that hit one.
+//! Makes coordinator cache entries from statements that Spark has confirmed, and answers cache hits.
 
 use libra_proto::registry::{
     CacheEntryTerms, CacheReport, Finish, SessionStateRecord, StatementRecord, StatementState,
@@ -23,7 +23,7 @@ impl Step<'_> {
             .session(&statement.session_id)
             .map_or(0, |it| it.owner_node);
         statement.access = None;
-        // That saves the later `RecordUsage`, and a second write to the history.
+        // Setting the usage now saves a later `RecordUsage`, and a second write to the history.
         if source.usage_at_ms != 0 {
             let usage = statement.usage.get_or_insert_default();
             (usage.cache_hits, usage.saved_core_ms) = (1, source.usage.unwrap_or_default().core_ms);
@@ -60,7 +60,7 @@ impl Step<'_> {
         self.registry.amend_session(id, |it| it.keeps_state = true);
     }
 
-    /// Records what the plug-in says about a running query. A later report replaces it.
+    /// Records what the plug-in says about a running query. A later report replaces the earlier one.
     pub(super) fn confirm_query(&mut self, job: JobId, report: Option<&CacheReport>) {
         let with_key = report.filter(|it| !it.key.is_empty());
         self.confirm(job, with_key.and_then(|it| it.entry_terms.clone()), None);
@@ -106,8 +106,9 @@ impl Step<'_> {
         terms: Option<CacheEntryTerms>,
         state: Option<SessionStateRecord>,
     ) {
-        let has_cache_key = |it: &&StatementRecord| {
-            it.cache_entry
+        let has_cache_key = |statement: &&StatementRecord| {
+            statement
+                .cache_entry
                 .as_ref()
                 .is_some_and(|it| !it.cache_key.is_empty())
         };
@@ -143,7 +144,7 @@ impl Step<'_> {
         });
     }
 
-    /// Whether the command has all that the statement has changed, or can still change, in its session.
+    /// Whether the command reports every change that the statement has made, or can still make, to its session.
     pub(super) fn reports_state(&self, statement: &StatementRecord, command: &Finish) -> bool {
         let session = self.session(&statement.session_id).ok();
         let report = command.session_state.as_ref().zip(session);
@@ -151,7 +152,7 @@ impl Step<'_> {
             && report.is_some_and(|(it, session)| it.spark_session_id == session.spark_session_id)
     }
 
-    /// Notes whether the registry still knows the state of a session after this statement, which is about to end.
+    /// Records whether the registry still knows the state of a session after this statement, which is about to end.
     pub(super) fn note_state_report(&mut self, job: JobId, is_reported: bool) {
         let running = self
             .statement(job)

@@ -21,7 +21,8 @@ use crate::session_kinds::is_of_thrift;
 const MIN_IDLE_MS: u64 = 1_000;
 /// The kinds of state that are plain values, so that their restore depends on no table and no file.
 const PLAIN_STATE: [&str; 2] = ["setting", "schema"];
-/// Maximum size of the state of a displaced session. It stays in the memory of each node until the record is removed.
+/// Maximum size of the state of a displaced session. The state stays in the memory of each node until the record is
+/// removed.
 const MAX_STATE_BYTES: usize = 16 << 10;
 
 impl Step<'_> {
@@ -92,33 +93,36 @@ impl Step<'_> {
             .chain(command.client.as_deref())
             .filter_map(|it| Some(it.clone_of.as_ref()?.session_id.as_str()))
             .collect();
-        let is_host = |it: &SessionRecord| {
-            !it.exclusive_server_id.is_empty()
-                && (it.server == command.server || self.registry.session_count_at(&it.server) > 1)
+        let is_host = |session: &SessionRecord| {
+            !session.exclusive_server_id.is_empty()
+                && (session.server == command.server
+                    || self.registry.session_count_at(&session.server) > 1)
         };
         let mut found: Vec<_> = self.registry.live_sessions().collect();
-        found.retain(|it| {
-            self.is_unused(it)
-                && self.loses_nothing(it)
-                && !is_host(it)
-                && !being_cloned.contains(it.session_id.as_str())
+        found.retain(|session| {
+            self.is_unused(session)
+                && self.loses_nothing(session)
+                && !is_host(session)
+                && !being_cloned.contains(session.session_id.as_str())
         });
-        found.sort_by_key(|it| {
-            let is_recent = idle_since_ms(it) + MIN_ABANDONED_IDLE_MS > self.now;
-            let has_settings = self.state_of(it).is_some_and(|it| !it.objects.is_empty());
-            (is_recent && has_settings, idle_since_ms(it))
+        found.sort_by_key(|session| {
+            let is_recent = idle_since_ms(session) + MIN_ABANDONED_IDLE_MS > self.now;
+            let has_settings = self
+                .state_of(session)
+                .is_some_and(|it| !it.objects.is_empty());
+            (is_recent && has_settings, idle_since_ms(session))
         });
         found
     }
 
-    /// Whether nothing runs in the session, and its client may have gone without a word.
+    /// Whether nothing runs in the session, and its client may have left without closing the session.
     fn is_unused(&self, session: &SessionRecord) -> bool {
         // Livy's clients watch the state of their session. A session with a connection ends with that connection.
-        let can_resume = session.client.as_ref().is_some_and(|it| {
-            it.livy.is_none()
-                && it.thrift.is_none()
-                && it.connection.is_none()
-                && it.clone_of.is_none()
+        let can_resume = session.client.as_ref().is_some_and(|client| {
+            client.livy.is_none()
+                && client.thrift.is_none()
+                && client.connection.is_none()
+                && client.clone_of.is_none()
         });
         let jobs = self.registry.index.sessions.get(&session.session_id);
         can_resume
@@ -132,7 +136,8 @@ impl Step<'_> {
             return false;
         }
         if !session.keeps_state {
-            // Without the plug-in, only the text of a statement tells of state. Spark Connect has other calls too.
+            // Without the plug-in, only the text of a statement shows that a session has state. But other Spark Connect
+            // calls can create state too.
             return !session.has_state && !session.has_connect_client;
         }
         self.state_of(session).is_none_or(|state| {
@@ -156,7 +161,7 @@ impl Step<'_> {
         );
     }
 
-    /// Turns a displaced session into one that has ended for good.
+    /// Ends a displaced session permanently, so that it cannot be resumed.
     pub(super) fn forget_displaced(&mut self, id: &str, by_its_user: bool) {
         self.set_displaced(id, false);
         self.registry.remove_session_state(id);

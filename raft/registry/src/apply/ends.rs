@@ -64,7 +64,7 @@ impl Step<'_> {
         let statement = self.statement(job)?;
         self.session_at(&statement.session_id, command.epoch)?;
         let end = end_of(statement, command)?;
-        // A lost server can wake up, and answer. Only its success counts, and only before the next attempt.
+        // A lost server can wake up, and answer. Only a report of success counts, and only before the next attempt.
         let is_current =
             ["", &statement.spark_session_id].contains(&command.spark_session_id.as_str());
         let counts =
@@ -123,7 +123,7 @@ impl Step<'_> {
             return;
         };
         let end = Self::corrected_by_grant(statement, end);
-        // A follower can end with the statement before it in the caller's list.
+        // A follower may have ended already, together with an earlier statement in the caller's list.
         if statement.state().has_ended() || !may_become(statement, end.state) {
             return;
         }
@@ -159,7 +159,7 @@ impl Step<'_> {
             .amend_session(&id, |session| session.last_activity_ms = now);
         self.statement_changed(job, &id);
         self.session_changed(&id);
-        // A streaming query has its tables already. Its server may be lost, and then no usage follows.
+        // The tables of a streaming query are known already. If the query's server is lost, no usage report follows.
         self.number_statement(job);
         if is_writer {
             self.end_writer(job, was_sent);

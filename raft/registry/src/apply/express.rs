@@ -1,6 +1,7 @@
 //! Gives express slots to statements, and takes them away again (invariants I7, I13 and I35 in `ARCHITECTURE.md`).
 //!
-//! **Invariant:** a statement that may do any work never loses that right. So the plug-in needs its permission only once.
+//! **Invariant:** once a statement may do unlimited work, this permission is never revoked. So the plug-in asks for the
+//! permission only once.
 
 use libra_proto::registry::{ExpressSlot, NoteGiveUp, NoteProbe, ProbeVerdict, StatementState};
 use libra_proto::types::JobId;
@@ -70,8 +71,8 @@ impl Step<'_> {
         true
     }
 
-    /// Moves a long statement that has passed the queue to an ordinary slot. It counts as running in its pool already,
-    /// so neither the pool's limit nor a pause holds it back.
+    /// Moves a long statement that has passed the queue to an ordinary slot. The statement already counts as running in
+    /// its pool, so neither the pool's limit nor a pause prevents the move.
     pub(super) fn promote(&mut self, job: JobId) -> bool {
         let Ok(statement) = self.statement(job) else {
             return false;

@@ -19,7 +19,7 @@ impl Registry {
     /// file is still being uploaded, its SHA-256 is empty.
     ///
     /// # Errors
-    /// When the limit of all uploaded files is reached, or the user's share of it.
+    /// When the limit of all uploaded files is reached, or the user's share of that limit.
     pub fn check_upload(
         &self,
         user: &str,

@@ -24,9 +24,10 @@ impl Step<'_> {
             self.check_group(server.group())?;
         }
         let mut added = command.servers.clone();
-        added.retain(|it| {
-            let is_seeded = command.is_seed && self.registry.fixed_in(it.group()).next().is_some();
-            !is_seeded && self.registry.server(&it.id).is_none()
+        added.retain(|server| {
+            let is_seeded =
+                command.is_seed && self.registry.fixed_in(server.group()).next().is_some();
+            !is_seeded && self.registry.server(&server.id).is_none()
         });
         let changed = !added.is_empty();
         for server in added {

@@ -1,4 +1,5 @@
-//! The replay cache for Kerberos logins (RFC 4120, section 3.2.3). All nodes have the same keys, so they must share it.
+//! The replay cache for Kerberos logins (RFC 4120, section 3.2.3). All nodes have the same keys, so they must share the
+//! cache.
 
 use libra_proto::registry::used_kerberos_tokens::Token;
 use libra_proto::registry::{Rejection, RejectionCode, UseKerberosToken};
@@ -15,7 +16,7 @@ impl Registry {
     /// so that a flood of replays causes no log entries.
     ///
     /// # Errors
-    /// If the token was used before, or its principal has used too many.
+    /// If the token was used before, or its principal has used too many tokens.
     pub fn check_kerberos_token(&self, command: &UseKerberosToken) -> Result<(), Rejection> {
         let principal = &command.principal;
         if principal.is_empty() || command.tag.is_empty() {
@@ -26,7 +27,7 @@ impl Registry {
         if used.iter().any(|it| it.tag == command.tag) {
             return Err(reject(RejectionCode::KerberosReplay, principal));
         }
-        // To forget a token early would allow its replay.
+        // Forgetting a token early would allow a replay of the token.
         if used.iter().filter(|it| is_kept(it, command)).count() >= MAX_TOKENS_OF_PRINCIPAL {
             let code = RejectionCode::TooManyKerberosTokens;
             return Err(over_limit(code, principal, MAX_TOKENS_OF_PRINCIPAL as u64));

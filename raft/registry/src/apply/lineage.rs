@@ -18,9 +18,9 @@ impl Step<'_> {
 
     /// Gives a statement its number, if it has ended and has tables.
     pub(super) fn number_statement(&mut self, job: JobId) {
-        let is_due = self.statement(job).is_ok_and(|it| {
-            let has_tables = !it.reads.is_empty() || !it.writes.is_empty();
-            has_tables && it.lineage_number == 0 && it.state().has_ended()
+        let is_due = self.statement(job).is_ok_and(|statement| {
+            let has_tables = !statement.reads.is_empty() || !statement.writes.is_empty();
+            has_tables && statement.lineage_number == 0 && statement.state().has_ended()
         });
         if is_due && let number @ 1.. = self.next_lineage_number() {
             self.registry

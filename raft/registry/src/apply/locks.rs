@@ -1,7 +1,7 @@
 //! Changes the locks of tables and the versions of their directories.
 //!
-//! **Invariant:** silence never frees a lock with a commit grant. Every end of a lock raises the versions
-//! of the directories that it has changed.
+//! **Invariant:** silence never frees a lock with a commit grant. The end of a lock always raises the versions of the
+//! directories that were changed under the lock.
 
 use libra_proto::registry::{
     DirectoryVersions, FreeLocks, GuardedWrite, Lock, LockOwner, RecordTermination, StatementError,
@@ -97,10 +97,12 @@ impl Step<'_> {
                     ..lock.clone()
                 });
             }
-            // Otherwise the lock was freed. Others may have changed the table since, so it never comes back.
+            // Otherwise the lock was freed. Other writers may have changed the table since, so the lock is never
+            // restored.
         }
         raise_versions(versions, before);
-        // A new report revokes a recorded termination: an operator may have been wrong. It must be confirmed again.
+        // A new report revokes a recorded termination: an operator may have been wrong. The termination must be
+        // confirmed again.
         let owner = LockOwner {
             locks,
             heard_at_ms: self.now,
@@ -189,21 +191,21 @@ impl Step<'_> {
             .filter(|it| it.has_receipt())
             .map(|it| it.attempt.clone())
             .collect();
-        self.take_locks(process, |it| {
-            !it.has_grant || !(stays(it) || open.contains(&it.attempt))
+        self.take_locks(process, |lock| {
+            !lock.has_grant || !(stays(lock) || open.contains(&lock.attempt))
         });
     }
 
-    /// Frees the locks of an ended attempt. A lock stays if the attempt could still change files under it.
-    /// `is_decided`: its commit was found, or can no longer land.
+    /// Frees the locks of an ended attempt. A lock stays if the attempt could still change files under that lock.
+    /// `is_decided`: the attempt's commit was found, or can no longer land.
     pub(super) fn free_locks_of(&mut self, write: &GuardedWrite, is_decided: bool) {
         let owner = self.registry.lock_owner(&write.process);
         let is_dead = owner.is_some_and(|it| it.termination.is_some());
-        self.take_locks(&write.process, |it| {
+        self.take_locks(&write.process, |lock| {
             // Without a grant, an attempt can still be deleting the leftovers of a dead writer.
-            let is_unused = !write.has_grant && (!it.has_grant || it.name.is_empty());
-            it.attempt == write.attempt
-                && (is_unused || (is_dead && (is_decided || !outlasts_termination(it))))
+            let is_unused = !write.has_grant && (!lock.has_grant || lock.name.is_empty());
+            lock.attempt == write.attempt
+                && (is_unused || (is_dead && (is_decided || !outlasts_termination(lock))))
         });
     }
 
@@ -217,8 +219,8 @@ impl Step<'_> {
 
     pub(super) fn free_locks(&mut self, command: &FreeLocks) -> Outcome {
         let owner = self.registry.lock_owner(&command.process);
-        let is_dead = owner.is_some_and(|it| {
-            it.termination.is_some() && Some(it.sequence) == command.silent_since
+        let is_dead = owner.is_some_and(|owner| {
+            owner.termination.is_some() && Some(owner.sequence) == command.silent_since
         });
         if is_dead && command.have_requests_ended {
             self.free_locks_of_dead(&command.process, |_| false);

@@ -66,7 +66,7 @@ use super::writers::EVERYTHING;
 /// The answer to a command. `Err` = the command was refused, and nothing has changed.
 type Outcome = Result<applied::Result, Rejection>;
 
-/// Why the node must stop: it would apply commands differently from the other nodes.
+/// The node must stop, because it would apply commands differently from the other nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("the cluster uses data formats that this version of Libra does not support")]
 pub struct UnsupportedLevel;

@@ -10,8 +10,8 @@ use super::{Outcome, Step, done, malformed};
 use crate::error::{over_limit, reject};
 
 impl Step<'_> {
-    /// Registers a node with its addresses. A node that was DOWN becomes UP. It keeps only the sessions that have not
-    /// moved to other nodes.
+    /// Registers a node with its addresses. A node that was DOWN becomes UP. The node keeps only the sessions that have
+    /// not moved to other nodes.
     pub(super) fn register_node(&mut self, command: &RegisterNode) -> Outcome {
         let reported = command.node.clone().ok_or_else(|| malformed("node"))?;
         if reported.node_id == 0 {
@@ -67,7 +67,7 @@ impl Step<'_> {
                 sessions_moved,
                 sessions_left: left as u64,
             };
-            // The event about the failed node comes before those about its sessions.
+            // The event about the failed node comes before the events about the node's sessions.
             self.events.insert(at, event::Kind::FailedOver(failed_over));
         }
         Ok(done(changed))

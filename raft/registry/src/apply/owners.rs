@@ -15,8 +15,9 @@ const MAX_OWNER_BYTES: usize = 2 << 20;
 
 impl Step<'_> {
     pub(super) fn set_owner(&mut self, command: &SetOwner) -> Outcome {
-        let is_complete = |it: &&Ownership| {
-            matches!(it.kind(), ObjectKind::Table | ObjectKind::Schema) && it.name.len() > 1
+        let is_complete = |ownership: &&Ownership| {
+            matches!(ownership.kind(), ObjectKind::Table | ObjectKind::Schema)
+                && ownership.name.len() > 1
         };
         let record = command.ownership.as_ref().filter(is_complete);
         let record = record.ok_or_else(|| malformed("ownership"))?;
@@ -27,7 +28,7 @@ impl Step<'_> {
             owners.retain(|_, it| !object.applies_to_name(it.kind(), &it.name));
             owners.len() < before
         } else {
-            // A full registry must not keep an object with its former owner.
+            // A change of owner must succeed even at the limit. Otherwise the former owner would keep the object.
             let is_new = !owners.contains_key(&key);
             check_limits(record, owners.values().filter(|_| is_new))?;
             owners.insert(key, record.clone()).as_ref() != Some(record)

@@ -17,7 +17,7 @@ use crate::error::reject;
 const MAX_POLICY_BYTES: usize = 16 << 10;
 const MAX_BINDINGS_BYTES: usize = 64 << 10;
 const MAX_TOTAL_BYTES: usize = 8 << 20;
-/// So that one user cannot take all the room.
+/// This quota keeps one user from exhausting the total limit.
 const MAX_AUTHOR_BYTES: usize = 2 << 20;
 const MAX_PER_TABLE: usize = 100;
 
@@ -80,7 +80,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Checks a new policy against the limits, and against all others but the one that it replaces.
+    /// Checks a new policy against the limits, and against all other policies except the replaced one.
     fn check_policy(&self, policy: &Policy) -> Result<(), Rejection> {
         let is_complete = match policy.kind() {
             PolicyKind::Unspecified => false,

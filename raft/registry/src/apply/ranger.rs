@@ -1,4 +1,4 @@
-//! Stores the downloads from Ranger, and follows the nodes' configuration of it.
+//! Stores the downloads from Ranger, and tracks which Ranger service the nodes are configured with.
 
 use libra_proto::events::{RangerChanged, event};
 use libra_proto::registry::{NoteRangerPoll, RangerCopy, RangerPolls, RangerSource, applied};
@@ -37,14 +37,14 @@ impl Step<'_> {
         done(true)
     }
 
-    /// Call this after a node has come or gone. `before` is the source until then.
+    /// Must be called after a node has registered or was removed. `before` is the Ranger source before that change.
     pub(super) fn follow_ranger_source(&mut self, before: Option<RangerSource>) {
         let event = match (self.registry.ranger(), &before) {
             (Some(source), _) if Some(source) != before.as_ref() => ranger_event("on", source),
             (None, Some(source)) => ranger_event("off", source),
             _ => return,
         };
-        // Nobody keeps the copy up to date any more, so it must not count again later.
+        // No node updates the copy any more, so the copy must not become valid again later.
         if self.registry.ranger_copy().is_none() {
             self.registry.records.ranger_copy = None;
             self.registry.records.ranger_polls = RangerPolls::default();

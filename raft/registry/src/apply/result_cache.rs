@@ -1,7 +1,7 @@
-//! Decides what becomes of a query that Spark has skipped: it gets a stored result, follows an equal query, or runs after all.
+//! Handles a query that Spark has skipped. The query gets a stored result, follows an equal query, or runs after all.
 //!
-//! **Invariant:** a statement gets only a whole result with its own query and key (I19 in `ARCHITECTURE.md`). A follower
-//! holds no slot, and follows only a statement that holds one.
+//! **Invariant:** a statement gets only a whole result with its own query and key (I19 in `ARCHITECTURE.md`). A
+//! follower holds no slot, and follows only a statement that holds a slot.
 
 use libra_proto::registry::{
     CacheLookup, CacheReport, ExpressSlot, ReportCacheLookup, ResultManifest, StatementRecord,
@@ -16,7 +16,8 @@ use crate::budgets::is_exempt_from_budget;
 use crate::express::forget_express_slot;
 use crate::records::{has_intent, holds_slot};
 
-/// If a followed query leaves no result, one of its followers runs for the others. If that one fails too, all run.
+/// If a followed query leaves no result, one of its followers runs for the others. If that follower fails too, all
+/// followers run.
 const MAX_SKIPS: u32 = 2;
 
 impl Step<'_> {
@@ -57,7 +58,7 @@ impl Step<'_> {
             self.continue_skipped(job, report);
         } else {
             self.update_lookup(job, |cache| cache.refusal.clone_from(&report.refusal));
-            // Their results would be refused too, so they need not wait for each other.
+            // The followers' results would be refused too, so the followers need not wait for each other.
             for follower in self.followers_of(job) {
                 self.update_lookup(follower, |cache| cache.skips_left = 0);
             }
@@ -77,7 +78,7 @@ impl Step<'_> {
         });
     }
 
-    /// Gives the followers of a statement its result. If there is none, they are sent to Spark again.
+    /// Gives the result of a statement to its followers. If there is no result, the followers are sent to Spark again.
     pub(super) fn release_followers(&mut self, job: JobId) {
         for follower in self.followers_of(job) {
             let mut key = String::new();
@@ -104,11 +105,11 @@ impl Step<'_> {
         if has_intent(statement) {
             return self.end(job, End::failed(timeout_error(statement)));
         }
-        let equal = self.registry.running_statements().find(|it| {
-            it.operation_id == report.equal_operation
-                && it.job != job.0
-                && computes_result(it)
-                && it.express_slot() != ExpressSlot::Suspended
+        let equal = self.registry.running_statements().find(|other| {
+            other.operation_id == report.equal_operation
+                && other.job != job.0
+                && computes_result(other)
+                && other.express_slot() != ExpressSlot::Suspended
         });
         let followed_job = equal.map_or(0, |it| it.job);
         let operation_id = statement.operation_id.clone();
@@ -143,7 +144,7 @@ impl Step<'_> {
         self.release_followers(job);
     }
 
-    /// Ends the statement with the stored result of this key. Returns false if there is none.
+    /// Ends the statement with the stored result of this key. Returns false if there is no such result.
     fn take_result(&mut self, job: JobId, key: &str) -> bool {
         let statement = self.statement(job).ok();
         let Some(source) = statement
@@ -178,8 +179,8 @@ impl Step<'_> {
             .flatten()
             .copied();
         dependents
-            .filter(|it| {
-                self.statement(*it)
+            .filter(|dependent| {
+                self.statement(*dependent)
                     .is_ok_and(|it| it.followed_job().is_some())
             })
             .collect()
@@ -200,11 +201,11 @@ impl Step<'_> {
 /// The result for a cache hit. Only the source says where the rows are, so that repair and cleaning see each
 /// file once.
 pub(super) fn summary_of(source: &StatementRecord) -> Option<ResultManifest> {
-    source.result.as_ref().map(|it| ResultManifest {
-        schema: it.schema.clone(),
-        rows: it.rows,
-        bytes: it.bytes,
-        batches: it.batches,
+    source.result.as_ref().map(|result| ResultManifest {
+        schema: result.schema.clone(),
+        rows: result.rows,
+        bytes: result.bytes,
+        batches: result.batches,
         ..ResultManifest::default()
     })
 }

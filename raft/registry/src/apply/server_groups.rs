@@ -1,7 +1,7 @@
 //! Server groups, and the leader's decisions about their servers.
 //!
-//! **Invariant:** a group never launches more than `max` servers, or one more while it replaces one. A server that is not
-//! lost ends only when nothing uses it.
+//! **Invariant:** a group never launches more than `max` servers, or `max + 1` during the replacement of a server. A
+//! server that is not lost ends only when nothing uses it.
 
 use std::collections::BTreeSet;
 
@@ -35,9 +35,9 @@ impl Step<'_> {
             return Ok(done(false));
         }
         self.check_revision(name, command.revision)?;
-        let wanted = command.settings.as_ref().filter(|it| {
-            let keeps_kind = present.is_none_or(|present| present.kind() == it.kind());
-            it.min <= it.max && (keeps_kind || name == DEFAULT_GROUP)
+        let wanted = command.settings.as_ref().filter(|settings| {
+            let keeps_kind = present.is_none_or(|present| present.kind() == settings.kind());
+            settings.min <= settings.max && (keeps_kind || name == DEFAULT_GROUP)
         });
         let wanted = wanted.filter(|_| name.parse::<ServerGroupName>().is_ok());
         let wanted = wanted.ok_or_else(|| malformed("server group"))?;
@@ -59,7 +59,8 @@ impl Step<'_> {
             .take_if(|_| !has_same_conf || !has_same_kind);
         self.settings_changed();
         if wanted.is_elastic() && !was_elastic {
-            // They may wait for a fixed server that does not run. Open sessions leave as from a drained server.
+            // The group's sessions may be waiting for a fixed server that does not run. Open sessions move as if their
+            // server were drained.
             let sessions = self.registry.demand_of_group(name).map(|it| it.0);
             let unopened = sessions
                 .filter(|it| it.incarnation.is_none())
@@ -108,7 +109,8 @@ impl Step<'_> {
         Ok(done(true))
     }
 
-    /// Closes the sessions of a group. The leader then ends its launched servers. Refused while the group is in use.
+    /// Closes the sessions of a group. The leader then ends the group's launched servers. Refused while the group is in
+    /// use.
     fn vacate_group(&mut self, name: &str, reason: &str) -> Result<(), Rejection> {
         let pools = self.registry.pools().filter(|it| it.server_group == name);
         let pools: Vec<String> = pools.map(|it| it.name.clone()).collect();
@@ -162,15 +164,15 @@ impl Step<'_> {
         servers.map(|it| it.id.clone()).collect()
     }
 
-    /// A server that an operator drains is outdated, so another can start beside it.
+    /// A server that an operator drains is outdated, so its replacement can start while it still runs.
     pub(super) fn drain_on_request(&mut self, id: &str, drains: bool) {
         let (action, outdated) = if drains {
             (ServerAction::Drained, BY_OPERATOR)
         } else {
             (ServerAction::Undrained, "")
         };
-        self.update_server(id, |it| {
-            (it.is_retired, it.outdated_reason) = (drains, outdated.to_owned())
+        self.update_server(id, |server| {
+            (server.is_retired, server.outdated_reason) = (drains, outdated.to_owned())
         });
         self.change_server(id, action, BY_OPERATOR);
     }
@@ -269,7 +271,7 @@ impl Step<'_> {
             (server.reason, server.changed_at_ms) = (reason.to_owned(), now);
         });
         if action == ServerAction::Undrained {
-            // Otherwise the leader would drain it again at once.
+            // Otherwise the leader would drain the server again at once.
             let successors = self.registry.servers().filter(|it| it.replaces == id);
             for successor in successors.map(|it| it.id.clone()).collect::<Vec<_>>() {
                 self.update_server(&successor, |it| it.replaces.clear());
@@ -291,7 +293,8 @@ impl Step<'_> {
         }
     }
 
-    /// Ends an elastic or a spare server. Its sessions are suspended, and the leader places those that have work.
+    /// Ends an elastic or a spare server. The server's sessions are suspended, and the leader places the sessions that
+    /// have work.
     pub(super) fn end_and_suspend(&mut self, id: &str, reason: &str, action: ServerAction) {
         let Some(server) = self.registry.server(id) else {
             return;
@@ -345,8 +348,10 @@ impl Step<'_> {
             return;
         };
         // Servers that were launched together count as one attempt.
-        let count = group.failed_starts.as_ref().map_or(1, |it| {
-            it.count.saturating_add((launched_at_ms >= it.at_ms).into())
+        let count = group.failed_starts.as_ref().map_or(1, |earlier| {
+            earlier
+                .count
+                .saturating_add((launched_at_ms >= earlier.at_ms).into())
         });
         group.failed_starts = Some(FailedStarts {
             count,
@@ -366,8 +371,12 @@ impl Step<'_> {
             "{count} servers of the server group {name} have failed to start. The last one: {reason}"
         );
         let suspended = suspended_server_name(name);
-        let waiting = self.registry.active_statements().filter(|it| {
-            it.server == suspended && self.registry.pool(&it.pool).is_none_or(|it| !it.paused)
+        let waiting = self.registry.active_statements().filter(|statement| {
+            statement.server == suspended
+                && self
+                    .registry
+                    .pool(&statement.pool)
+                    .is_none_or(|it| !it.paused)
         });
         for job in waiting.map(|it| JobId(it.job)).collect::<Vec<_>>() {
             self.end(
@@ -411,7 +420,7 @@ impl Step<'_> {
         }
     }
 
-    /// Refuses another server if the group has its `max` and `extra` more.
+    /// Refuses another server if the group already has `max + extra` servers.
     pub(super) fn check_max_servers(&self, name: &str, extra: usize) -> Result<(), Rejection> {
         match self.registry.group_settings(name) {
             Some(it) if self.registry.launched_in(name).count() >= it.max as usize + extra => Err(

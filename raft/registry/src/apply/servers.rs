@@ -1,5 +1,5 @@
-//! Spark servers that Libra launches. Their controllers and their drivers update them. An exclusive server is created for
-//! a session or as a spare, and ends with its session.
+//! Spark servers that Libra launches. A server's controller and its driver update the server's record. An exclusive
+//! server is created for a session or as a spare, and ends with its session.
 
 use libra_proto::events::{SessionWasReset, event};
 use libra_proto::registry::{
@@ -60,7 +60,7 @@ impl Step<'_> {
         if id.is_empty() {
             return;
         }
-        // The server's driver ends too. So none of its operations can still run, and none is orphaned.
+        // The server's driver ends too. So no operation can still run on the server, and no operation is orphaned.
         let server = session.server.clone();
         self.fail_guests(session_id, reason);
         self.drop_orphans_at(&server);
@@ -127,7 +127,7 @@ impl Step<'_> {
         };
         if !next.session_id.is_empty() {
             self.session_changed(&next.session_id);
-            // Sessions of Spark Connect clients can run on the same server. They wait for it too.
+            // Sessions of Spark Connect clients can run on the same server. These sessions also wait for the server.
             for (guest, _) in self.guests(&next.session_id) {
                 self.session_changed(&guest);
             }

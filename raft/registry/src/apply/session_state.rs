@@ -1,7 +1,7 @@
 //! Keeps the state of Spark sessions, and continues sessions in other Spark sessions.
 //!
-//! Libra's plug-in in Spark reports what statements change in a session. When the Spark server is lost, the owner of the
-//! session opens another Spark session, and restores this state in it.
+//! Libra's plug-in in Spark reports what statements change in a session. When the Spark server is lost, the owner of
+//! the session opens another Spark session, and restores this state there.
 
 use std::collections::BTreeSet;
 
@@ -78,7 +78,8 @@ impl Step<'_> {
         self.registry.put_session_state(state);
     }
 
-    /// Whether a session's state of this size fits into the limit for all sessions, and into its user's share of it.
+    /// Whether a session's state of this size fits into the limit for all sessions, and into the user's share of that
+    /// limit.
     fn has_room_for_state(&self, id: &str, bytes: u64) -> bool {
         let user = self.session(id).map_or("", |session| &session.user);
         let need = Need {
@@ -115,7 +116,7 @@ impl Step<'_> {
         for job in self.active_jobs(id) {
             let waiting = self.statement(job).ok().filter(|it| waits_for_slot(it));
             if waiting.is_some_and(|it| it.write.is_some()) {
-                // Its commit may still be found. Otherwise it fails before its second attempt.
+                // The write's commit may still be found. Otherwise the write fails before its second attempt.
                 self.registry
                     .update_statement(job, |it| it.state_at_start = None);
                 self.statement_changed(job, id);
@@ -174,12 +175,13 @@ impl Step<'_> {
     /// behind, or must only read: a write may have reached the server although the command does not list it.
     fn can_leave(&self, command: &ResetSession) -> bool {
         let jobs = self.active_jobs(&command.session_id).into_iter();
-        jobs.filter_map(|job| self.statement(job).ok()).all(|it| {
-            waits_for_slot(it)
-                || it.left_behind_in.is_some()
-                || command.left_behind.contains(&it.job)
-                || (it.is_query() && !has_intent(it))
-        })
+        jobs.filter_map(|job| self.statement(job).ok())
+            .all(|statement| {
+                waits_for_slot(statement)
+                    || statement.left_behind_in.is_some()
+                    || command.left_behind.contains(&statement.job)
+                    || (statement.is_query() && !has_intent(statement))
+            })
     }
 
     /// Lets the session's statements continue on the server `to`. If the old server is lost, a statement that may have
@@ -192,7 +194,7 @@ impl Step<'_> {
                 continue;
             };
             let runs = !waits_for_slot(statement);
-            // A follower can have got its result in an earlier round of this loop.
+            // A follower may have received its result in an earlier iteration of this loop.
             if statement.left_behind_in.is_some() || statement.state().has_ended() {
                 continue;
             }
@@ -236,13 +238,13 @@ impl Step<'_> {
     }
 
     /// Lets only one statement of a server group run again at a time. Otherwise a query that ends its Spark server
-    /// would end the next server too, and the other queries of the first server would lose their only second run. This
-    /// holds for shared servers: an exclusive one serves only one session.
+    /// would end the next server too, and the other queries of the first server would lose their only second run. The
+    /// rule applies only to shared servers, because an exclusive server has only one session.
     pub(super) fn update_turns(&mut self) {
-        let group = |it: &StatementRecord| {
-            let session = self.session(&it.session_id).ok()?;
+        let group = |statement: &StatementRecord| {
+            let session = self.session(&statement.session_id).ok()?;
             let is_shared =
-                session.is_suspended() || self.registry.shared_server(&it.server).is_some();
+                session.is_suspended() || self.registry.shared_server(&statement.server).is_some();
             is_shared.then(|| session.group())
         };
         let repeated = self.registry.running_statements();
@@ -264,8 +266,8 @@ impl Step<'_> {
         }
     }
 
-    /// Like [`Self::end_left_behind`], for a server that is lost. Queries and guarded writes continue where the session is
-    /// now, unless a later statement may have changed what their text means.
+    /// Like [`Self::end_left_behind`], for a server that is lost. Queries and guarded writes continue where the session
+    /// is now, unless a later statement may have changed the meaning of their SQL text.
     pub(super) fn lose_left_behind(
         &mut self,
         id: &str,
@@ -274,12 +276,12 @@ impl Step<'_> {
     ) -> bool {
         let session = self.session(id).ok();
         // The new epoch would lose the rows that go straight to a client on another server.
-        let may_stream = self.registry.running_statements().any(|it| {
-            it.session_id == id
-                && !it.waits_again
-                && !is_lost(it)
+        let may_stream = self.registry.running_statements().any(|statement| {
+            statement.session_id == id
+                && !statement.waits_again
+                && !is_lost(statement)
                 && matches!(
-                    it.source(),
+                    statement.source(),
                     StatementSource::Flight | StatementSource::Thrift
                 )
         });
@@ -291,20 +293,25 @@ impl Step<'_> {
         let (server, fingerprint) = (session.server.clone(), self.state_fingerprint(id));
         let mut queries = self.active_jobs(id);
         queries.retain(|job| {
-            self.statement(*job).is_ok_and(|it| {
-                it.left_behind_in.is_some()
-                    && is_lost(it)
-                    && (it.is_recoverable()
-                        || (may_run_again(it) && it.state_at_start == Some(fingerprint)))
+            self.statement(*job).is_ok_and(|statement| {
+                statement.left_behind_in.is_some()
+                    && is_lost(statement)
+                    && (statement.is_recoverable()
+                        || (may_run_again(statement)
+                            && statement.state_at_start == Some(fingerprint)))
             })
         });
         for job in &queries {
-            self.registry.update_statement(*job, |it| {
-                (it.has_run_again, it.waits_again, it.left_behind_in) = (true, true, None);
-                forget_express_slot(it, false);
-                it.replicas.clear();
-                it.server.clone_from(&server);
-                it.spark_session_id.clear();
+            self.registry.update_statement(*job, |statement| {
+                (
+                    statement.has_run_again,
+                    statement.waits_again,
+                    statement.left_behind_in,
+                ) = (true, true, None);
+                forget_express_slot(statement, false);
+                statement.replicas.clear();
+                statement.server.clone_from(&server);
+                statement.spark_session_id.clear();
             });
             self.lose_write(*job);
             self.statement_changed(*job, id);
@@ -321,22 +328,23 @@ impl Step<'_> {
         has_changed
     }
 
-    /// A hash of the session's state. It leaves out caches: they are not restored, and change the meaning of no statement.
+    /// A hash of the session's state. The hash leaves out cached tables, which are not restored and change the meaning
+    /// of no statement.
     pub(super) fn state_fingerprint(&self, id: &str) -> u64 {
         match self.registry.records.session_states.get(id) {
             None => 0,
             Some(state) if state.too_large => state.last,
             Some(state) => {
                 let objects = state.objects.iter().filter(|it| it.kind != CACHE_OBJECT);
-                objects.fold(0, |hash, it| {
-                    xxh3_64_with_seed(&it.number.to_be_bytes(), hash)
+                objects.fold(0, |hash, object| {
+                    xxh3_64_with_seed(&object.number.to_be_bytes(), hash)
                 })
             }
         }
     }
 
     /// Ends the statements that the session has left behind on other Spark servers, if `is_lost` selects them. Returns
-    /// whether there were any.
+    /// whether any statement has ended.
     pub(super) fn end_left_behind(
         &mut self,
         id: &str,
@@ -355,8 +363,8 @@ impl Step<'_> {
         !jobs.is_empty()
     }
 
-    /// Continues the client sessions that ran on the server of the session `host`. The host's next server
-    /// takes them over. A client session fails if its state is not kept.
+    /// Continues the client sessions that ran on the server of the session `host`. These sessions move to the host's
+    /// next server. A client session fails if its state is not kept.
     pub(super) fn continue_guests(&mut self, host: &str, reason: &str) {
         for (session_id, epoch) in self.guests(host) {
             let Ok(session) = self.session(&session_id) else {
@@ -378,9 +386,10 @@ fn server_lost(reason: &str) -> End {
     )))
 }
 
-/// Whether a statement that has lost its Spark server can run again. It must be read-only, and can be rerun only once.
+/// Whether a statement that has lost its Spark server can run again. The statement must be read-only, and can be rerun
+/// only once.
 fn may_run_again(statement: &StatementRecord) -> bool {
-    // A Thrift client that has got rows of the first run must not go on with those of a second one.
+    // A Thrift client that has received rows of the first run must not continue with rows of a second run.
     statement.is_query()
         && statement.cursor.is_none()
         && !statement.has_run_again

@@ -527,7 +527,7 @@ fn begin(session: &mut SessionRecord, command: &CreateSession, mode: Mode, now: 
     }
 }
 
-/// Reopens a displaced session. It keeps its state, and the ids that its client knows.
+/// Reopens a displaced session. The session keeps its state, and the ids that its client knows.
 fn resume(session: &mut SessionRecord, command: &CreateSession, now: u64) {
     // A client of Spark Connect names its first Spark session, and Spark refuses an id that it has closed.
     session.spark_session_id = reset_of(session, "").new_spark_session_id;

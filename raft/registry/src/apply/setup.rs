@@ -50,7 +50,7 @@ impl Registry {
         hash.digest()
     }
 
-    /// Returns what the steps of a [`ChangeSetup`] would make of this copy of the registry.
+    /// Applies the steps of a [`ChangeSetup`] to this copy of the registry, and returns the copy.
     ///
     /// # Errors
     /// The position of the step that would be refused, and the reason.

@@ -11,8 +11,8 @@ use super::{Outcome, Step};
 use crate::records::{abandoned_ms, deadline_ms, has_intent, waits_for_slot};
 
 impl Step<'_> {
-    /// Starts those of the proposed statements that may start now (invariant I7 in `ARCHITECTURE.md`). The proposal of
-    /// the scheduler may be out of date.
+    /// Starts the proposed statements that may start now (invariant I7 in `ARCHITECTURE.md`). The proposal of the
+    /// scheduler may be out of date.
     pub(super) fn start_statements(&mut self, command: &StartStatements) -> Outcome {
         let jobs = command.jobs.iter().copied();
         let mut jobs: Vec<u64> = jobs.filter(|job| self.assign_slot(JobId(*job))).collect();

@@ -168,16 +168,16 @@ impl Step<'_> {
             let reason =
                 "the sharing level was changed, so you now use a different `default` session";
             lost_state::record_loss_of(session, user, reason, now);
-            // If the level is changed back before the earlier session is closed, its state applies again. Then the
-            // user must be told again.
+            // If the level is changed back before the earlier session is closed, that session's state applies again.
+            // Then the user must be told again.
             if is_live {
                 lost_state::record_statement(session, user, true);
             }
         });
     }
 
-    /// The error for a statement that may rely on state that was lost with an earlier Spark session; `None` if there
-    /// is no such loss, or if the user knows of it.
+    /// The error for a statement that may rely on state that was lost with an earlier Spark session; `None` if there is
+    /// no such loss, or if the user knows of the loss.
     fn loss_unknown_to_sender(&self, command: &Submit) -> Option<StatementError> {
         let session = self.session(&command.session_id).ok()?;
         let lost = lost_state::unreported_loss(session, &command.user)?;

@@ -16,9 +16,10 @@ use crate::lost_state;
 use crate::records::SHARED_SESSION;
 use crate::session_kinds::default_session_name;
 
-/// Beyond this, a session forgets the earliest entries of `used_pools`.
+/// Maximum number of entries in `used_pools`. Beyond this limit, a session forgets the earliest entries.
 const MAX_USED_POOLS: usize = 10_000;
-/// A group keeps the uploads of so many ended sessions for its next server. Those of further sessions are not deleted.
+/// Maximum number of ended sessions whose uploads a group remembers, so that its next server can delete them. The
+/// uploads of further sessions are not deleted.
 const MAX_RELEASED_SESSIONS: usize = 1_000;
 
 impl Step<'_> {
@@ -91,7 +92,7 @@ impl Step<'_> {
         }
     }
 
-    /// A call that goes straight to Spark needs a server, although it is no statement.
+    /// A call that goes straight to Spark needs a server, although the call is not a statement.
     pub(super) fn note_waiting_call(&mut self, command: &CreateSession) {
         let now = self.now;
         self.registry.amend_session(&command.session_id, |session| {
@@ -105,7 +106,7 @@ impl Step<'_> {
         });
     }
 
-    /// Records in the group of the session `id` what its suspended sessions may assume about Spark.
+    /// Records in the server group of the session `id` what the group's suspended sessions may assume about Spark.
     pub(super) fn note_spark_of_group(&mut self, id: &str, incarnation: &Incarnation) {
         let records = &mut self.registry.records;
         let session = records.sessions.get(id);
@@ -115,9 +116,9 @@ impl Step<'_> {
         }
     }
 
-    /// Refuses a statement whose pool belongs to another server group than its session. A pool that the session has used
-    /// stays allowed, so a change of the pool breaks no client. Returns true if the session must take the pool's group,
-    /// because this is its first statement.
+    /// Refuses a statement whose pool belongs to another server group than its session. A pool that the session has
+    /// used stays allowed, so a change of the pool breaks no client. Returns true if the session must take the pool's
+    /// group, because this is the session's first statement.
     pub(super) fn check_group_of_pool(
         &self,
         command: &Submit,
@@ -163,8 +164,8 @@ impl Step<'_> {
 
     pub(super) fn change_group(&mut self, command: &Submit) {
         let group = self.registry.group_of_pool(&command.pool).to_owned();
-        self.registry.amend_session(&command.session_id, |it| {
-            it.server_group = stored_group(&group)
+        self.registry.amend_session(&command.session_id, |session| {
+            session.server_group = stored_group(&group)
         });
         self.suspend(
             &command.session_id,
@@ -173,7 +174,7 @@ impl Step<'_> {
     }
 
     /// Records that the user has used the pool in the session. If the pool has changed its group, `default` now means
-    /// another session. A user who had state in the earlier one is told, so that no write goes to another schema.
+    /// another session. A user who had state in the earlier session is told, so that no write goes to another schema.
     pub(super) fn note_pool_use(&mut self, command: &Submit) {
         let (id, used) = (command.session_id.as_str(), pool_use(command));
         if self
@@ -191,9 +192,9 @@ impl Step<'_> {
         let others = sessions.take_while(|(other, _)| other.starts_with(SHARED_SESSION));
         let earlier = others
             .filter(|_| self.is_default_of_group(id))
-            .find(|(other, it)| {
-                it.used_pools.contains(&used)
-                    && **other == default_session_name(it.group()) + suffix
+            .find(|(other, session)| {
+                session.used_pools.contains(&used)
+                    && **other == default_session_name(session.group()) + suffix
             })
             .map(|(other, it)| (other.clone(), lost_state::concerns(it, &command.user)));
         let (earlier, had_state) = earlier.unwrap_or_default();
@@ -218,7 +219,8 @@ impl Step<'_> {
         });
     }
 
-    /// A server deletes the uploads of the sessions that end on it. Those of a suspended session wait for the next server.
+    /// A server deletes the uploads of the sessions that end on it. The uploads of a suspended session wait for the
+    /// next server.
     pub(super) fn release_uploads(&mut self, id: &str) {
         let records = &mut self.registry.records;
         let session = records
@@ -247,8 +249,8 @@ impl Step<'_> {
             .records
             .server_groups
             .get_mut(&command.server_group);
-        let group = group.filter(|it| {
-            command.uploads.is_some() && it.released_uploads.first() == command.uploads.as_ref()
+        let group = group.filter(|group| {
+            command.uploads.is_some() && group.released_uploads.first() == command.uploads.as_ref()
         });
         Ok(done(
             group.map(|it| it.released_uploads.remove(0)).is_some(),

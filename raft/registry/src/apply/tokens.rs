@@ -59,8 +59,8 @@ impl Step<'_> {
         let has_condition = !command.while_valid.is_empty();
         let is_valid = |id: &String| {
             let token = self.registry.token(id).filter(|_| *id != command.id);
-            token.is_some_and(|it| {
-                !ended_before(it, now + 1) && !self.registry.is_disabled(&it.user)
+            token.is_some_and(|token| {
+                !ended_before(token, now + 1) && !self.registry.is_disabled(&token.user)
             })
         };
         let may_go = !has_condition || command.while_valid.iter().any(is_valid);
@@ -84,7 +84,7 @@ impl Step<'_> {
     }
 
     /// Cancels the statements and batches that were submitted with a revoked token. If the user has no valid token any
-    /// more, also cancels those that were submitted with the user's other tokens.
+    /// more, also cancels the work that was submitted with the user's other tokens.
     fn cancel_begun_with(&mut self, id: &str, user: &str) {
         let tokens = self.registry.records.tokens.values();
         let of_user: Vec<_> = tokens.filter(|token| token.user == user).collect();

@@ -34,7 +34,7 @@ impl Step<'_> {
             let id = statement.session_id.clone();
             let mut usage = self.registry.storable_usage(entry.usage);
             let mut reads = entry.reads.clone();
-            // A later report may lack them, for example after a restart of Spark.
+            // A later report may lack the policies, for example after a restart of Spark.
             let mut policies = statement.policies.clone();
             policies.extend(
                 entry
@@ -48,7 +48,8 @@ impl Step<'_> {
                 usage.cache_hits = 1;
                 usage.saved_core_ms = source.usage.unwrap_or_default().core_ms;
                 if reads.is_empty() {
-                    // Spark forgets a skipped query while it waits for a long one. Both read the same tables.
+                    // Spark forgets a skipped query that waits for a long equal query. Both queries read the same
+                    // tables.
                     reads.clone_from(&source.reads);
                 }
                 if policies.is_empty() {

@@ -155,7 +155,7 @@ impl Step<'_> {
         let mut concerns_spark = !records.users.contains_key(&used.user);
         let user = records.user_entry(&used.user);
         user.last_used_at_ms = self.now;
-        // The token of a login has the groups of that time, and newer ones may be known.
+        // A login token has the groups from the time of the login. The registry may know newer groups.
         if let Some(seen) = &used.external
             && used.token_id.is_empty()
         {
@@ -170,14 +170,15 @@ impl Step<'_> {
         }
     }
 
-    /// Records the groups of the user who sends a statement. They are needed later for this user's SQL views.
+    /// Records the groups of the user who sends a statement. The groups are needed later for this user's SQL views.
     pub(super) fn note_user(&mut self, command: &Submit) {
         if let Some(sender) = &command.sender {
             self.note_use(sender);
         }
     }
 
-    /// Follows the tokens with the role `admin`, as they are created, revoked, or have expired.
+    /// Updates which users are administrators, after tokens with the role `admin` were created, were revoked, or have
+    /// expired.
     pub(super) fn update_admins(&mut self) {
         if self.registry.mark_admins(self.now) {
             self.settings_changed();
@@ -200,7 +201,8 @@ impl Step<'_> {
                 self.emit_members(&group, vec![token.user.clone()], false);
             }
         }
-        // No `Change::Tokens`: it would end the request of a bootstrap token before its client has the new token.
+        // `Change::Tokens` is left out, because that change would end the request of a bootstrap token before its
+        // client has the new token.
         self.settings_changed();
     }
 
@@ -219,7 +221,7 @@ impl Step<'_> {
     }
 }
 
-/// Removes a name. Returns whether the list had it.
+/// Removes a name. Returns whether the list had the name.
 fn remove(names: &mut Vec<String>, name: &str) -> bool {
     let before = names.len();
     names.retain(|it| it != name);

@@ -16,7 +16,7 @@ const LATE_COMMIT_MS: u64 = 600_000;
 const MAX_DIRECTORY_BYTES: usize = 1_024;
 
 impl Step<'_> {
-    /// Records the directory to which the plug-in says that a statement or a stream is limited.
+    /// Records that a statement or a stream writes only in one directory, as the plug-in has reported.
     pub(super) fn narrow_writer(&mut self, owner: &LockOwner, request: &WriteRequest) {
         let Some(statement) = self.registry.with_current_attempt(owner, &request.attempt) else {
             return;
@@ -26,20 +26,21 @@ impl Step<'_> {
         }
         let is_directory =
             request.directory.ends_with('/') && request.directory.len() <= MAX_DIRECTORY_BYTES;
-        // A pipeline starts streams, but is none.
+        // A pipeline starts streams, but is not a stream itself.
         if is_directory
             && statement.written_directory.is_none()
             && request.is_stream == is_streaming(statement)
         {
             self.set_write_scope(JobId(statement.job), &request.directory);
             if request.is_stream {
-                // It may have created its table.
+                // The writer may have created its table before this report, which changes the catalog.
                 self.registry.raise_revision(EVERYTHING);
             }
         }
     }
 
-    /// Takes the limit back if a commit announces another directory. A partition can lie outside of its table's directory.
+    /// Removes a writer's restriction to one directory if a commit announces another directory. A partition can lie
+    /// outside of its table's directory.
     pub(super) fn widen_writers(&mut self, owner: &LockOwner) {
         for lock in owner.locks.iter().filter(|it| !it.changes.is_empty()) {
             if let Some(statement) = self.registry.with_current_attempt(owner, &lock.attempt)
@@ -62,7 +63,8 @@ impl Step<'_> {
         self.statement_changed(job, &id);
     }
 
-    /// Call this when a statement gives up a commit whose server is lost. The statement names its next server by now.
+    /// Must be called when a statement abandons a commit whose server is lost. The statement's record already names the
+    /// next server.
     pub(super) fn detach_lost_commit(&mut self, job: JobId, write: &GuardedWrite) {
         if let Some(owner) = self.registry.lock_owner(&write.process) {
             self.detach_writer(
@@ -74,7 +76,8 @@ impl Step<'_> {
         }
     }
 
-    /// Call this when a statement has ended that was a running writer. `was_sent`: it has run on its present server.
+    /// Must be called at the end of a statement that was a running writer. `was_sent`: the statement has run on its
+    /// present server.
     pub(super) fn end_writer(&mut self, job: JobId, was_sent: bool) {
         let Ok(statement) = self.statement(job) else {
             return;
@@ -97,7 +100,7 @@ impl Step<'_> {
         }
     }
 
-    /// Call this when an attempt of a batch has ended whose program may have run.
+    /// Must be called at the end of a batch's attempt, if the program may have run.
     pub(super) fn end_writing_batch(&mut self, command: &EndBatch) {
         if safety::is_off(Safety::BatchIsWriter) {
             return;
@@ -112,7 +115,7 @@ impl Step<'_> {
         self.registry.raise_revision(EVERYTHING);
     }
 
-    /// Lets ended work count as a writer. `owner` is its server or batch.
+    /// Lets ended work count as a writer. `owner` is the work's server or batch.
     fn detach_writer(
         &mut self,
         owner: String,
@@ -137,7 +140,7 @@ impl Step<'_> {
         writer.until_ms = self.now.saturating_add(LATE_COMMIT_MS);
     }
 
-    /// The lost work of this server or batch runs no more. Its last requests can still land.
+    /// Records that the lost work of this server or batch has stopped. The work's last requests can still take effect.
     pub(super) fn note_writers_stopped(&mut self, owner: &str) {
         let writer = self
             .registry
@@ -151,8 +154,8 @@ impl Step<'_> {
         }
     }
 
-    /// Libra can forget a server that it cannot reach. If the registry knows its process, its termination is still
-    /// unconfirmed.
+    /// Libra can forget a server that it cannot reach. If the registry knows the server's process, the termination of
+    /// that process is still unconfirmed.
     pub(super) fn note_removal_of(&mut self, id: &str) {
         if !self
             .registry
@@ -185,8 +188,8 @@ impl Step<'_> {
     pub(super) fn expire_writers(&mut self) {
         let writers = &mut self.registry.records.revisions.detached_writers;
         let ended: Vec<_> = writers
-            .extract_if(.., |_, it| {
-                !it.needs_confirmed_termination && it.until_ms <= self.now
+            .extract_if(.., |_, writer| {
+                !writer.needs_confirmed_termination && writer.until_ms <= self.now
             })
             .collect();
         for (_, writer) in ended {

@@ -14,11 +14,11 @@ use super::ends::{End, timeout_error};
 use super::{Outcome, Step, done, malformed};
 use crate::records::{has_intent, holds_slot};
 
-/// A write may itself be what ends its server.
+/// Attempts are limited, because the write itself may have crashed its server.
 const MAX_ATTEMPTS: u32 = 2;
 
 impl Step<'_> {
-    /// Records that an attempt is guarded, or gives it a grant. Does nothing unless it is the current one.
+    /// Records that an attempt is guarded, or gives it a grant. Does nothing unless the attempt is the current one.
     pub(super) fn pass_gate(&mut self, owner: &LockOwner, request: &WriteRequest) {
         let Some(statement) = self.registry.with_current_attempt(owner, &request.attempt) else {
             return;
@@ -50,7 +50,7 @@ impl Step<'_> {
             write.attempt.clone_from(&request.attempt);
             write.process.clone_from(&owner.process);
             if request.asks_for_grant && !safety::is_off(Safety::WriteGate) {
-                // No later receipt covers a change that had none.
+                // A later receipt does not cover an earlier change that had no receipt.
                 if !write.has_grant || write.has_receipt() {
                     write.receipt.clone_from(&request.receipt);
                 }
@@ -131,19 +131,23 @@ impl Step<'_> {
         Ok(done(true))
     }
 
-    /// Ends a write before its second attempt if its text may now mean other tables. Returns whether it has ended.
+    /// Ends a write before its second attempt if its text may now mean other tables. Returns whether the write has
+    /// ended.
     pub(super) fn end_if_session_differs(&mut self, job: JobId) -> bool {
         let Some(statement) = self.statement(job).ok().filter(|it| it.write.is_some()) else {
             return false;
         };
         let id = &statement.session_id;
         // The registry learns of a change only when its statement ends.
-        let may_be_changing = self.registry.running_statements().any(|it| {
-            let changes_session = || match &it.forwarded {
+        let may_be_changing = self.registry.running_statements().any(|other| {
+            let changes_session = || match &other.forwarded {
                 Some(forwarded) => !forwarded.leaves_session_unchanged,
-                None => may_change_session(&it.code),
+                None => may_change_session(&other.code),
             };
-            it.session_id == *id && it.write.is_none() && holds_slot(it) && changes_session()
+            other.session_id == *id
+                && other.write.is_none()
+                && holds_slot(other)
+                && changes_session()
         });
         let is_same = self.session(id).is_ok_and(|it| it.keeps_state)
             && statement.state_at_start == Some(self.state_fingerprint(id))

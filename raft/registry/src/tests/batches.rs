@@ -244,8 +244,8 @@ fn a_user_is_limited_to_a_share_of_drivers_while_other_users_wait() {
 
 /// Launches a driver that finds no machine.
 fn waits_for(batch: u64, at_ms: u64, what: &str) -> Kind {
-    launch_with(batch, &SECRET, |it| {
-        (it.at_ms, it.waits_for) = (at_ms, what.to_owned())
+    launch_with(batch, &SECRET, |launch| {
+        (launch.at_ms, launch.waits_for) = (at_ms, what.to_owned())
     })
 }
 
@@ -422,9 +422,9 @@ fn a_batch_keeps_the_files_that_were_there_when_it_was_accepted() {
 #[test]
 fn an_upload_is_rejected_above_the_storage_limit() {
     let mut bench = bench();
-    bench.change_settings(|it| {
-        it.uploaded_bytes = 100;
-        it.result_replicas = 2;
+    bench.change_settings(|settings| {
+        settings.uploaded_bytes = 100;
+        settings.result_replicas = 2;
     });
     bench.done(put("ann", "a", 1, 60));
     let full = put("ann", "b", 2, 60);

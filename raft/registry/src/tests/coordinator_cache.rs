@@ -36,8 +36,8 @@ const VALID_FOR_MS: u64 = 3_600_000;
 fn bench() -> Bench {
     let mut bench = Bench::new(Mode::Isolated, 10);
     bench.register(&[1]);
-    bench.change_settings(|it| {
-        (it.result_cache, it.table_writers) = (true, TableWriters::Cluster.into())
+    bench.change_settings(|settings| {
+        (settings.result_cache, settings.table_writers) = (true, TableWriters::Cluster.into())
     });
     bench.done(put_pool(PoolRecord {
         max_staleness_seconds: 60,
@@ -228,10 +228,15 @@ fn attack_4_the_staleness_limit_applies_while_a_batch_runs() {
 fn the_staleness_limit_applies_if_a_server_runs_as_its_user() {
     let mut bench = bench();
     let in_pool = |pool: &'static str| {
-        move |it: &mut Submit| {
-            it.code = "SELECT * FROM private".to_owned();
-            it.cache.as_mut().unwrap().query.clone_from(&it.code);
-            it.pool = pool.to_owned();
+        move |submit: &mut Submit| {
+            submit.code = "SELECT * FROM private".to_owned();
+            submit
+                .cache
+                .as_mut()
+                .unwrap()
+                .query
+                .clone_from(&submit.code);
+            submit.pool = pool.to_owned();
         }
     };
     assert!(!bench.hits_with(in_pool("default")) && !bench.hits_with(in_pool("default")));
@@ -453,14 +458,14 @@ fn a_cached_statement_does_not_block_history_cleanup() {
 #[test]
 fn a_suspended_session_gets_cache_hits_without_a_server() {
     let mut bench = server_groups::bench();
-    bench.change_settings(|it| {
-        (it.result_cache, it.table_writers) = (true, TableWriters::Cluster.into())
+    bench.change_settings(|settings| {
+        (settings.result_cache, settings.table_writers) = (true, TableWriters::Cluster.into())
     });
     bench.add_ready_server();
     let connects = |bench: &mut Bench, id: &str| {
         ["SELECT 1", "USE x", QUERY].map(|code| {
-            let job = bench.send_with(code, |it| {
-                (it.session_id, it.pool) = (id.to_owned(), "reports".to_owned())
+            let job = bench.send_with(code, |submit| {
+                (submit.session_id, submit.pool) = (id.to_owned(), "reports".to_owned())
             });
             bench.completes(job)
         })

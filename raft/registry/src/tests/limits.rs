@@ -8,12 +8,12 @@ use super::bench::*;
 /// One slot, and half of each limit for one user.
 fn bench(mode: Mode) -> Bench {
     let mut bench = Bench::new(mode, 1);
-    bench.change_settings(|it| {
-        it.max_sessions = 4;
-        it.client_sessions = 4;
-        it.max_queued = 6;
-        it.streaming_queries = 2;
-        it.user_share = 500;
+    bench.change_settings(|settings| {
+        settings.max_sessions = 4;
+        settings.client_sessions = 4;
+        settings.max_queued = 6;
+        settings.streaming_queries = 2;
+        settings.user_share = 500;
     });
     bench
 }

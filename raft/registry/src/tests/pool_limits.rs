@@ -26,8 +26,8 @@ impl Bench {
         [SERVER, OTHER].map(|server| {
             let pools = self.registry.demand(server).pools;
             let pool = pools.iter().find(|pool| pool.name == "narrow");
-            pool.map_or(0, |it| {
-                it.eligible.min(it.max_running.unwrap() - it.running)
+            pool.map_or(0, |pool| {
+                pool.eligible.min(pool.max_running.unwrap() - pool.running)
             })
         })
     }

@@ -120,9 +120,9 @@ fn recent_requests_are_still_deduplicated_after_loading_a_snapshot() {
 #[test]
 fn the_oldest_stored_responses_are_evicted_at_the_byte_limit() {
     let mut bench = Bench::with_open_session(1);
-    bench.change_settings(|it| {
-        it.queued_bytes = u64::MAX;
-        it.max_queued = 1_000;
+    bench.change_settings(|settings| {
+        settings.queued_bytes = u64::MAX;
+        settings.max_queued = 1_000;
     });
     let mebibyte = 1 << 20;
     for n in 1..=20 {

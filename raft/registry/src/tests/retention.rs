@@ -68,9 +68,9 @@ fn long_sql_texts_are_evicted_only_if_older_than_one_hour() {
         bench.done(Kind::Submit(long));
         bench.done(ends(n, StatementState::Succeeded));
     }
-    bench.change_settings(|it| {
-        it.retention_statements = 0;
-        it.retention_ms = 0;
+    bench.change_settings(|settings| {
+        settings.retention_statements = 0;
+        settings.retention_ms = 0;
     });
     let jobs = |now, kept| bench.registry.retirable_jobs(now, 9, kept);
     assert_eq!(jobs(u64::MAX, 300), []);

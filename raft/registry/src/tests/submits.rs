@@ -118,9 +118,9 @@ fn queues_are_bounded_by_number_and_by_bytes() {
 #[test]
 fn active_statements_are_limited_per_session_and_per_user() {
     let mut bench = Bench::with_open_session(1);
-    bench.change_settings(|it| {
-        it.active_per_session = 3;
-        it.active_per_user = 2;
+    bench.change_settings(|settings| {
+        settings.active_per_session = 3;
+        settings.active_per_user = 2;
     });
     let by = |user: &str, operation: &str| {
         Kind::Submit(Submit {
@@ -140,9 +140,9 @@ fn active_statements_are_limited_per_session_and_per_user() {
 #[test]
 fn a_statement_that_starts_immediately_bypasses_the_queue_limits() {
     let mut bench = Bench::with_open_session(1);
-    bench.change_settings(|it| {
-        it.max_queued = 0;
-        it.queued_bytes = 0;
+    bench.change_settings(|settings| {
+        settings.max_queued = 0;
+        settings.queued_bytes = 0;
     });
     assert_eq!(bench.run("op-1").state(), StatementState::Running);
     bench.rejects(submit("a", "op-2"), RejectionCode::QueueFull);
