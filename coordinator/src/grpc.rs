@@ -114,7 +114,7 @@ fn nodes_only(certified: bool, mut request: Request<()>) -> Result<Request<()>, 
         ));
     }
     if let Some(peer) = peer {
-        peer.note_node();
+        peer.mark_as_node();
     }
     request.extensions_mut().insert(Sender(node));
     Ok(request)

@@ -183,7 +183,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: A Spark process has stopped answering during a commit
-          description: Writes to its tables wait, and queries of plain files there fail. `libra admin doctor` names the process and the cure.
+          description: Writes to its tables wait, and queries of plain files there fail. `libra admin doctor` names the process and the remedy.
       - alert: LibraStreamStalled
         expr: max by (job, pool, stream) (libra_stream_stalled_seconds) > 600
         for: 1m

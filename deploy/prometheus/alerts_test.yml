@@ -321,7 +321,7 @@ tests:
           - exp_labels: {job: "libra", severity: "page"}
             exp_annotations:
               summary: 'A Spark process has stopped answering during a commit'
-              description: 'Writes to its tables wait, and queries of plain files there fail. `libra admin doctor` names the process and the cure.'
+              description: 'Writes to its tables wait, and queries of plain files there fail. `libra admin doctor` names the process and the remedy.'
   - name: LibraRangerCopyMissing
     interval: 1m
     input_series:

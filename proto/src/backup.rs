@@ -69,9 +69,9 @@ pub struct Writer {
 impl Writer {
     /// Returns the first bytes of the file: the magic bytes and the header.
     pub fn begin(&mut self, header: BackupHeader) -> Vec<u8> {
-        let mut bytes = self.note(MAGIC.to_vec());
+        let mut bytes = self.add_to_checksum(MAGIC.to_vec());
         let frame = framed(backup_frame::Frame::Header(header));
-        bytes.extend(self.note(frame));
+        bytes.extend(self.add_to_checksum(frame));
         bytes
     }
 
@@ -79,7 +79,7 @@ impl Writer {
         self.records += 1;
         let body = record.encode_to_vec().into();
         let frame = framed(backup_frame::Frame::Record(body));
-        self.note(frame)
+        self.add_to_checksum(frame)
     }
 
     /// Returns the last bytes of the file: the trailer, with a hash of all earlier bytes.
@@ -90,7 +90,7 @@ impl Writer {
             state_hash,
         };
         let frame = framed(backup_frame::Frame::Trailer(trailer));
-        self.note(frame)
+        self.add_to_checksum(frame)
     }
 
     /// Number of bytes written so far.
@@ -102,7 +102,7 @@ impl Writer {
         self.records
     }
 
-    fn note(&mut self, bytes: Vec<u8>) -> Vec<u8> {
+    fn add_to_checksum(&mut self, bytes: Vec<u8>) -> Vec<u8> {
         self.hash.update(&bytes);
         self.bytes += bytes.len() as u64;
         bytes
@@ -176,7 +176,7 @@ impl BackupReader {
             }
             self.has_magic = true;
             at = MAGIC.len();
-            self.note(0, at);
+            self.add_to_checksum(0, at);
         }
         while let Some((body, next)) = self.body(at)? {
             let frame = self.frame(body)?;
@@ -205,7 +205,7 @@ impl BackupReader {
                 | backup_frame::Frame::Trailer(_) => return Err(self.misplaced()),
             }
             self.frames += 1;
-            self.note(at, next);
+            self.add_to_checksum(at, next);
             at = next;
         }
         self.left.drain(..at);
@@ -270,7 +270,7 @@ impl BackupReader {
         MalformedBackup::Misplaced { frame: self.frames }
     }
 
-    fn note(&mut self, from: usize, to: usize) {
+    fn add_to_checksum(&mut self, from: usize, to: usize) {
         if let Some(bytes) = self.left.get(from..to) {
             self.hash.update(bytes);
         }

@@ -44,7 +44,7 @@ pub enum Safety {
     /// no longer leads.
     QuorumRenewal,
     /// The registry refuses to start more statements than there are slots. Off: the registry starts all of them.
-    SlotReferee,
+    SlotCheck,
     /// Only the current attempt of a write gets a commit grant, which is recorded. Off: all get one, and none is recorded.
     WriteGate,
     /// A missing commit is blocked before its write runs again. Off: the death of its server is enough.
@@ -73,7 +73,7 @@ impl Safety {
         Self::ReplicasBeforeEnd,
         Self::MonotonicLease,
         Self::QuorumRenewal,
-        Self::SlotReferee,
+        Self::SlotCheck,
         Self::WriteGate,
         Self::CommitBarrier,
         Self::RevisionAtEnd,
@@ -94,7 +94,7 @@ impl Safety {
             Self::ReplicasBeforeEnd => "replicas-before-end",
             Self::MonotonicLease => "monotonic-lease",
             Self::QuorumRenewal => "quorum-renewal",
-            Self::SlotReferee => "slot-referee",
+            Self::SlotCheck => "slot-check",
             Self::WriteGate => "write-gate",
             Self::CommitBarrier => "commit-barrier",
             Self::RevisionAtEnd => "revision-at-end",

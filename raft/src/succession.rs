@@ -57,13 +57,13 @@ impl Succession {
     }
 
     /// Records that another node is the leader of this term.
-    pub(crate) fn note_leader(&self, node: NodeId, term: u64) {
+    pub(crate) fn record_leader(&self, node: NodeId, term: u64) {
         self.last_leader.store(node.0, Ordering::Relaxed);
         self.led.store(term, Ordering::Relaxed);
     }
 
     /// Records that this term has an election *out of turn*: nodes vote although the previous leader's lease lasts.
-    pub(crate) fn note_out_of_turn(&self, term: u64) {
+    pub(crate) fn record_out_of_turn(&self, term: u64) {
         self.out_of_turn.fetch_max(term, Ordering::Relaxed);
     }
 
@@ -109,7 +109,7 @@ mod tests {
     #[test]
     fn the_previous_leader_is_not_reported_just_after_startup() {
         let succession = Succession::new(true, LEASE);
-        succession.note_leader(NodeId(2), 4);
+        succession.record_leader(NodeId(2), 4);
         assert_eq!(succession.predecessor(LEASE), None, "only just started");
         let up = LEASE * LEASES_AFTER_START;
         let before = Predecessor {
@@ -123,13 +123,13 @@ mod tests {
     fn the_previous_leader_is_unknown_after_a_forced_election() {
         let succession = Succession::new(true, LEASE);
         let up = LEASE * LEASES_AFTER_START;
-        succession.note_leader(NodeId(2), 4);
-        succession.note_out_of_turn(5);
+        succession.record_leader(NodeId(2), 4);
+        succession.record_out_of_turn(5);
         assert!(succession.is_out_of_turn());
         assert_eq!(succession.predecessor(up), None);
-        succession.note_leader(NodeId(2), 4);
+        succession.record_leader(NodeId(2), 4);
         assert_eq!(succession.predecessor(up), None, "still the leader before");
-        succession.note_leader(NodeId(3), 5);
+        succession.record_leader(NodeId(3), 5);
         assert!(!succession.is_out_of_turn());
         let known = succession.predecessor(up).map(|before| before.node_id);
         assert_eq!(known, Some(NodeId(3)));

@@ -67,7 +67,7 @@ require_tests() {
   [[ -n $ONLY ]] || (($(list_tests "$2" | wc -l) >= $1)) || { echo "fewer than $1 tests match $2" >&2; return 1; }
 }
 
-# select_tests FILTER TARGET...: builds the stage's test programs, and notes its tests, so that the report can name them.
+# select_tests FILTER TARGET...: builds the stage's test programs, and records its tests, so that the report can name them.
 select_tests() {
   local due="$RESULTS/$STAGE.due" part
   FILTER="($1) & $(selected_tests)" PROGRAMS=(--workspace "${@:2}")

@@ -10,9 +10,9 @@ use anyhow::{Context as _, Result};
 use futures::future::{try_join, try_join_all};
 use tokio::time::timeout;
 
-use crate::dice::Dice;
 use crate::harness::until;
 use crate::report::Report;
+use crate::rng::Rng;
 
 /// Long, because a step can wait for several JVMs to start.
 const STEP_WITHIN: Duration = Duration::from_secs(600);
@@ -42,7 +42,7 @@ impl FaultLoop {
     pub(crate) async fn run(
         &self,
         clients: &mut [impl Client],
-        mut fault: impl AsyncFnMut(usize, &mut Dice) -> Result<String>,
+        mut fault: impl AsyncFnMut(usize, &mut Rng) -> Result<String>,
         report: &mut Report,
     ) -> Result<()> {
         let steps = vec![Cell::new(0); clients.len()];
@@ -52,10 +52,10 @@ impl FaultLoop {
         let working =
             working.map(|((client, record), steps)| work(client, record, steps, &has_ended));
         let injecting = async {
-            let mut dice = Dice::new(self.seed, 0);
+            let mut rng = Rng::new(self.seed, 0);
             until_more_steps(&steps, 1).await?;
             for turn in 0..self.faults {
-                let name = Box::pin(fault(turn, &mut dice)).await;
+                let name = Box::pin(fault(turn, &mut rng)).await;
                 let name = name.with_context(|| format!("fault {turn}"))?;
                 report.add(format!("faults: {name}"), 1);
                 if (turn + 1).is_multiple_of(self.burst) || turn + 1 == self.faults {

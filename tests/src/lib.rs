@@ -5,7 +5,6 @@
 
 pub mod chaos;
 mod checkers;
-pub mod dice;
 mod evidence;
 mod fault_loop;
 pub mod figures;
@@ -13,6 +12,7 @@ pub mod flood;
 pub mod harness;
 pub mod load;
 pub mod report;
+pub mod rng;
 pub mod scenarios;
 pub mod scene;
 pub mod setups;

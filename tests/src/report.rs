@@ -39,7 +39,7 @@ impl Report {
     }
 
     /// Adds text that does not change the verdict.
-    pub(crate) fn note(&mut self, text: String) {
+    pub(crate) fn add_note(&mut self, text: String) {
         self.notes.push(text);
     }
 
@@ -53,7 +53,7 @@ impl Report {
     pub(crate) fn inconclusive(&mut self, why: String) {
         if self.verdict == Verdict::Violated {
             // The verdict does not show it.
-            self.note(why);
+            self.add_note(why);
         } else {
             self.verdict = self.verdict.clone().and(&Verdict::Unknown(why));
         }

@@ -104,13 +104,13 @@ impl Queue {
             EntryState::Holding => self.edit(&key, |lane, user| {
                 lane.holding += 1;
                 user.holding += 1;
-                note_start(lane, user, statement.started_at_ms);
+                record_start(lane, user, statement.started_at_ms);
             }),
             EntryState::Ended => {
                 let known = self.lanes.contains_key(&key);
                 if known || statement.started_at_ms > 0 {
                     self.edit(&key, |lane, user| {
-                        note_start(lane, user, statement.started_at_ms);
+                        record_start(lane, user, statement.started_at_ms);
                     });
                 }
                 self.prune();
@@ -176,7 +176,7 @@ impl Queue {
                 lane.waiting.remove(&job);
                 lane.holding += 1;
                 user.holding += 1;
-                note_start(lane, user, NOW);
+                record_start(lane, user, NOW);
             });
         }
         for (job, key, (lane_served, user_served)) in tried.into_iter().rev() {
@@ -276,7 +276,7 @@ impl Queue {
     }
 }
 
-fn note_start(lane: &mut Lane, user: &mut User, at_ms: u64) {
+fn record_start(lane: &mut Lane, user: &mut User, at_ms: u64) {
     lane.served_ms = lane.served_ms.max(at_ms);
     user.served_ms = user.served_ms.max(at_ms);
 }

@@ -182,12 +182,12 @@ impl Prober {
 
     async fn commit(&self, job: JobId, spark_session_id: &str, is_small: bool) {
         while self.registry.probe_need(job, spark_session_id) != ProbeNeed::Never {
-            let note = command::Kind::NoteProbe(NoteProbe {
+            let proposal = command::Kind::NoteProbe(NoteProbe {
                 job: job.0,
                 is_small,
                 spark_session_id: spark_session_id.to_owned(),
             });
-            match self.registry.propose(note).await {
+            match self.registry.propose(proposal).await {
                 Proposed::Unknown(_) => sleep(LONGEST_PAUSE).await,
                 Proposed::Applied(_) | Proposed::Rejected(_) => return,
             }

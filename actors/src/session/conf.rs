@@ -53,7 +53,7 @@ impl Plugins {
         self.0.lock().get(server).cloned()
     }
 
-    fn note(&self, server: &str, plugin: Plugin) {
+    fn record(&self, server: &str, plugin: Plugin) {
         self.0.lock().insert(server.to_owned(), plugin);
     }
 }
@@ -161,7 +161,7 @@ impl DefaultConf {
         match session.config_get(&keys).await {
             Ok(settings) => {
                 let plugin = plugin_of(&settings);
-                self.plugins.note(server, plugin.clone());
+                self.plugins.record(server, plugin.clone());
                 if let Some(why) = no_task_pools(&settings) {
                     tracing::info!(
                         server,

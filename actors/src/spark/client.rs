@@ -143,7 +143,7 @@ impl Client {
             .is_some_and(|it| it.0 == state.catalog_identity)
     }
 
-    pub(super) fn note_push(&self, state: &PushedState, is_accepted: bool) {
+    pub(super) fn record_push(&self, state: &PushedState, is_accepted: bool) {
         *self.inner.accepted_push.lock() =
             is_accepted.then(|| AcceptedPush(state.catalog_identity.clone()));
     }

@@ -24,9 +24,9 @@ use super::session_messages::{Open, Opened};
 /// happens in the code that reports Spark's errors.
 const UNREPORTED_ERROR: &str = "Application error processing RPC";
 
-const UNFIT_PLUGIN_CURE: &str =
+const UNFIT_PLUGIN_REMEDY: &str =
     "install the plug-in jar for this Spark version and this Libra release, and restart Spark";
-const UNPROVEN_HOOKS_CURE: &str =
+const UNPROVEN_HOOKS_REMEDY: &str =
     "restart this Spark server with the change that the problem names (deploy/docs/versions.md)";
 
 /// Why Libra cannot open sessions on a Spark server that answers.
@@ -34,7 +34,7 @@ const UNPROVEN_HOOKS_CURE: &str =
 pub struct Unusable {
     pub problem: String,
     /// What an operator can do about it.
-    pub cure: &'static str,
+    pub remedy: &'static str,
 }
 
 impl Client {
@@ -81,7 +81,7 @@ impl Client {
                 let feature = PluginFeature::CatalogIdentity.name();
                 return Ok(Some(Unusable {
                     problem: format!("its plug-in does not support {feature}"),
-                    cure: UNFIT_PLUGIN_CURE,
+                    remedy: UNFIT_PLUGIN_REMEDY,
                 }));
             }
             Err(error) => Err(error),
@@ -105,7 +105,7 @@ impl Client {
         };
         Ok(Some(Unusable {
             problem: problem.to_owned(),
-            cure: UNFIT_PLUGIN_CURE,
+            remedy: UNFIT_PLUGIN_REMEDY,
         }))
     }
 
@@ -118,13 +118,13 @@ impl Client {
         } else if message.contains("received corrupt message") {
             Some(Unusable {
                 problem: "Libra connects with TLS, but the port does not use TLS".to_owned(),
-                cure: "Spark's own port has no TLS: set use_ssl=false in spark.remote, and restart the nodes",
+                remedy: "Spark's own port has no TLS: set use_ssl=false in spark.remote, and restart the nodes",
             })
         } else {
             let reason = message.get(message.find("invalid peer certificate")?..)?;
             Some(Unusable {
                 problem: format!("Libra does not trust its TLS certificate ({reason})"),
-                cure: "give the server a valid certificate for its host name, from an authority that the nodes trust (SSL_CERT_FILE)",
+                remedy: "give the server a valid certificate for its host name, from an authority that the nodes trust (SSL_CERT_FILE)",
             })
         }
     }
@@ -169,7 +169,7 @@ impl Client {
 
 /// What the answer to a request for Spark's version says against the server; `None` if nothing.
 fn unusable_server(answer: &Result<AnalyzePlanResponse, Status>) -> Option<Unusable> {
-    let (problem, cure) = match answer {
+    let (problem, remedy) = match answer {
         Ok(answer) if answer.server_side_session_id.is_empty() => {
             let version = match &answer.result {
                 Some(analyze_plan_response::Result::SparkVersion(it)) => it.version.as_str(),
@@ -192,16 +192,16 @@ fn unusable_server(answer: &Result<AnalyzePlanResponse, Status>) -> Option<Unusa
             ),
             _ => {
                 let error = SparkError::of("", status);
-                let cure = if status.message().starts_with(HOOKS_UNPROVEN) {
-                    UNPROVEN_HOOKS_CURE
+                let remedy = if status.message().starts_with(HOOKS_UNPROVEN) {
+                    UNPROVEN_HOOKS_REMEDY
                 } else {
-                    UNFIT_PLUGIN_CURE
+                    UNFIT_PLUGIN_REMEDY
                 };
-                (error.unfit_plugin()?.to_owned(), cure)
+                (error.unfit_plugin()?.to_owned(), remedy)
             }
         },
     };
-    Some(Unusable { problem, cure })
+    Some(Unusable { problem, remedy })
 }
 
 /// Whether this status means that the server's SparkContext has stopped. Some servers say so in the message. Others
@@ -229,7 +229,7 @@ mod tests {
             Status::failed_precondition("LIBRA_HOOKS_UNPROVEN: Spark skips them: upgrade.");
         let unusable = unusable_server(&Err(refusal)).unwrap();
         assert_eq!(unusable.problem, "Spark skips them: upgrade");
-        assert_eq!(unusable.cure, UNPROVEN_HOOKS_CURE);
+        assert_eq!(unusable.remedy, UNPROVEN_HOOKS_REMEDY);
     }
 
     #[test]

@@ -529,7 +529,7 @@ impl Client {
         {
             return self.push_to_plugin(state, limit).await;
         }
-        self.note_push(state, matches!(answer, Ok(Some(_))));
+        self.record_push(state, matches!(answer, Ok(Some(_))));
         answer.map(|it| it.is_some())
     }
 
@@ -546,7 +546,7 @@ impl Client {
         let revision = self
             .call_plugin::<String>(Call::PushState(state), limit)
             .await;
-        self.note_push(state, matches!(revision, Ok(Some(_))));
+        self.record_push(state, matches!(revision, Ok(Some(_))));
         revision.map(|it| it.is_some())
     }
 

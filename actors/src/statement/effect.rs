@@ -21,7 +21,7 @@ pub(super) struct Evidence {
     pub(super) jobs: Option<Jobs>,
 }
 
-/// What a statement can change, judged by its SQL text.
+/// What a statement can change, according to its SQL text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Effect {
     Nothing,

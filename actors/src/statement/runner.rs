@@ -406,11 +406,11 @@ impl Runner {
 
     /// Waits for `time`, or until another request to stop the statement is committed.
     async fn wait(&self, time: Duration, machine: &Machine) {
-        let noted = machine.intents();
+        let known = machine.intents();
         let mut intents = self.intents.clone();
         let new_intent = async {
             // An error means that the session actor has stopped. Then this runner is aborted, too.
-            while intents.wait_for(|now| *now != noted).await.is_err() {
+            while intents.wait_for(|now| *now != known).await.is_err() {
                 std::future::pending::<()>().await;
             }
         };

@@ -273,7 +273,7 @@ impl Watcher {
             Some(OperationState::Terminating) => {
                 if forwarded.starts_stream {
                     if has_left {
-                        self.note(false, self.streaming_query().await).await;
+                        self.record(false, self.streaming_query().await).await;
                     }
                     return Ok(None);
                 }
@@ -287,7 +287,7 @@ impl Watcher {
                     return Ok(Some(end));
                 }
                 if !forwarded.is_finished {
-                    self.note(true, None).await;
+                    self.record(true, None).await;
                 }
                 None
             }
@@ -305,7 +305,7 @@ impl Watcher {
 
     /// Records in the registry that the operation no longer needs a slot, or which streaming query it has
     /// started.
-    async fn note(&self, is_finished: bool, streaming_query: Option<StreamingQuery>) {
+    async fn record(&self, is_finished: bool, streaming_query: Option<StreamingQuery>) {
         let update = command::Kind::UpdateOperation(UpdateOperation {
             job: self.statement.job,
             is_finished,

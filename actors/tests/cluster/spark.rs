@@ -227,7 +227,7 @@ struct Service {
 }
 
 impl Service {
-    fn note(&self, call: Call) -> MutexGuard<'_, Inner> {
+    fn record(&self, call: Call) -> MutexGuard<'_, Inner> {
         let mut inner = self.inner.lock().unwrap();
         inner.calls.push(call);
         inner
@@ -266,7 +266,7 @@ impl SparkConnectService for Service {
             _ => String::new(),
         };
         let is_poison = sql.contains("libra-poison-");
-        let mut inner = self.note(Call::Execute(operation.clone(), sql));
+        let mut inner = self.record(Call::Execute(operation.clone(), sql));
         if inner.lost {
             return Err(spark_error("INVALID_HANDLE.SESSION_NOT_FOUND"));
         }
@@ -285,7 +285,7 @@ impl SparkConnectService for Service {
         let request = request.into_inner();
         let operation = request.operation_id;
         let call = Call::Reattach(operation.clone(), request.last_response_id);
-        let mut inner = self.note(call);
+        let mut inner = self.record(call);
         if inner.lost {
             return Err(spark_error("INVALID_HANDLE.SESSION_NOT_FOUND"));
         }
@@ -307,7 +307,7 @@ impl SparkConnectService for Service {
             ..GetStatusResponse::default()
         };
         for operation_id in asked {
-            drop(self.note(Call::Status(operation_id.clone())));
+            drop(self.record(Call::Status(operation_id.clone())));
             answer.operation_statuses.push(OperationStatus {
                 operation_id,
                 state: OperationState::Unknown.into(),
@@ -320,7 +320,7 @@ impl SparkConnectService for Service {
         &self,
         _request: Request<InterruptRequest>,
     ) -> Result<Response<InterruptResponse>, Status> {
-        drop(self.note(Call::Interrupt));
+        drop(self.record(Call::Interrupt));
         Ok(Response::new(InterruptResponse::default()))
     }
 
@@ -328,7 +328,7 @@ impl SparkConnectService for Service {
         &self,
         request: Request<ReleaseExecuteRequest>,
     ) -> Result<Response<ReleaseExecuteResponse>, Status> {
-        drop(self.note(Call::Release(request.into_inner().operation_id)));
+        drop(self.record(Call::Release(request.into_inner().operation_id)));
         Ok(Response::new(ReleaseExecuteResponse::default()))
     }
 
@@ -336,7 +336,7 @@ impl SparkConnectService for Service {
         &self,
         _request: Request<ReleaseSessionRequest>,
     ) -> Result<Response<ReleaseSessionResponse>, Status> {
-        drop(self.note(Call::ReleaseSession));
+        drop(self.record(Call::ReleaseSession));
         Ok(Response::new(ReleaseSessionResponse::default()))
     }
 
@@ -351,7 +351,7 @@ impl SparkConnectService for Service {
         &self,
         request: Request<AnalyzePlanRequest>,
     ) -> Result<Response<AnalyzePlanResponse>, Status> {
-        let refuses = self.note(Call::GetVersion).refuses;
+        let refuses = self.record(Call::GetVersion).refuses;
         let mut gate = self.gate.subscribe();
         gate.wait_for(|open| *open).await.unwrap();
         let version = analyze_plan_response::SparkVersion {

@@ -161,7 +161,7 @@ impl Binder {
             | (Bind::Lists(_), Value::Text(_))
             | (Bind::Map(_) | Bind::Lists(_), Value::List(_)) => Err(key.allowed()),
         };
-        self.note(key, assignment, bound);
+        self.record(key, assignment, bound);
     }
 
     /// Stores a map of lists that is given as one text, such as `{high-priority: {groups: [reports]}}`.
@@ -193,12 +193,12 @@ impl Binder {
             }
             (_, _) => Err("one value".to_owned()),
         };
-        self.note(map, assignment, bound);
+        self.record(map, assignment, bound);
     }
 
     /// Records the source of a stored value, or a mistake if the value is not allowed. `bound` is the outcome of
     /// storing the value.
-    fn note(&mut self, key: &Key, assignment: &Assignment, bound: Result<(), Allowed>) {
+    fn record(&mut self, key: &Key, assignment: &Assignment, bound: Result<(), Allowed>) {
         let Err(allowed) = bound else {
             let origin = assignment.origin.clone();
             if origin != Origin::Default {

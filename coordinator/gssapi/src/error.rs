@@ -1,8 +1,8 @@
-//! The usual mistakes with Kerberos, and their cures.
+//! The usual mistakes with Kerberos, and their remedies.
 
 use std::fmt;
 
-/// Why a call has failed. Its `Display` has the problem and the cure, and nothing that a stranger must not read.
+/// Why a call has failed. Its `Display` has the problem and the remedy, and nothing that a stranger must not read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Cause {
     NoLibrary,
@@ -47,7 +47,7 @@ const PHRASES: [(&str, Cause); 21] = [
 
 impl Cause {
     /// What is wrong, and what to do about it.
-    pub fn problem_and_cure(self) -> (&'static str, &'static str) {
+    pub fn problem_and_remedy(self) -> (&'static str, &'static str) {
         match self {
             Self::NoLibrary => (
                 "the Kerberos library libgssapi_krb5.so.2 cannot be loaded",
@@ -97,8 +97,8 @@ impl Cause {
 
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (problem, cure) = self.problem_and_cure();
-        write!(f, "{problem}: {cure}")
+        let (problem, remedy) = self.problem_and_remedy();
+        write!(f, "{problem}: {remedy}")
     }
 }
 
@@ -125,8 +125,8 @@ impl Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (problem, cure) = self.cause.problem_and_cure();
-        write!(f, "{problem} ({}): {cure}", self.detail)
+        let (problem, remedy) = self.cause.problem_and_remedy();
+        write!(f, "{problem} ({}): {remedy}", self.detail)
     }
 }
 

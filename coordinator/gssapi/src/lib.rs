@@ -4,7 +4,7 @@
 //! All functions block: they read files, and those of a client ask the KDC.
 //!
 //! - `library`: the C functions, and the memory that they own. `credential`: logins. `context`: messages after a login.
-//! - `replay`: what identifies a token. `error`: the usual mistakes, and their cures.
+//! - `replay`: what identifies a token. `error`: the usual mistakes, and their remedies.
 //!
 //! **Invariant:** this is the only crate with `unsafe`, and no use of its API is unsafe. Each login is one of Kerberos,
 //! of a named client, in one round. The process's environment never selects the keytab.

@@ -167,7 +167,7 @@ impl TokenIssuer {
         loop {
             let is_due = |owner: &Owner| match self.0.outcomes.lock().get(owner) {
                 Some((at, Ok(_))) => at.elapsed() >= interval,
-                // An operator should soon see that a cure has worked.
+                // An operator should soon see that a remedy has worked.
                 Some((_, Err(_))) | None => true,
             };
             for owner in [Some(Owner::Libra), sample_user().map(Owner::User)] {

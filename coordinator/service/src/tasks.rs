@@ -5,7 +5,7 @@
 pub use crate::auth::first_token::run as first_token;
 pub use crate::batches::maintenance::clean as batch_files;
 pub use crate::batches::maintenance::run as batch_limits;
-pub use crate::cluster::leader_note::run as leader_note;
+pub use crate::cluster::leader_announcement::run as leader_announcement;
 pub use crate::failover::released_uploads::run as released_uploads;
 pub use crate::failover::session_moves::run as session_moves;
 pub use crate::failover::session_state::watch_caches as session_caches;

@@ -57,7 +57,10 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
 
     // The cluster and its users.
     tasks.spawn("event-log", event_log.run());
-    tasks.spawn("leader-note", tasks::leader_note(registry()));
+    tasks.spawn(
+        "leader-announcement",
+        tasks::leader_announcement(registry()),
+    );
     tasks.spawn("first-token", tasks::first_token(service(), registry()));
     tasks.spawn("last-uses", service().record_uses());
     tasks.spawn("catalog-issuer", service().watch_issuer());

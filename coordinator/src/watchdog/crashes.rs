@@ -25,7 +25,7 @@ pub(super) enum Outcome {
 }
 
 impl Outcome {
-    /// Judges how a coordinator process has ended. `exit_code` is `None` if a signal ended the process.
+    /// Classifies how a coordinator process has ended. `exit_code` is `None` if a signal ended the process.
     /// `was_registered`: whether the coordinator had joined its cluster. A coordinator that exits before it has
     /// joined, for example because a port is in use, is not restarted. A panic is always a crash.
     pub(super) fn of(

@@ -10,19 +10,19 @@ fn safety_check_names_round_trip() {
 
 #[test]
 fn a_comma_separated_list_parses_only_if_every_name_is_known() {
-    use Safety::{EpochCheck, SlotReferee};
+    use Safety::{EpochCheck, SlotCheck};
     let cases: [(&str, Option<&[Safety]>); 8] = [
         ("", Some(&[])),
         (" , ", Some(&[])),
         ("epoch-check", Some(&[EpochCheck])),
-        ("epoch-check,slot-referee", Some(&[EpochCheck, SlotReferee])),
+        ("epoch-check,slot-check", Some(&[EpochCheck, SlotCheck])),
         (
-            " slot-referee , epoch-check ,",
-            Some(&[SlotReferee, EpochCheck]),
+            " slot-check , epoch-check ,",
+            Some(&[SlotCheck, EpochCheck]),
         ),
         ("Epoch-Check", None),
         ("epoch-check,everything", None),
-        ("epoch-check slot-referee", None),
+        ("epoch-check slot-check", None),
     ];
     for (names, expected) in cases {
         assert_eq!(parse(names).ok().as_deref(), expected, "{names:?}");

@@ -391,7 +391,7 @@ impl Registry {
         }
     }
 
-    pub(super) fn note_use_of_file(&mut self, user: &str, name: &str, now_ms: u64) {
+    pub(super) fn record_use_of_file(&mut self, user: &str, name: &str, now_ms: u64) {
         let key = (user.to_owned(), name.to_owned());
         if let Some(file) = self.records.files.get_mut(&key) {
             file.used_at_ms = now_ms;

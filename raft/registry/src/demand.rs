@@ -166,12 +166,12 @@ impl Registry {
 
     /// Whether the server and the pool have a free slot for another statement.
     ///
-    /// Tests can switch this check off ([`Safety::SlotReferee`]): then every existing pool has a free slot.
+    /// Tests can switch this check off ([`Safety::SlotCheck`]): then every existing pool has a free slot.
     pub(super) fn has_room(&self, server: &str, pool: &str) -> bool {
         let Some(limits) = self.records.pools.get(pool) else {
             return false;
         };
-        if safety::is_off(Safety::SlotReferee) {
+        if safety::is_off(Safety::SlotCheck) {
             return true;
         }
         self.free_slots(server, pool) > 0 && self.room_in_pool(server, limits) > 0
@@ -181,7 +181,7 @@ impl Registry {
     /// a statement.
     pub(super) fn has_waiting(&self, server: &str) -> bool {
         // New statements must then bypass the queue, because the scheduler enforces the slot limit too.
-        if safety::is_off(Safety::SlotReferee) {
+        if safety::is_off(Safety::SlotCheck) {
             return false;
         }
         self.index.servers.get(server).is_some_and(|found| {

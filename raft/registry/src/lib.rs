@@ -8,6 +8,7 @@
 //! same entries in the same order give the same state on every node, byte for byte.
 
 mod apply;
+mod backup_records;
 mod batch_index;
 mod batches;
 mod budgets;
@@ -32,7 +33,6 @@ mod replica_placement;
 mod reservations;
 mod result_cache;
 mod retention;
-mod revive;
 mod servers;
 mod session_kinds;
 mod snapshot;

@@ -72,7 +72,7 @@ fn streams_of<'a>(
 }
 
 /// Makes `usage` the running total of the day of `now_ms`.
-pub(super) fn note_running_total(
+pub(super) fn record_running_total(
     totals: &mut Vec<RunningTotal>,
     usage: Option<Usage>,
     now_ms: u64,

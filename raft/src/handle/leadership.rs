@@ -36,7 +36,7 @@ pub(crate) async fn watch_leadership(inner: Arc<Inner>, heartbeat: Duration) {
             }
             if let Some(other) = metrics.current_leader.filter(|id| *id != metrics.id) {
                 let term = metrics.current_term;
-                inner.succession.note_leader(NodeId(other), term);
+                inner.succession.record_leader(NodeId(other), term);
             }
             let led = led_term(&metrics, inner.lease);
             let is_current = metrics.vote == server.vote

@@ -115,7 +115,7 @@ impl Handle {
             let written = timeout_at(deadline, Box::pin(written)).instrument(span.clone());
             match written.await.map_err(|_elapsed| inner.too_late())?? {
                 Ok(written) => {
-                    note_log_id(&span, written.log_id.index, term);
+                    record_log_id(&span, written.log_id.index, term);
                     let applied = written.data.into_iter().next();
                     applied.ok_or_else(|| ProposeError::unknown("the entry carried no command"))
                 }
@@ -176,7 +176,7 @@ impl Inner {
         match written.await {
             Err(_elapsed) => Err(self.too_late()),
             Ok(Ok((applied, log_id))) => {
-                note_log_id(&span, log_id.index, log_id.committed_leader_id().term);
+                record_log_id(&span, log_id.index, log_id.committed_leader_id().term);
                 Ok(Attempt::Answer((applied, log_id.index)))
             }
             Ok(Err(RaftError::APIError(error))) => {
@@ -246,7 +246,7 @@ fn apply_span(index: u64) -> Span {
     tracing::debug_span!(target: trace::TARGET, "raft.apply", log_index = index)
 }
 
-fn note_log_id(span: &Span, index: u64, term: u64) {
+fn record_log_id(span: &Span, index: u64, term: u64) {
     span.record("log_index", index);
     span.record("term", term);
 }

@@ -93,7 +93,7 @@ impl Inner {
         request: TransferLeaderRequest,
     ) -> Result<TransferLeaderResponse, Fatal> {
         let term = request.from_leader().leader_id.term + 1;
-        self.succession.note_out_of_turn(term);
+        self.succession.record_out_of_turn(term);
         Box::pin(self.raft.handle_transfer_leader(request)).await
     }
 
@@ -103,7 +103,7 @@ impl Inner {
         mut request: VoteRequest,
     ) -> Result<VoteResponse, RaftError<TypeConfig>> {
         self.succession
-            .note_out_of_turn(request.vote.leader_id.term);
+            .record_out_of_turn(request.vote.leader_id.term);
         // openraft ignores the lease only if the request names the leader that this node follows. The protocol has
         // only a flag. That is enough, because no read relies on the lease.
         request.leadership_transfer_from = self.position().await.map(|here| here.vote);

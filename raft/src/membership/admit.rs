@@ -40,7 +40,7 @@ enum Verdict {
 }
 
 /// Decides about an applicant, based only on the membership.
-fn judge(membership: &Membership, applicant: &Applicant) -> Verdict {
+fn evaluate(membership: &Membership, applicant: &Applicant) -> Verdict {
     let (node_id, peer) = (&applicant.node_id, &applicant.peer);
     let is_empty = applicant.is_empty;
     let refuse = |reason| Verdict::Refuse { reason };
@@ -86,7 +86,7 @@ impl Inner {
         if metrics.current_leader != Some(metrics.id) {
             return self.not_leading();
         }
-        let verdict = judge(metrics.membership_config.membership(), &applicant);
+        let verdict = evaluate(metrics.membership_config.membership(), &applicant);
         let Applicant { node_id, peer, .. } = applicant;
         tracing::info!(node_id, address = peer.address, verdict = ?verdict,
             "node asks to join the cluster");
@@ -221,7 +221,7 @@ mod tests {
                 peer,
                 is_empty,
             };
-            match (judge(&membership, &applicant), expected) {
+            match (evaluate(&membership, &applicant), expected) {
                 (Verdict::Refuse { reason }, Err(part)) => {
                     assert!(reason.contains(part), "{applicant:?}: {reason}");
                 }

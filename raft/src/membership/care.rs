@@ -27,7 +27,7 @@ enum Chore {
     /// Finish a change of the voters that a previous leader has left half done.
     Finish,
     /// Correct the leader's own address or store id.
-    NoteMyself,
+    RecordMyself,
     Promote(u64),
 }
 
@@ -64,9 +64,9 @@ fn chore(inner: &Inner, metrics: &RaftMetrics, configured: &BTreeSet<NodeId>) ->
         // A node without configured peers may be alone in its group. A node that is alone needs no address.
         return None;
     }
-    let noted = membership.get_node(&metrics.id);
-    if noted.is_some_and(|noted| *noted != inner.peers.myself()) {
-        return Some(Chore::NoteMyself);
+    let recorded = membership.get_node(&metrics.id);
+    if recorded.is_some_and(|recorded| *recorded != inner.peers.myself()) {
+        return Some(Chore::RecordMyself);
     }
     let mut learners = membership.non_write_voter_ids();
     let ready = |id: &u64| configured.contains(&NodeId(*id)) && has_caught_up(metrics, *id);
@@ -78,14 +78,14 @@ impl Inner {
         let deadline = Instant::now() + REPAIR_TIMEOUT;
         let done = match chore {
             Chore::Promote(id) => self.change_here(&Change::Promote(*id), deadline).await,
-            Chore::Finish | Chore::NoteMyself => {
+            Chore::Finish | Chore::RecordMyself => {
                 // If the lock is taken, another change of the membership is in progress. That change will also finish
                 // the one that the previous leader has left half done.
                 let Ok(_changing) = self.changing.try_lock() else {
                     return;
                 };
                 match chore {
-                    Chore::NoteMyself => {
+                    Chore::RecordMyself => {
                         let myself = self.peers.myself();
                         self.readdress(self.me().0, myself, deadline).await
                     }

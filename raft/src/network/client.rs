@@ -143,7 +143,7 @@ impl Client {
         if response.granted && response.out_of_turn && !pre_vote {
             // The election is *out of turn*: it did not wait for the end of the old leader's lease. Record this before
             // openraft counts the vote, because the vote may make this node the leader.
-            self.succession.note_out_of_turn(rpc.vote.leader_id.term);
+            self.succession.record_out_of_turn(rpc.vote.leader_id.term);
         }
         vote_response_from(&response).map_err(|error| NetworkError::new(&error).into())
     }

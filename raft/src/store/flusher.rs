@@ -142,7 +142,7 @@ impl FlusherTask {
         match waiter {
             Waiter::Append { next, flushed } => {
                 if is_synced {
-                    self.marker.note_durable(next);
+                    self.marker.record_durable(next);
                 }
                 flushed.io_completed(Ok(()));
             }

@@ -101,7 +101,7 @@ impl Marker {
     }
 
     /// Records that the log is durable up to `next`, exclusive. Does not write the file yet.
-    pub(crate) fn note_durable(&self, next: u64) {
+    pub(crate) fn record_durable(&self, next: u64) {
         self.durable.store(next, Ordering::Release);
     }
 
@@ -121,7 +121,7 @@ impl Marker {
     /// appends must have finished before this call.
     pub(crate) fn lower_floor(&self, next: u64) -> io::Result<()> {
         self.update(|content| {
-            self.note_durable(self.durable().min(next));
+            self.record_durable(self.durable().min(next));
             content.log_floor = content.log_floor.min(next);
         })
     }
@@ -182,7 +182,7 @@ mod tests {
         let marker = Marker::create(dir.path(), "c", NodeId(3)).unwrap();
         marker.set_vote(&vote(4, 3, true)).unwrap();
         marker.set_initialised().unwrap();
-        marker.note_durable(10);
+        marker.record_durable(10);
         marker.raise_floor().unwrap();
         marker.lower_floor(7).unwrap();
         marker.raise_floor().unwrap();

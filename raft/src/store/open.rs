@@ -84,7 +84,7 @@ fn assemble(
     let next = restored.meta.last_log_id.map_or(0, |id| id.index + 1);
     guards::check_content(&marker, &log_dir, &found, next)?;
 
-    marker.note_durable(found.index.next());
+    marker.record_durable(found.index.next());
     let marker = Arc::new(marker);
     let space = Arc::new(Space::new(dir, options.disk));
     let checked = space.refresh();

@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** the seed and the state of the cluster determine every action.
 
-use crate::dice::Dice;
+use crate::rng::Rng;
 
 /// One action on the cluster. Numbers of type `u64` without a comment are node ids.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,26 +75,26 @@ pub(super) struct Roles {
 
 impl Roles {
     /// Draws a follower that owns sessions. Falls back to any follower, then to the leader.
-    pub(super) fn owner(&self, dice: &mut Dice) -> u64 {
-        let owner = dice.one_of(&self.owners).copied();
-        owner.or_else(|| self.follower(dice)).unwrap_or(self.leader)
+    pub(super) fn owner(&self, rng: &mut Rng) -> u64 {
+        let owner = rng.one_of(&self.owners).copied();
+        owner.or_else(|| self.follower(rng)).unwrap_or(self.leader)
     }
 
     /// Draws a follower.
-    pub(super) fn follower(&self, dice: &mut Dice) -> Option<u64> {
+    pub(super) fn follower(&self, rng: &mut Rng) -> Option<u64> {
         let followers: Vec<u64> = self.without(&[self.leader]);
-        dice.one_of(&followers).copied()
+        rng.one_of(&followers).copied()
     }
 
     /// Draws any node.
-    pub(super) fn any(&self, dice: &mut Dice) -> u64 {
-        dice.one_of(&self.nodes).copied().unwrap_or(self.leader)
+    pub(super) fn any(&self, rng: &mut Rng) -> u64 {
+        rng.one_of(&self.nodes).copied().unwrap_or(self.leader)
     }
 
     /// Draws a majority of the nodes, with or without the leader.
-    pub(super) fn majority(&self, dice: &mut Dice) -> Vec<u64> {
+    pub(super) fn majority(&self, rng: &mut Rng) -> Vec<u64> {
         let mut nodes = self.nodes.clone();
-        dice.shuffle(&mut nodes);
+        rng.shuffle(&mut nodes);
         nodes.truncate(self.nodes.len() / 2 + 1);
         nodes
     }

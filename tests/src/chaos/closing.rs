@@ -11,8 +11,8 @@ use tokio::time::Instant;
 
 use super::Fault;
 use super::clients::Clients;
-use super::referee::Referee;
-use super::rig::Rig;
+use super::spark_history::SparkHistory;
+use super::testbed::Testbed;
 use crate::evidence::{Dialect, Evidence, ExpectedEnd, FinalNodeState, History, Injection, Work};
 use crate::harness::{Api, Marker, State, Statement, Submit, until, until_some};
 use crate::load::calls::Calls;
@@ -41,28 +41,28 @@ const SLOTS_WITHIN: Duration = Duration::from_secs(20);
 /// Collects the evidence after the last fault. The second value is the error that stopped the
 /// collection, if any.
 pub(super) async fn evidence(
-    rig: &Rig,
+    testbed: &Testbed,
     clients: &mut Clients,
-    referee: &mut Referee,
+    spark_history: &mut SparkHistory,
     injections: Vec<Injection>,
     fault: Fault,
 ) -> (Evidence, Option<String>) {
     let mut evidence = Evidence {
-        slots: rig.slots,
-        shares: rig.shares.clone(),
+        slots: testbed.slots,
+        shares: testbed.shares.clone(),
         injections,
         tolerated: fault.tolerated().iter().map(ToString::to_string).collect(),
         ..Evidence::default()
     };
-    let looked = collect(rig, clients, referee, fault, &mut evidence).await;
+    let looked = collect(testbed, clients, spark_history, fault, &mut evidence).await;
     evidence.history = clients.recorder().look(History::clone);
     (evidence, looked.err().map(|error| format!("{error:#}")))
 }
 
 async fn collect(
-    rig: &Rig,
+    testbed: &Testbed,
     clients: &mut Clients,
-    referee: &mut Referee,
+    spark_history: &mut SparkHistory,
     fault: Fault,
     evidence: &mut Evidence,
 ) -> Result<()> {
@@ -70,16 +70,16 @@ async fn collect(
     if evidence.tolerated.is_empty() {
         clients
             .recorder()
-            .note(|history| history.oddities.extend(wrong));
+            .record(|history| history.oddities.extend(wrong));
     }
-    let api = rig.cluster.any()?;
+    let api = testbed.cluster.any()?;
     // On a timeout, the checkers find the unfinished statements in `finals` and report them as
     // lost.
     let ended = all_ended(api).await;
     evidence.finals = all_statements(api).await?;
-    evidence.executions = referee.executions().await?;
+    evidence.executions = spark_history.executions().await?;
     if !fault.holds_calls_back() {
-        evidence.turns = referee.turns().await?;
+        evidence.turns = spark_history.turns().await?;
     }
     ended?;
     let history = clients.recorder().look(History::clone);
@@ -89,8 +89,8 @@ async fn collect(
         UNREAD_RESULTS
     };
     let again = chosen(&history, &evidence.finals, first);
-    for id in rig.cluster.running() {
-        let api = rig.cluster.api(id)?;
+    for id in testbed.cluster.running() {
+        let api = testbed.cluster.api(id)?;
         let same_statements = shows_statements(api, &evidence.finals).await;
         read_again(api, &clients.calls, &history, &again).await;
         evidence.nodes.push(FinalNodeState {
@@ -103,21 +103,21 @@ async fn collect(
     }
     // After the comparison, because these requests submit statements.
     for last in &mut evidence.nodes {
-        last.answered = last_requests(rig.cluster.api(last.node)?, &rig.sessions).await;
+        last.answered = last_requests(testbed.cluster.api(last.node)?, &testbed.sessions).await;
     }
-    let session = rig.sessions.first().context("no session")?;
-    let slots_whole = check_all_slots(api, session, rig.slots, referee.dialect()).await;
+    let session = testbed.sessions.first().context("no session")?;
+    let slots_whole = check_all_slots(api, session, testbed.slots, spark_history.dialect()).await;
     evidence.slots_whole = Some(slots_whole.map_err(|error| format!("{error:#}")));
-    hashes(rig, evidence).await
+    hashes(testbed, evidence).await
 }
 
 /// Records index and state hash of every node, if possible when all have the same index.
-async fn hashes(rig: &Rig, evidence: &mut Evidence) -> Result<()> {
+async fn hashes(testbed: &Testbed, evidence: &mut Evidence) -> Result<()> {
     let same = until_some(
         "all nodes to stand at one index",
         SAME_INDEX_WITHIN,
         || async {
-            let seen = node_states(rig).await?;
+            let seen = node_states(testbed).await?;
             let first = seen.values().next().map(|(index, _)| *index);
             let same = seen.values().all(|(index, _)| Some(*index) == first);
             Ok(same.then_some(seen))
@@ -126,7 +126,7 @@ async fn hashes(rig: &Rig, evidence: &mut Evidence) -> Result<()> {
     .await;
     let seen = match same {
         Ok(seen) => seen,
-        Err(_) => node_states(rig).await?,
+        Err(_) => node_states(testbed).await?,
     };
     for last in &mut evidence.nodes {
         if let Some((index, hash)) = seen.get(&last.node) {
@@ -136,10 +136,10 @@ async fn hashes(rig: &Rig, evidence: &mut Evidence) -> Result<()> {
     Ok(())
 }
 
-async fn node_states(rig: &Rig) -> Result<HashMap<u64, (u64, u64)>> {
+async fn node_states(testbed: &Testbed) -> Result<HashMap<u64, (u64, u64)>> {
     let mut seen = HashMap::new();
-    for id in rig.cluster.running() {
-        let status = rig.cluster.status(id).await?;
+    for id in testbed.cluster.running() {
+        let status = testbed.cluster.status(id).await?;
         seen.insert(id, (status.applied_index, status.state_hash));
     }
     Ok(seen)

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use nfq::{Message, Queue, Verdict};
 
-use crate::dice::Dice;
+use crate::rng::Rng;
 
 /// Maximum number of delayed packets. The kernel drops further packets.
 const MAX_QUEUED_PACKETS: u32 = 65_535;
@@ -47,7 +47,7 @@ impl Delay {
         queue.set_queue_max_len(self.queue, MAX_QUEUED_PACKETS)?;
         queue.set_copy_range(self.queue, COPIED_BYTES)?;
         queue.set_nonblocking(true);
-        let mut dice = Dice::new(self.seed, 0);
+        let mut rng = Rng::new(self.seed, 0);
         // Ordered by due time, then by arrival.
         let mut held: BTreeMap<(Instant, u64), Message> = BTreeMap::new();
         let mut arrived = 0;
@@ -55,7 +55,7 @@ impl Delay {
             let mut idle = true;
             while let Some(packet) = received(&mut queue)? {
                 arrived += 1;
-                let due = Instant::now() + self.time(&mut dice);
+                let due = Instant::now() + self.time(&mut rng);
                 held.insert((due, arrived), packet);
                 idle = false;
             }
@@ -72,9 +72,9 @@ impl Delay {
         }
     }
 
-    fn time(&self, dice: &mut Dice) -> Duration {
+    fn time(&self, rng: &mut Rng) -> Duration {
         let longest = self.millis + self.jitter;
-        let less = dice.below(2 * self.jitter + 1);
+        let less = rng.below(2 * self.jitter + 1);
         Duration::from_millis(longest.saturating_sub(less))
     }
 }
@@ -99,9 +99,9 @@ mod tests {
             jitter: 40,
             seed: 1,
         };
-        let mut dice = Dice::new(1, 0);
+        let mut rng = Rng::new(1, 0);
         let times: Vec<u128> = (0..1_000)
-            .map(|_| delay.time(&mut dice).as_millis())
+            .map(|_| delay.time(&mut rng).as_millis())
             .collect();
         assert_eq!(times.iter().min(), Some(&10));
         assert_eq!(times.iter().max(), Some(&90));

@@ -4,7 +4,7 @@
 use super::Fault;
 use super::act::{Action, NetworkFault, Roles};
 use super::place::Place;
-use crate::dice::Dice;
+use crate::rng::Rng;
 
 /// The coordinator's fail points, in the order that a statement passes them. The number is the
 /// maximum of passes before the kill, which is small for points that are rarely passed.
@@ -40,8 +40,8 @@ const SLOW_FSYNC_MS: [u64; 2] = [300, 3_000];
 const SLOW_REPLICA_FSYNC_MS: u64 = 600;
 
 /// Duration of a SIGSTOP, in ms: about as long as sessions take to move, or much longer.
-fn stop_duration_ms(dice: &mut Dice) -> u64 {
-    1_500 + dice.below(3_000)
+fn stop_duration_ms(rng: &mut Rng) -> u64 {
+    1_500 + rng.below(3_000)
 }
 
 /// Chooses the one or two actions of an injection.
@@ -50,111 +50,111 @@ pub(super) fn acts(
     turn: usize,
     roles: &Roles,
     place: &Place,
-    dice: &mut Dice,
+    rng: &mut Rng,
 ) -> Vec<Action> {
     match fault {
-        Fault::Mixed => mixed(roles, place, dice),
+        Fault::Mixed => mixed(roles, place, rng),
         Fault::ClockCut => {
-            let node = roles.owner(dice);
+            let node = roles.owner(rng);
             vec![
                 Action::Clock(node, -CLOCK_JUMP_SECONDS),
                 Action::Network(NetworkFault::FromNodes(node)),
             ]
         }
         Fault::DiskLoss => {
-            let lost = roles.owner(dice);
+            let lost = roles.owner(rng);
             // Not the leader: with a slow leader, hardly any statement ends before the power cut.
             let others = roles.without(&[lost, roles.leader]);
-            let slow = dice.one_of(&others).copied().unwrap_or(roles.leader);
+            let slow = rng.one_of(&others).copied().unwrap_or(roles.leader);
             vec![
                 Action::SlowSync(slow, SLOW_REPLICA_FSYNC_MS),
                 Action::Lose(roles.nodes.clone(), lost),
             ]
         }
         Fault::Pools if turn % 2 == 1 => vec![Action::Kill(vec![roles.leader])],
-        Fault::Pools => vec![Action::Kill(vec![roles.owner(dice)])],
-        single => vec![act(single, roles, dice)],
+        Fault::Pools => vec![Action::Kill(vec![roles.owner(rng)])],
+        single => vec![act(single, roles, rng)],
     }
 }
 
-fn act(fault: Fault, roles: &Roles, dice: &mut Dice) -> Action {
-    let follower = |dice: &mut Dice| roles.follower(dice).unwrap_or(roles.leader);
+fn act(fault: Fault, roles: &Roles, rng: &mut Rng) -> Action {
+    let follower = |rng: &mut Rng| roles.follower(rng).unwrap_or(roles.leader);
     match fault {
-        Fault::OwnerKill | Fault::Pools => Action::Kill(vec![roles.owner(dice)]),
+        Fault::OwnerKill | Fault::Pools => Action::Kill(vec![roles.owner(rng)]),
         Fault::LeaderKill => Action::Kill(vec![roles.leader]),
-        Fault::FollowerKill | Fault::Mixed => Action::Kill(vec![follower(dice)]),
-        Fault::OwnerCrash => Action::Crash(roles.owner(dice)),
+        Fault::FollowerKill | Fault::Mixed => Action::Kill(vec![follower(rng)]),
+        Fault::OwnerCrash => Action::Crash(roles.owner(rng)),
         Fault::LeaderCrash => Action::Crash(roles.leader),
         Fault::ForgedReports => Action::ForgeReports(FORGED_REPORTS),
-        Fault::MajorityKill => Action::Kill(roles.majority(dice)),
+        Fault::MajorityKill => Action::Kill(roles.majority(rng)),
         Fault::AllKill => Action::Kill(roles.nodes.clone()),
         Fault::FailPoints => {
             let points = FAIL_POINTS
                 .iter()
-                .map(|(name, most)| match dice.below(*most) {
+                .map(|(name, most)| match rng.below(*most) {
                     0 => format!("{name}=return(kill)"),
                     passes => format!("{name}={passes}*off->return(kill)"),
                 });
             let mut points: Vec<_> = points.collect();
-            dice.shuffle(&mut points);
-            Action::FailPoints(roles.leader, points, dice.below(MAX_START_MS))
+            rng.shuffle(&mut points);
+            Action::FailPoints(roles.leader, points, rng.below(MAX_START_MS))
         }
-        Fault::OwnerStop => Action::Stop(roles.owner(dice), stop_duration_ms(dice)),
-        Fault::LeaderStop => Action::Stop(roles.leader, stop_duration_ms(dice)),
+        Fault::OwnerStop => Action::Stop(roles.owner(rng), stop_duration_ms(rng)),
+        Fault::LeaderStop => Action::Stop(roles.leader, stop_duration_ms(rng)),
         Fault::RollingRestart => Action::Roll(roles.nodes.clone()),
-        Fault::BlackHole => Action::Network(NetworkFault::Isolated(roles.owner(dice))),
+        Fault::BlackHole => Action::Network(NetworkFault::Isolated(roles.owner(rng))),
         Fault::LeaderBlackHole => Action::Network(NetworkFault::Isolated(roles.leader)),
         Fault::OneWay => {
-            let node = roles.any(dice);
-            Action::Network(if dice.once_in(2) {
+            let node = roles.any(rng);
+            Action::Network(if rng.once_in(2) {
                 NetworkFault::Deaf(node)
             } else {
                 NetworkFault::Mute(node)
             })
         }
         Fault::Partial => {
-            let one = follower(dice);
+            let one = follower(rng);
             // The other node may be the leader or a follower.
             let others = roles.without(&[one]);
             Action::Network(NetworkFault::Apart(
                 one,
-                dice.one_of(&others).copied().unwrap_or(one),
+                rng.one_of(&others).copied().unwrap_or(one),
             ))
         }
-        Fault::RaftCut => Action::Network(NetworkFault::FromNodes(roles.any(dice))),
-        Fault::SparkCut => Action::Network(NetworkFault::FromSpark(roles.owner(dice))),
+        Fault::RaftCut => Action::Network(NetworkFault::FromNodes(roles.any(rng))),
+        Fault::SparkCut => Action::Network(NetworkFault::FromSpark(roles.owner(rng))),
         Fault::Delay => Action::Network(NetworkFault::Late(
-            roles.any(dice),
+            roles.any(rng),
             PACKET_DELAY_MS.0,
             PACKET_DELAY_MS.1,
         )),
-        Fault::Loss => Action::Network(NetworkFault::Lossy(roles.any(dice), PACKET_LOSS_PERCENT)),
-        Fault::LowRate => Action::Network(NetworkFault::Slow(roles.any(dice), BANDWIDTH_KBIT)),
+        Fault::Loss => Action::Network(NetworkFault::Lossy(roles.any(rng), PACKET_LOSS_PERCENT)),
+        Fault::LowRate => Action::Network(NetworkFault::Slow(roles.any(rng), BANDWIDTH_KBIT)),
         Fault::ClockJump | Fault::ClockCut => {
-            let seconds = if dice.once_in(2) {
+            let seconds = if rng.once_in(2) {
                 CLOCK_JUMP_SECONDS
             } else {
                 -CLOCK_JUMP_SECONDS
             };
-            Action::Clock(roles.any(dice), seconds)
+            Action::Clock(roles.any(rng), seconds)
         }
-        Fault::DiskFull => Action::Fill(roles.any(dice)),
+        Fault::DiskFull => Action::Fill(roles.any(rng)),
         Fault::SlowFsync => {
-            let millis = SLOW_FSYNC_MS[usize::from(dice.once_in(2))];
-            Action::SlowSync(roles.any(dice), millis)
+            let millis = SLOW_FSYNC_MS[usize::from(rng.once_in(2))];
+            Action::SlowSync(roles.any(rng), millis)
         }
-        Fault::FsyncError => Action::FailSync(roles.any(dice)),
-        Fault::PowerCut => Action::PowerCut(vec![roles.any(dice)]),
+        Fault::FsyncError => Action::FailSync(roles.any(rng)),
+        Fault::PowerCut => Action::PowerCut(vec![roles.any(rng)]),
         Fault::PowerCutAll => Action::PowerCut(roles.nodes.clone()),
-        Fault::DiskLoss => Action::Lose(roles.nodes.clone(), roles.owner(dice)),
+        Fault::DiskLoss => Action::Lose(roles.nodes.clone(), roles.owner(rng)),
         Fault::SparkKill => Action::Spark,
-        Fault::Membership => Action::Replace(roles.any(dice)),
+        Fault::Membership => Action::Replace(roles.any(rng)),
         Fault::SessionMoves => Action::MoveSessions(SESSION_MOVES),
     }
 }
 
 /// Chooses two actions that can run at the same time and be undone separately.
-fn mixed(roles: &Roles, place: &Place, dice: &mut Dice) -> Vec<Action> {
+fn mixed(roles: &Roles, place: &Place, rng: &mut Rng) -> Vec<Action> {
     let mut faults = vec![
         Fault::OwnerKill,
         Fault::LeaderKill,
@@ -176,10 +176,10 @@ fn mixed(roles: &Roles, place: &Place, dice: &mut Dice) -> Vec<Action> {
     ];
     let here = |fault: &Fault| hindrance(*fault, place, false).is_none();
     faults.extend(more.into_iter().filter(here));
-    dice.shuffle(&mut faults);
+    rng.shuffle(&mut faults);
     let mut acts: Vec<Action> = Vec::new();
     for fault in faults {
-        let next = act(fault, roles, dice);
+        let next = act(fault, roles, rng);
         let busy: Vec<u64> = acts.iter().flat_map(Action::victims).collect();
         // One action per node, because healing a node undoes everything that was done to it.
         if !next.victims().iter().any(|node| busy.contains(node)) {
@@ -215,8 +215,8 @@ mod tests {
         let place = Place::Loopback("test".to_owned());
         for fault in Fault::all() {
             let draw = |seed| {
-                let mut dice = Dice::new(seed, 5);
-                let turns = (0..10).map(|turn| acts(*fault, turn, &roles(), &place, &mut dice));
+                let mut rng = Rng::new(seed, 5);
+                let turns = (0..10).map(|turn| acts(*fault, turn, &roles(), &place, &mut rng));
                 turns.collect::<Vec<_>>()
             };
             assert_eq!(draw(3), draw(3), "{fault}");
@@ -234,9 +234,9 @@ mod tests {
     #[test]
     fn simultaneous_faults_hit_different_nodes() {
         let place = Place::Loopback("test".to_owned());
-        let mut dice = Dice::new(1, 5);
+        let mut rng = Rng::new(1, 5);
         for turn in 0..50 {
-            let drawn = acts(Fault::Mixed, turn, &roles(), &place, &mut dice);
+            let drawn = acts(Fault::Mixed, turn, &roles(), &place, &mut rng);
             let victims: Vec<u64> = drawn.iter().flat_map(Action::victims).collect();
             let mut once = victims.clone();
             once.sort_unstable();

@@ -2,11 +2,11 @@
 //! what users saw.
 //!
 //! - [`place`]: where the nodes run, with their own network namespaces, loop devices and clocks.
-//! - [`rig`]: the cluster under test. [`act`]: possible actions on it. [`draw`]: chooses them.
-//!   [`strike`]: performs and undoes them.
+//! - [`testbed`]: the cluster under test. [`act`]: possible actions on it. [`draw`]: chooses them.
+//!   [`nemesis`]: performs and undoes them.
 //! - [`clients`]: generate load and record what they see.
 //! - [`row`]: runs one fault repeatedly, for one row of the report. [`closing`]: collects the final
-//!   state. [`log`]: reads the registry's log. [`referee`]: reads what Spark ran.
+//!   state. [`log`]: reads the registry's log. [`spark_history`]: reads what Spark ran.
 //! - [`report`]: the table. [`prove`]: proves that the checkers detect broken
 //!   safety checks.
 //!
@@ -20,14 +20,14 @@ mod delay;
 mod draw;
 mod fault;
 mod log;
+mod nemesis;
 mod options;
 mod place;
 mod prove;
-mod referee;
 mod report;
-mod rig;
 mod row;
-mod strike;
+mod spark_history;
+mod testbed;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -116,7 +116,7 @@ impl Session {
             table.rows.push(row);
             write(&options.report, &table)?;
         }
-        report.note(table.to_string());
+        report.add_note(table.to_string());
         report.require("faults injected", 1);
         write(&options.report, &table)
     }

@@ -49,7 +49,7 @@ const CASES: &[Case] = &[
     case("monotonic-lease", Fault::ClockCut, 4, 3),
     case("quorum-renewal", Fault::RaftCut, 5, 3),
     case("epoch-check", Fault::SessionMoves, 3, 3),
-    case("slot-referee", Fault::OwnerKill, 2, 2),
+    case("slot-check", Fault::OwnerKill, 2, 2),
 ];
 
 impl Session {
@@ -98,7 +98,7 @@ impl Session {
     async fn detect(&self, options: &Options, case: &Case, runs: usize) -> Result<String, String> {
         let mut options = options.clone();
         options.injections = case.injections;
-        if case.off == "slot-referee" {
+        if case.off == "slot-check" {
             options.slots = Some(SCARCE_SLOTS);
         }
         options.report = options.report.join(format!("without-{}", case.off));

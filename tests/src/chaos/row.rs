@@ -17,19 +17,19 @@ use super::closing;
 use super::draw;
 use super::fault::MeasuredFrom;
 use super::log::LogReader;
+use super::nemesis::{ActiveFault, begin, restart_ended_nodes};
 use super::options::Options;
 use super::place::Place;
-use super::referee::Referee;
 use super::report::{MIN_ACKNOWLEDGED, MIN_PROBES};
-use super::rig::Rig;
-use super::strike::{ActiveFault, begin, revive};
+use super::spark_history::SparkHistory;
+use super::testbed::Testbed;
 use crate::checkers::acknowledged;
-use crate::dice::Dice;
 use crate::evidence::file::Head;
 use crate::evidence::{Evidence, History, Injection, LeaseSeen, Micros, Refusal};
 use crate::fault_loop::FaultLoop;
 use crate::harness::{State, sleep_for, until, until_some};
 use crate::report::Report;
+use crate::rng::Rng;
 
 /// Pause between recovery and the next injection.
 const PAUSE_AFTER_RECOVERY: Duration = Duration::from_millis(800);
@@ -74,23 +74,27 @@ pub(super) async fn run(
     place: &Place,
     seed: u64,
 ) -> Result<FaultRun> {
-    let rig = Rig::start(fault, options, place).await?;
-    let referee = rig.referee();
+    let testbed = Testbed::start(fault, options, place).await?;
+    let spark_history = testbed.spark_history();
     let client_options = ClientOptions {
         seed,
-        dialect: referee.dialect(),
-        sessions: rig.sessions.clone(),
-        pools: rig.shares.iter().map(|share| share.pool.clone()).collect(),
-        slots: rig.slots,
+        dialect: spark_history.dialect(),
+        sessions: testbed.sessions.clone(),
+        pools: testbed
+            .shares
+            .iter()
+            .map(|share| share.pool.clone())
+            .collect(),
+        slots: testbed.slots,
         fault,
     };
-    let mut clients = Clients::begin(&rig.cluster.apis(), client_options).await?;
+    let mut clients = Clients::begin(&testbed.cluster.apis(), client_options).await?;
     let mut run = Run {
         fault,
         place: place.clone(),
-        rig,
+        testbed,
         clients: &clients,
-        referee,
+        spark_history,
         log: LogReader::default(),
         seed,
     };
@@ -100,21 +104,28 @@ pub(super) async fn run(
     injections.retain(|injection| injection.began > 0);
     if broken.is_some() {
         // The checkers report nodes that do not start.
-        let _ = revive(&mut run.rig);
+        let _ = restart_ended_nodes(&mut run.testbed);
     }
     let Run {
-        rig,
-        mut referee,
+        testbed,
+        mut spark_history,
         mut log,
         ..
     } = run;
-    let closed = closing::evidence(&rig, &mut clients, &mut referee, injections, fault).await;
+    let closed = closing::evidence(
+        &testbed,
+        &mut clients,
+        &mut spark_history,
+        injections,
+        fault,
+    )
+    .await;
     let (mut evidence, unknown) = closed;
-    let unread = log.read_new(&rig.cluster).await.err();
+    let unread = log.read_new(&testbed.cluster).await.err();
     let unread = unread.map(|error| format!("{error:#}"));
     evidence.log = log.events();
-    let logs = rig.cluster.ids().into_iter().filter_map(|id| {
-        let log = rig.cluster.node(id).ok()?.log().ok()?;
+    let logs = testbed.cluster.ids().into_iter().filter_map(|id| {
+        let log = testbed.cluster.node(id).ok()?.log().ok()?;
         Some((id, log))
     });
     let done = FaultRun {
@@ -127,16 +138,16 @@ pub(super) async fn run(
         evidence,
         logs: logs.collect(),
     };
-    rig.end().await;
+    testbed.end().await;
     Ok(done)
 }
 
 struct Run<'a> {
     fault: Fault,
     place: Place,
-    rig: Rig,
+    testbed: Testbed,
     clients: &'a Clients,
-    referee: Referee,
+    spark_history: SparkHistory,
     log: LogReader,
     seed: u64,
 }
@@ -145,13 +156,13 @@ impl Run<'_> {
     /// Injects the fault this many times. Then waits until the clients have done enough for a verdict.
     async fn inject_all(&mut self, faults: usize, injections: &mut Vec<Injection>) -> Result<()> {
         let (clients, seed) = (self.clients, self.seed);
-        let inject = async |turn: usize, dice: &mut Dice| {
+        let inject = async |turn: usize, rng: &mut Rng| {
             injections.push(Injection {
                 turn,
                 cancels_reach_spark: self.fault.cancels_reach_spark(),
                 ..Injection::default()
             });
-            self.inject(&mut injections[turn], dice).await?;
+            self.inject(&mut injections[turn], rng).await?;
             anyhow::Ok(self.fault.to_string())
         };
         let fault_loop = FaultLoop {
@@ -173,9 +184,9 @@ impl Run<'_> {
         .await
     }
 
-    async fn inject(&mut self, injection: &mut Injection, dice: &mut Dice) -> Result<()> {
+    async fn inject(&mut self, injection: &mut Injection, rng: &mut Rng) -> Result<()> {
         let roles = self.roles(injection).await?;
-        let acts = draw::acts(self.fault, injection.turn, &roles, &self.place, dice);
+        let acts = draw::acts(self.fault, injection.turn, &roles, &self.place, rng);
         ensure!(!acts.is_empty(), "nothing to do");
         injection.what = format!("{acts:?}");
         injection.victims = acts.iter().flat_map(Action::victims).collect();
@@ -199,41 +210,44 @@ impl Run<'_> {
             if at > 0 {
                 sleep_for(apart).await;
             }
-            active.push(begin(&mut self.rig, act, self.seed).await?);
+            active.push(begin(&mut self.testbed, act, self.seed).await?);
         }
         self.hold(&acts, injection).await?;
-        dice.shuffle(&mut active);
+        rng.shuffle(&mut active);
         injection.healed = recorder.now();
         for active in active {
-            active.heal(&mut self.rig).await?;
+            active.heal(&mut self.testbed).await?;
         }
-        self.clients.ask(&self.rig.cluster.apis());
+        self.clients.ask(&self.testbed.cluster.apis());
         injection.well = self.well(injection.healed).await?;
         injection.failed_after_retry = self.clients.failed_after_retry() - failed;
-        self.referee.look().await?;
+        self.spark_history.look().await?;
         let up = |nodes: &[crate::harness::Node]| nodes.iter().all(|n| n.state == NodeState::Up);
-        self.rig.cluster.until_all_see("all nodes up", up).await?;
+        self.testbed
+            .cluster
+            .until_all_see("all nodes up", up)
+            .await?;
         if self.fault.loses_replicas() {
             self.until_replicated().await?;
         }
         sleep_for(PAUSE_AFTER_RECOVERY).await;
-        self.log.read_new(&self.rig.cluster).await
+        self.log.read_new(&self.testbed.cluster).await
     }
 
     /// Finds the current roles of the nodes.
     async fn roles(&self, injection: &mut Injection) -> Result<Roles> {
-        let leader = self.rig.cluster.leader().await?;
+        let leader = self.testbed.cluster.leader().await?;
         let owners = until_some("owners", AVAILABLE_WITHIN, || async {
-            Ok(self.rig.cluster.owners().await.ok())
+            Ok(self.testbed.cluster.owners().await.ok())
         });
         for (node, sessions) in owners.await? {
             let probed = sessions
                 .into_iter()
-                .filter(|s| self.rig.sessions.contains(s));
+                .filter(|s| self.testbed.sessions.contains(s));
             injection.owners.extend(probed.map(|s| (s, node)));
         }
         injection.leader = leader;
-        let nodes = self.rig.cluster.running();
+        let nodes = self.testbed.cluster.running();
         let owns = |node: &u64| injection.owners.values().any(|owner| owner == node);
         let owners = nodes.iter().copied().filter(|n| *n != leader);
         Ok(Roles {
@@ -296,7 +310,7 @@ impl Run<'_> {
                 fewer_since.elapsed() < PROGRESS_WITHIN,
                 "{fewest} results are without their replicas, and no fewer for {PROGRESS_WITHIN:?}"
             );
-            let leader = self.rig.cluster.leader().await?;
+            let leader = self.testbed.cluster.leader().await?;
             let left = self
                 .metric(leader, "libra_results_under_replicated")
                 .await?;
@@ -313,7 +327,7 @@ impl Run<'_> {
 
     /// Reads a metric of a node. `None` if the request times out.
     async fn metric(&self, node: u64, name: &str) -> Result<Option<f64>> {
-        let api = self.rig.cluster.api(node)?;
+        let api = self.testbed.cluster.api(node)?;
         let answer = timeout(PROBE_TIMEOUT, api.get("/actuator/prometheus")).await;
         let metrics = answer.ok().and_then(Result::ok).map(|reply| reply.text());
         Ok(metrics.and_then(|metrics| metrics.lines().find_map(|line| value(line, name))))
@@ -322,8 +336,8 @@ impl Run<'_> {
     /// Records how nodes without a majority refuse requests.
     async fn refusals(&self) -> Result<Vec<Refusal>> {
         let mut refusals = Vec::new();
-        for id in self.rig.cluster.running() {
-            let api = self.rig.cluster.api(id)?;
+        for id in self.testbed.cluster.running() {
+            let api = self.testbed.cluster.api(id)?;
             let recorder = self.clients.recorder();
             let began = recorder.now();
             let request = api.get("statements?limit=1");
@@ -342,14 +356,14 @@ impl Run<'_> {
         let deadline = Instant::now() + RECOVERED_WITHIN;
         loop {
             let mut all = true;
-            for id in self.rig.cluster.running() {
-                if let Some(status) = self.rig.cluster.node_mut(id)?.exited()? {
-                    let log = self.rig.cluster.node(id)?.log()?;
+            for id in self.testbed.cluster.running() {
+                if let Some(status) = self.testbed.cluster.node_mut(id)?.exited()? {
+                    let log = self.testbed.cluster.node(id)?.log()?;
                     let lines: Vec<&str> = log.lines().collect();
                     let last = lines[lines.len().saturating_sub(8)..].join("\n");
                     bail!("node {id} ended by itself with {status}:\n{last}");
                 }
-                let ready = timeout(PROBE_TIMEOUT, self.rig.cluster.api(id)?.ready()).await;
+                let ready = timeout(PROBE_TIMEOUT, self.testbed.cluster.api(id)?.ready()).await;
                 all &= ready == Ok(true);
             }
             let left = deadline.saturating_duration_since(Instant::now());

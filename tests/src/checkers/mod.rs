@@ -43,7 +43,7 @@ use std::collections::BTreeMap;
 use crate::evidence::{Answer, Evidence, History, Micros};
 
 /// Finds broken guarantees to clients.
-fn judge(evidence: &Evidence) -> Vec<Violation> {
+fn evaluate(evidence: &Evidence) -> Vec<Violation> {
     let mut violations = works::check(evidence);
     violations.extend(writes::check(evidence));
     violations.extend(states::check(evidence));
@@ -58,7 +58,7 @@ fn judge(evidence: &Evidence) -> Vec<Violation> {
 
 /// Runs all checks for a cluster of several nodes.
 pub(crate) fn findings(evidence: &Evidence, minimums: &Minimums) -> Vec<Finding> {
-    let guarantees = Finding::of(judge(evidence))
+    let guarantees = Finding::of(evaluate(evidence))
         .unless(evidence.log.is_empty(), "nothing was read of the log")
         .unless(
             evidence.slots_whole.is_none(),

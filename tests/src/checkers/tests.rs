@@ -92,7 +92,10 @@ impl Run {
     }
 
     fn classes(&self) -> Vec<Class> {
-        judge(&self.evidence).into_iter().map(|v| v.class).collect()
+        evaluate(&self.evidence)
+            .into_iter()
+            .map(|v| v.class)
+            .collect()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// The judgement of a check, or of a run.
+/// The outcome of a check, or of a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Verdict {
     /// All guarantees held, and there was enough evidence.

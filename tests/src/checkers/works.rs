@@ -8,20 +8,20 @@ use crate::evidence::{Answer, Evidence, ExpectedEnd, Rows, Submitted, Work};
 use crate::harness::{State, Statement};
 
 pub(super) fn check(evidence: &Evidence) -> Vec<Violation> {
-    let mut judge = Judge::new(evidence);
-    judge.works();
-    judge.operations();
-    judge.violations
+    let mut checker = Checker::new(evidence);
+    checker.works();
+    checker.operations();
+    checker.violations
 }
 
-struct Judge<'a> {
+struct Checker<'a> {
     evidence: &'a Evidence,
     /// Number of executions for each marker.
     ran: BTreeMap<u64, usize>,
     violations: Vec<Violation>,
 }
 
-impl<'a> Judge<'a> {
+impl<'a> Checker<'a> {
     fn new(evidence: &'a Evidence) -> Self {
         let submits = evidence.history.submits.iter();
         let markers = submits.map(|s| s.work.marker.number()).collect();
@@ -32,7 +32,7 @@ impl<'a> Judge<'a> {
         }
     }
 
-    fn note(&mut self, class: Class, job: Option<&str>, text: String) {
+    fn record(&mut self, class: Class, job: Option<&str>, text: String) {
         self.violations.push(Violation::new(class, job, text));
     }
 
@@ -65,10 +65,10 @@ impl<'a> Judge<'a> {
             .collect();
         for job in &acknowledged {
             match found.iter().find(|statement| statement.job_id == *job) {
-                None => self.note(Class::Lost, Some(job), "acknowledged, not found".into()),
+                None => self.record(Class::Lost, Some(job), "acknowledged, not found".into()),
                 Some(statement) if !statement.state.has_ended() => {
                     let text = format!("still {} at the end", statement.state);
-                    self.note(Class::Lost, Some(job), text);
+                    self.record(Class::Lost, Some(job), text);
                 }
                 Some(_) => {}
             }
@@ -82,12 +82,12 @@ impl<'a> Judge<'a> {
                 Class::Doubled
             };
             let text = format!("{all:?} of one work {:?}", work.code);
-            self.note(class, all.first().copied(), text);
+            self.record(class, all.first().copied(), text);
         }
         let refused = |attempt: &&Submitted| matches!(attempt.answer, Answer::Refused(_));
         if attempts.iter().all(refused) && !jobs.is_empty() {
             let text = format!("{jobs:?}: every submit was refused");
-            self.note(Class::Phantom, jobs.first().copied(), text);
+            self.record(Class::Phantom, jobs.first().copied(), text);
         }
         self.ends(work, found);
     }
@@ -97,15 +97,15 @@ impl<'a> Judge<'a> {
         let job = found.first().map(|statement| statement.job_id.as_str());
         if ran > self.max_executions(work) {
             let text = format!("{ran} executions of {:?}", work.code);
-            self.note(Class::Doubled, job, text);
+            self.record(Class::Doubled, job, text);
         }
         if found.is_empty() && ran > 0 {
             let text = format!("{ran} executions of {:?}, no statement", work.code);
-            self.note(Class::Phantom, None, text);
+            self.record(Class::Phantom, None, text);
         }
         for statement in found.iter().filter(|statement| statement.state.has_ended()) {
             if let Some(text) = self.wrong_end(work, statement, ran) {
-                self.note(Class::WrongEnd, Some(&statement.job_id), text);
+                self.record(Class::WrongEnd, Some(&statement.job_id), text);
             }
         }
     }
@@ -177,7 +177,7 @@ impl<'a> Judge<'a> {
         for (id, times) in evidence.executions.operations() {
             if times > 1 {
                 let text = format!("{times} executions of operation {id}");
-                self.note(Class::Doubled, jobs.get(id).copied(), text);
+                self.record(Class::Doubled, jobs.get(id).copied(), text);
             }
         }
     }

@@ -164,7 +164,7 @@ impl Recorder {
     }
 
     /// Adds to the history.
-    pub(crate) fn note(&self, write: impl FnOnce(&mut History)) {
+    pub(crate) fn record(&self, write: impl FnOnce(&mut History)) {
         write(&mut self.history.lock().unwrap_or_else(PoisonError::into_inner));
     }
 

@@ -9,8 +9,8 @@ use arrow_array::types::Int64Type;
 use arrow_ipc::reader::StreamReader;
 use serde::{Deserialize, Serialize};
 
-use crate::dice::Dice;
 use crate::harness::Marker;
+use crate::rng::Rng;
 
 /// Rows written by a `Writing` statement.
 const WRITTEN_ROWS: u64 = 25;
@@ -39,8 +39,8 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    fn draw(dialect: Dialect, dice: &mut Dice) -> Self {
-        match dice.below(100) {
+    fn draw(dialect: Dialect, rng: &mut Rng) -> Self {
+        match rng.below(100) {
             0..35 => Self::Short,
             35..52 => Self::Rows,
             52..60 => Self::Big,
@@ -95,16 +95,16 @@ pub(crate) struct Work {
 struct Shape(u64, usize, u64);
 
 impl Work {
-    pub(crate) fn draw(dialect: Dialect, dice: &mut Dice) -> Self {
-        let kind = Kind::draw(dialect, dice);
+    pub(crate) fn draw(dialect: Dialect, rng: &mut Rng) -> Self {
+        let kind = Kind::draw(dialect, rng);
         let marker = Marker::new();
         // Only a cancel ends these statements, so the client must learn their job ids.
-        let key = dice.below(10) < 4 || kind == Kind::Cancelled;
+        let key = rng.below(10) < 4 || kind == Kind::Cancelled;
         let (code, wants) = match dialect {
-            Dialect::Stub => on_stub(kind, marker, dice),
+            Dialect::Stub => on_stub(kind, marker, rng),
             Dialect::Spark => on_spark(kind, marker),
         };
-        let timed = kind == Kind::Writing && dice.once_in(4);
+        let timed = kind == Kind::Writing && rng.once_in(4);
         Self {
             kind,
             marker,
@@ -156,12 +156,12 @@ fn shape(kind: Kind) -> Shape {
 
 /// A writing command with random durations of all its phases: planning, running, committed without
 /// a response, and responding. Some run until after the first progress report.
-fn writing(marker: Marker, dice: &mut Dice) -> (String, ExpectedEnd) {
-    let (plan, answer, end) = (dice.below(200), dice.below(80), dice.below(80));
-    let works = if dice.once_in(4) {
+fn writing(marker: Marker, rng: &mut Rng) -> (String, ExpectedEnd) {
+    let (plan, answer, end) = (rng.below(200), rng.below(80), rng.below(80));
+    let works = if rng.once_in(4) {
         2_500
     } else {
-        dice.below(700)
+        rng.below(700)
     };
     let code = format!(
         "/* stub: writes={WRITTEN_ROWS} plan_ms={plan} delay_ms={works} answer_ms={answer} \
@@ -170,17 +170,17 @@ fn writing(marker: Marker, dice: &mut Dice) -> (String, ExpectedEnd) {
     (code, ExpectedEnd::Written(WRITTEN_ROWS))
 }
 
-fn on_stub(kind: Kind, marker: Marker, dice: &mut Dice) -> (String, ExpectedEnd) {
+fn on_stub(kind: Kind, marker: Marker, rng: &mut Rng) -> (String, ExpectedEnd) {
     let Shape(count, payload, batch) = shape(kind);
     let does = match kind {
         Kind::Short => " probe=small probe_ms=50",
         Kind::Rows => " probe=small delay_ms=20",
         Kind::Big => " batch_delay_ms=15",
-        Kind::Slow if dice.once_in(3) => " probe=small gives_up delay_ms=1200",
+        Kind::Slow if rng.once_in(3) => " probe=small gives_up delay_ms=1200",
         Kind::Slow => " probe_ms=300 delay_ms=1200",
         Kind::Failing => " probe=small delay_ms=30 error=DIVIDE_BY_ZERO",
         Kind::Cancelled => " delay_ms=30000",
-        Kind::Writing => return writing(marker, dice),
+        Kind::Writing => return writing(marker, rng),
     };
     let code = format!(
         "/* stub: rows={count} row_bytes={payload} batch_rows={batch}{does} */ SELECT {marker}"

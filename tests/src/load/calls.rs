@@ -69,7 +69,7 @@ impl Calls {
         };
         let (span, reply) = self.send(Method::POST, &path, build).await;
         let answer = answer(&reply);
-        self.recorder.note(|history| {
+        self.recorder.record(|history| {
             if let Ok(Some(statement)) = reply.as_ref().map(statement) {
                 history
                     .seen
@@ -96,14 +96,14 @@ impl Calls {
             let job = job.to_owned();
             let state = None;
             self.recorder
-                .note(|history| history.seen.push(Seen { job, span, state }));
+                .record(|history| history.seen.push(Seen { job, span, state }));
             return Lookup::NotFound;
         }
         let Some(found) = self.parse_statement(&reply) else {
             return Lookup::NoResponse;
         };
         let seen = observation(&found.job_id, span, found.state);
-        self.recorder.note(|history| history.seen.push(seen));
+        self.recorder.record(|history| history.seen.push(seen));
         Lookup::Found(found.state)
     }
 
@@ -112,7 +112,7 @@ impl Calls {
         let (span, reply) = self.get("statements?limit=50").await;
         let list = reply.and_then(|reply| reply.json::<StatementList>(&[200]));
         let Ok(list) = list else { return };
-        self.recorder.note(|history| {
+        self.recorder.record(|history| {
             let sights = list.statements.iter();
             history.seen.extend(
                 sights.map(|statement| observation(&statement.job_id, span, statement.state)),
@@ -126,7 +126,7 @@ impl Calls {
         let (span, reply) = self.send(Method::POST, &path, |it| it).await;
         let found = reply.ok().and_then(|reply| self.parse_statement(&reply));
         let Some(found) = found else { return false };
-        self.recorder.note(|history| {
+        self.recorder.record(|history| {
             history
                 .seen
                 .push(observation(&found.job_id, span, found.state));
@@ -166,7 +166,8 @@ impl Calls {
                 hash: hash(&reply.body),
                 wrong,
             };
-            self.recorder.note(|history| history.readings.push(reading));
+            self.recorder
+                .record(|history| history.readings.push(reading));
         }
         all
     }
@@ -179,7 +180,8 @@ impl Calls {
             hash: 0,
             wrong: Some("cannot be read".to_owned()),
         };
-        self.recorder.note(|history| history.readings.push(reading));
+        self.recorder
+            .record(|history| history.readings.push(reading));
     }
 
     /// Parses the statement in a response. Records any other response as odd, except 503.
@@ -187,7 +189,7 @@ impl Calls {
         let found = statement(reply);
         if found.is_none() && reply.status.as_u16() != 503 {
             let text = format!("{}: {}", reply.status, reply.text());
-            self.recorder.note(|history| history.oddities.push(text));
+            self.recorder.record(|history| history.oddities.push(text));
         }
         found
     }

@@ -9,9 +9,9 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::calls::{Calls, Lookup};
-use crate::dice::Dice;
 use crate::evidence::{Answer, Dialect, ExpectedEnd, Kind, Work};
 use crate::harness::State;
+use crate::rng::Rng;
 
 /// Pause after a call without a response, so that clients do not flood a dead coordinator.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -25,7 +25,7 @@ pub(crate) type Stop = watch::Receiver<bool>;
 #[derive(Debug)]
 pub(crate) struct Client {
     pub(crate) calls: Calls,
-    pub(crate) dice: Dice,
+    pub(crate) rng: Rng,
     pub(crate) dialect: Dialect,
     pub(crate) stop: Stop,
 }
@@ -34,7 +34,7 @@ impl Client {
     /// Runs statements until the stop signal, and finishes the last one.
     pub(crate) async fn run(mut self) {
         while !*self.stop.borrow() {
-            let work = Work::draw(self.dialect, &mut self.dice);
+            let work = Work::draw(self.dialect, &mut self.rng);
             if let Some(job) = self.submit(&work).await {
                 self.complete(&work, &job).await;
             }
@@ -48,7 +48,7 @@ impl Client {
         }
         let deadline = Instant::now() + RETRY_LIMIT;
         while Instant::now() < deadline {
-            let answer = if self.dice.once_in(8) {
+            let answer = if self.rng.once_in(8) {
                 let (first, second) = (self.calls.submit(work), self.calls.submit(work));
                 let (first, second) = tokio::join!(first, second);
                 if matches!(first, Answer::Ok(_)) {
@@ -62,7 +62,7 @@ impl Client {
             let Some(job) = self.accepted(answer).await else {
                 continue;
             };
-            if self.dice.once_in(5) {
+            if self.rng.once_in(5) {
                 self.calls.submit(work).await;
             }
             return Some(job);
@@ -83,31 +83,31 @@ impl Client {
     async fn complete(&mut self, work: &Work, job: &str) {
         let stopped = match work.kind {
             Kind::Cancelled => true,
-            Kind::Writing => !self.dice.once_in(4),
+            Kind::Writing => !self.rng.once_in(4),
             Kind::Short | Kind::Rows | Kind::Big | Kind::Slow | Kind::Failing => false,
         };
         if stopped {
             let deadline = Instant::now() + RETRY_LIMIT;
             // With a long queue, the pause alone would cancel only queued statements.
-            if self.dice.once_in(2) {
+            if self.rng.once_in(2) {
                 while matches!(self.calls.look(job, 0).await, Lookup::Found(State::Queued))
                     && Instant::now() < deadline
                 {
                     sleep(RETRY_PAUSE).await;
                 }
             }
-            sleep(Duration::from_millis(self.dice.below(900))).await;
+            sleep(Duration::from_millis(self.rng.below(900))).await;
             while !self.calls.cancel(job).await && Instant::now() < deadline {
                 sleep(RETRY_PAUSE).await;
             }
         }
         if follow(&self.calls, job).await == Some(State::Succeeded) {
             self.read(job, &work.wants).await;
-            if self.dice.once_in(4) {
+            if self.rng.once_in(4) {
                 self.read(job, &work.wants).await;
             }
         }
-        if self.dice.once_in(6) && self.dialect == Dialect::Stub && work.key.is_some() {
+        if self.rng.once_in(6) && self.dialect == Dialect::Stub && work.key.is_some() {
             // The key must still work long after the statement's end.
             self.calls.submit(work).await;
         }

@@ -12,11 +12,11 @@ use reqwest::{Method, RequestBuilder};
 
 use super::steps::{count_markers, kill_and_restart, pause, try_send};
 use super::{Options, Scenario};
-use crate::dice::Dice;
 use crate::fault_loop::Client;
 use crate::harness::{Api, Cluster, Marker, Standalone, Statement, Submit, until_some};
 use crate::load::targets::Targets;
 use crate::report::Report;
+use crate::rng::Rng;
 use crate::scene::NOWHERE;
 
 /// Starting a server takes 30 s on two cores, and longer while others start.
@@ -51,14 +51,14 @@ impl Scenario for ExclusiveServers {
             table: table.path().join(number.to_string()).display().to_string(),
         });
         let mut writers: Vec<_> = writers.collect();
-        let kill = async |turn: usize, dice: &mut Dice| {
-            pause(dice, PAUSE_MS).await;
-            let node = dice.below(3) + 1;
+        let kill = async |turn: usize, rng: &mut Rng| {
+            pause(rng, PAUSE_MS).await;
+            let node = rng.below(3) + 1;
             let what = if turn % BURST == 1 {
-                kill_and_restart(&mut cluster, node, dice, 3_000).await?;
+                kill_and_restart(&mut cluster, node, rng, 3_000).await?;
                 "coordinator"
             } else {
-                let session = format!("s-{}", dice.below(self.sessions.into()) + 1);
+                let session = format!("s-{}", rng.below(self.sessions.into()) + 1);
                 let shown = cluster.any()?.server_of(&session).await;
                 let is_ready = shown.is_ok_and(|it| it["appId"].is_string());
                 // The session may have no driver process right now. Kill a coordinator instead.

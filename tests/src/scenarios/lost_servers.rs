@@ -12,10 +12,10 @@ use futures::future::try_join_all;
 
 use super::steps::{self, pause};
 use super::{Options, Scenario};
-use crate::dice::Dice;
 use crate::fault_loop::Client;
 use crate::harness::{Api, Cluster, State, Statement, Submit};
 use crate::report::Report;
+use crate::rng::Rng;
 use crate::stub::engine::Settings;
 use crate::stub::server::StubSpark;
 
@@ -137,10 +137,10 @@ impl Scenario for LostServers {
             writes: Vec::new(),
         });
         let mut users: Vec<_> = users.collect();
-        let kill = async |turn: usize, dice: &mut Dice| {
-            pause(dice, MAX_PAUSE_MS).await;
-            let server = &servers[dice.below(servers.len() as u64) as usize];
-            server.configure(|settings| settings.restart_ms = dice.below(MAX_DOWN_MS));
+        let kill = async |turn: usize, rng: &mut Rng| {
+            pause(rng, MAX_PAUSE_MS).await;
+            let server = &servers[rng.below(servers.len() as u64) as usize];
+            server.configure(|settings| settings.restart_ms = rng.below(MAX_DOWN_MS));
             server.restart_driver();
             if turn.is_multiple_of(KILLS_PER_CRASH) {
                 cluster.crash(CRASHING)?;

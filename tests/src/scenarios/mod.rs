@@ -38,9 +38,9 @@ use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use futures::future::LocalBoxFuture;
 
 use crate::chaos::{Delay, check};
-use crate::dice::seed;
 use crate::fault_loop::FaultLoop;
 use crate::report::Report;
+use crate::rng::seed;
 
 /// All scenarios. `--help` shows the first paragraph of each struct's comment.
 const SCENARIOS: &[Entry] = &[
@@ -190,7 +190,7 @@ async fn run_scenario(matches: &ArgMatches) -> Result<Report> {
     if let Err(error) = (entry.run)(matches, &options, &mut report).await {
         report.inconclusive(format!("the run has ended early: {error:#}"));
     }
-    report.note(format!(
+    report.add_note(format!(
         "seed {}; the run took {:.0?}",
         options.seed,
         began.elapsed()

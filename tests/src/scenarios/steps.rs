@@ -7,26 +7,26 @@ use anyhow::{Context, Result};
 use reqwest::RequestBuilder;
 use serde::Deserialize;
 
-use crate::dice::Dice;
 use crate::fault_loop::Client;
 use crate::harness::{Api, Cluster, GroupProcess, Reply, Submit, sleep_for, until};
 use crate::report::Report;
+use crate::rng::Rng;
 use crate::scene::succeeded;
 
 /// Sleeps for a random time below `max_ms`.
-pub(super) async fn pause(dice: &mut Dice, max_ms: u64) {
-    sleep_for(Duration::from_millis(dice.below(max_ms))).await;
+pub(super) async fn pause(rng: &mut Rng, max_ms: u64) {
+    sleep_for(Duration::from_millis(rng.below(max_ms))).await;
 }
 
 /// Kills a node, and starts it again after a random time below `max_down_ms`.
 pub(super) async fn kill_and_restart(
     cluster: &mut Cluster,
     id: u64,
-    dice: &mut Dice,
+    rng: &mut Rng,
     max_down_ms: u64,
 ) -> Result<()> {
     cluster.kill9(id)?;
-    pause(dice, max_down_ms).await;
+    pause(rng, max_down_ms).await;
     cluster.restart(id).await
 }
 
@@ -105,11 +105,11 @@ pub(super) fn number(value: &serde_json::Value) -> Option<u64> {
 }
 
 /// Records how a part of a scenario has ended. An error is a broken guarantee.
-pub(super) fn note_end(part: &str, ended: Result<()>, report: &mut Report) {
+pub(super) fn record_end(part: &str, ended: Result<()>, report: &mut Report) {
     match ended {
-        Ok(()) => report.note(format!("the {part} have passed")),
+        Ok(()) => report.add_note(format!("the {part} have passed")),
         Err(error) => {
-            report.note(format!("{error:#}"));
+            report.add_note(format!("{error:#}"));
             report.broken(format!("the {part} have failed"));
         }
     }

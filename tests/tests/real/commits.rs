@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use libra_tests::Write;
-use libra_tests::dice::seed;
 use libra_tests::harness::{Marker, State, sleep_for};
+use libra_tests::rng::seed;
 use libra_tests::scene::succeeded;
 
 use crate::common::{TIME_LIMIT, begin, coordinator, run, try_run};

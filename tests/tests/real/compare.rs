@@ -1,7 +1,7 @@
 //! Random statements give the same through Libra as on plain Spark.
 
 use anyhow::Result;
-use libra_tests::dice::seed;
+use libra_tests::rng::seed;
 use libra_tests::scenarios::run;
 
 /// Runs the short form of a scenario.

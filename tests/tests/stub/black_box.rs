@@ -57,8 +57,8 @@ fn an_invalid_setting_is_reported_with_exit_code_2() -> Result<()> {
 #[tokio::test]
 async fn disabled_safety_checks_are_logged_at_startup() -> Result<()> {
     let refusal = run("serve", &[("SAFETY_OFF", "epoch-check,everything")], 2)?;
-    assert_contains(&refusal, &["`everything`", "slot-referee"]);
-    let safeties = "slot-referee,epoch-check";
+    assert_contains(&refusal, &["`everything`", "slot-check"]);
+    let safeties = "slot-check,epoch-check";
     let libra = Libra::on(NOWHERE)
         .env("SAFETY_OFF", safeties)
         .start()

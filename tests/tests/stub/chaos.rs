@@ -1,4 +1,4 @@
-//! Short runs of the program `libra-chaos`. They are judged by counts, not by recovery times.
+//! Short runs of the program `libra-chaos`. The tests check counts, not recovery times.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -92,7 +92,7 @@ fn long_real_statements_run_exactly_once_despite_coordinator_crashes() -> Result
 
 #[test]
 fn long_the_checkers_detect_disabled_safety_checks() -> Result<()> {
-    run("prove", "prove --only read-index,slot-referee").map(drop)
+    run("prove", "prove --only read-index,slot-check").map(drop)
 }
 
 #[tokio::test]

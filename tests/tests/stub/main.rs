@@ -30,7 +30,7 @@ use anyhow::Result;
 use libra_tests::harness::{State, Statement};
 use libra_tests::load::RetryingClients;
 
-/// `doctor` without the checks that judge the machine or the build: a test must pass on a slow or nearly full disk.
+/// `doctor` without the checks of the machine or the build: a test must pass on a slow or nearly full disk.
 const DOCTOR: &str = "doctor --ignore versions,disk,fsync";
 
 #[track_caller]

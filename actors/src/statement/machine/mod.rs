@@ -283,7 +283,7 @@ impl Machine {
     /// same way for [`Limits::repeated_ms`]. `answered`: Spark has answered, but with an error.
     fn failed_again(&mut self, cause: &str, answered: bool, now: Now) -> Action {
         self.outage(now).refused_since_ms = None;
-        let repeated_ms = self.repeats.note(answered, now.monotonic_ms);
+        let repeated_ms = self.repeats.record(answered, now.monotonic_ms);
         if self.has_sent() && repeated_ms >= self.limits.repeated_ms {
             return give_up(cause);
         }

@@ -26,7 +26,7 @@ impl Repeats {
     /// Records a failure. Returns how long (in ms) the attempts have kept failing in the same way. "The same way"
     /// includes the number of responses before the failure. `answered` is true if Spark has answered with an error. A
     /// failure without an answer, such as a lost connection, counts only if this attempt has received responses.
-    pub(super) fn note(&mut self, answered: bool, now_ms: u64) -> u64 {
+    pub(super) fn record(&mut self, answered: bool, now_ms: u64) -> u64 {
         let this = (answered, std::mem::take(&mut self.responses));
         let counts = answered || this.1 > 0;
         let is_late = now_ms.saturating_sub(self.last_ms) > QUICK_MS;

@@ -30,8 +30,8 @@ fn a_catalog_keeps_its_spelling_and_is_its_own_audience() {
 }
 
 #[test]
-fn incomplete_or_unsafe_settings_are_refused_with_the_cure() {
-    for (file, set, cure) in [
+fn incomplete_or_unsafe_settings_are_refused_with_the_remedy() {
+    for (file, set, remedy) in [
         ("", "libra.catalogs.a.identity=user", "set libra.issuer.url"),
         ("", "libra.issuer.url=http://a", "set all three"),
         (FILE, "libra.catalogs.a.identity=users", "service or user"),
@@ -67,6 +67,6 @@ fn incomplete_or_unsafe_settings_are_refused_with_the_cure() {
         let error = load(file, &[], &Vec::from_iter(set.split(' ')))
             .err()
             .unwrap();
-        assert!(error.contains(cure), "{set}: {error}");
+        assert!(error.contains(remedy), "{set}: {error}");
     }
 }

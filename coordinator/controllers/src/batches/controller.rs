@@ -273,7 +273,7 @@ impl Controller {
         let reported = self.launches.service.last_batch_report(id);
         let silent_since = reported.max(self.leads_since);
         let elapsed = |since: Option<Instant>| since.map_or(Duration::ZERO, |it| it.elapsed());
-        // The registry knows of an admission before this node has noted the driver's first report.
+        // The registry knows of an admission before this node has recorded the driver's first report.
         let since_admission = Duration::from_millis(now_ms.saturating_sub(batch.admitted_at_ms));
         let silence = elapsed(silent_since).min(since_admission);
         let was_asked = driver.asked_at.is_some_and(|at| at.elapsed() < silence);

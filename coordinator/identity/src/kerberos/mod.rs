@@ -123,7 +123,7 @@ impl Acceptor {
     /// See [`names::user_of`].
     ///
     /// # Errors
-    /// Why the principal is refused, and the cure.
+    /// Why the principal is refused, and the remedy.
     pub fn user_of(&self, principal: &str) -> Result<UserName, String> {
         // The console's page does not say why a login has failed.
         let log = |why: &String| tracing::warn!(?why, "a Kerberos principal is refused");

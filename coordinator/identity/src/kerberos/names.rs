@@ -6,7 +6,7 @@ use libra_proto::types::UserName;
 /// The user of a principal.
 ///
 /// # Errors
-/// Why the principal is refused, and the cure.
+/// Why the principal is refused, and the remedy.
 pub fn user_of(principal: &str, security: &Security) -> Result<UserName, String> {
     let config = &security.kerberos;
     if let Some(user) = config.names.get(principal) {

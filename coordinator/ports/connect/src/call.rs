@@ -447,9 +447,9 @@ impl Connect {
         });
         // A bad message breaks the call to Spark, too. Its sender must not be told to repeat it.
         let refusal = Arc::new(OnceLock::new());
-        let noted = Arc::clone(&refusal);
+        let first_error = Arc::clone(&refusal);
         let frames = messages.try_flatten().inspect_err(move |status: &Status| {
-            noted.get_or_init(|| status.clone());
+            first_error.get_or_init(|| status.clone());
         });
         let request = call.request(Body::new(StreamBody::new(frames)), None);
         let response = client.forward(request).await.map_err(Failure::from);

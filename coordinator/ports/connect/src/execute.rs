@@ -26,7 +26,7 @@ use tonic::{Code, Status};
 use super::call::{Call, Connect};
 use super::frames::one_message;
 use super::operations::{
-    OperationId, OperationStream, SentBeforeCommit, has_succeeded, is_reattachable, note_changes,
+    OperationId, OperationStream, SentBeforeCommit, has_succeeded, is_reattachable, record_changes,
     starts_stream,
 };
 use super::plan::{Execution, Kind};
@@ -656,7 +656,7 @@ async fn give_up(caller: Caller, upstream: Arc<Upstream>, record: Arc<StatementR
         end_without_request(&upstream, &now).await;
         return;
     }
-    note_changes(&record, &upstream).await;
+    record_changes(&record, &upstream).await;
     if has_succeeded(&record, &upstream).await {
         let (attempt, state) = (upstream.attempt_of(&record), StatementState::Succeeded);
         return services

@@ -223,7 +223,7 @@ impl Operations {
                 sleep(REATTACH_TIMEOUT).await;
             } else {
                 let has_succeeded = has_succeeded(&record, &upstream).await;
-                note_changes(&record, &upstream).await;
+                record_changes(&record, &upstream).await;
                 if has_succeeded {
                     operations.forget(job, generation);
                     return operations
@@ -279,7 +279,7 @@ impl Operations {
 }
 
 /// Records what an operation has changed in its session, if its client has not waited for the last response.
-pub(super) async fn note_changes(record: &StatementRecord, upstream: &Upstream) {
+pub(super) async fn record_changes(record: &StatementRecord, upstream: &Upstream) {
     let forwarded = record.forwarded.as_ref();
     if !upstream.keeps_state || forwarded.is_some_and(|it| it.leaves_session_unchanged) {
         return;
@@ -289,7 +289,7 @@ pub(super) async fn note_changes(record: &StatementRecord, upstream: &Upstream) 
         upstream
             .services
             .operations
-            .note_session_state(&upstream.id, changes)
+            .record_session_state(&upstream.id, changes)
             .await;
     }
 }
@@ -467,7 +467,7 @@ impl Listener for OperationStream {
         match event {
             StreamEvent::BeforeRows(response) => {
                 let queries = &self.operations.queries;
-                queries.note_response(self.job(), response, &self.upstream);
+                queries.record_response(self.job(), response, &self.upstream);
                 None
             }
             StreamEvent::Progress(done, all) => {

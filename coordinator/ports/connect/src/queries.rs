@@ -47,8 +47,8 @@ impl Queries {
         });
     }
 
-    /// Notes a response that came before the first row of its stream.
-    pub(super) fn note_response(&self, job: JobId, id: String, from: &Arc<Upstream>) {
+    /// Records a response that came before the first row of its stream.
+    pub(super) fn record_response(&self, job: JobId, id: String, from: &Arc<Upstream>) {
         if let Some(query) = self.0.lock().get_mut(&job) {
             if query.responses.len() == MAX_RESPONSES {
                 query.responses.pop_front();

@@ -58,7 +58,7 @@ impl Connect {
         // The end of a statement that may write records the session's changes itself.
         let is_cache_field = |number: &u32| only_bytes(&message, *number).is_some();
         if only_reads && CACHE_FIELDS.iter().any(is_cache_field) {
-            self.note_state(&call).await?;
+            self.record_state(&call).await?;
         }
         Ok(response)
     }
@@ -115,7 +115,7 @@ impl Connect {
         let Some(path) = copied_to(&first) else {
             let call = Arc::new(call);
             let response = self.upload(&call, first, rest, false).await?;
-            self.note_state(&call).await?;
+            self.record_state(&call).await?;
             return Ok(response);
         };
         let copy = Execution {
@@ -150,13 +150,13 @@ impl Connect {
         }
         let response = call.forward(message).await?;
         if is_change {
-            self.note_state(call).await?;
+            self.record_state(call).await?;
         }
         Ok(response)
     }
 
     /// Records what a call has changed in its session, before the client gets the response.
-    async fn note_state(&self, call: &Call) -> Result<(), Failure> {
+    async fn record_state(&self, call: &Call) -> Result<(), Failure> {
         let upstream = &call.upstream;
         if !upstream.keeps_state {
             return Ok(());
@@ -168,7 +168,7 @@ impl Connect {
         if known.is_none_or(|known| known.last < changes.last) {
             self.services
                 .operations
-                .note_session_state(&upstream.id, changes)
+                .record_session_state(&upstream.id, changes)
                 .await;
         }
         Ok(())

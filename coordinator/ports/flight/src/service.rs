@@ -68,7 +68,7 @@ impl Call {
             None => {
                 // This request shows that the driver has just started: drivers do not send it when they reconnect.
                 if matches!(command, Command::CommandGetSqlInfo(_)) {
-                    self.peer.note_greeting();
+                    self.peer.record_greeting();
                 }
                 self.metadata_info(&command, descriptor)
             }
@@ -302,7 +302,7 @@ impl FlightService for Call {
         &self,
         request: Request<Streaming<HandshakeRequest>>,
     ) -> Result<Response<Self::HandshakeStream>, Status> {
-        self.peer.note_greeting();
+        self.peer.record_greeting();
 
         let mut response = Response::new(replies(None));
         if let Some(credential) = self.credential(request.metadata().as_ref()) {

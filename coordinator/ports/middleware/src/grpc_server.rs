@@ -35,7 +35,7 @@ pub fn serve_grpc(
 ) -> BoxFuture<'static, ()> {
     let check = move |request: tonic::Request<()>| {
         if let Some(peer) = request.extensions().get::<Peer>() {
-            peer.note_request();
+            peer.record_request();
         }
         check_headers(request.metadata().as_ref(), header_bytes).map(|()| request)
     };

@@ -111,7 +111,7 @@ impl Middleware {
     ///
     /// # Errors
     /// When Kerberos is off, the token is not valid, its principal is no user, or there is no leader. The message names
-    /// the cure.
+    /// the remedy.
     pub async fn accept_ticket(
         &self,
         token: Vec<u8>,

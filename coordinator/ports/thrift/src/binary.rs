@@ -178,7 +178,7 @@ impl Transport {
         };
         // A refusal takes the way of all others, into the audit log.
         self.sender.peer.kerberos = Some(Arc::new(login));
-        self.sender.peer.note_request();
+        self.sender.peer.record_request();
         self.holder = Some(self.thrift.log_in(&self.sender).await?.holder());
         Ok(())
     }
@@ -259,7 +259,7 @@ impl Transport {
             BASE64_STANDARD.encode(format!("{name}:{password}"))
         );
         self.sender.authorization = Some(basic.into());
-        self.sender.peer.note_request();
+        self.sender.peer.record_request();
         self.holder = Some(self.thrift.log_in(&self.sender).await?.holder());
         Ok(())
     }

@@ -76,15 +76,15 @@ impl Core {
             return;
         }
         let user = user.or(error.disabled_user());
-        let noted = self.refusals.lock().note(Sender::new(user, client));
-        if noted.starts_period {
+        let decision = self.refusals.lock().record(Sender::new(user, client));
+        if decision.starts_period {
             let core = self.clone();
             tokio::spawn(async move {
                 sleep(REFUSAL_PERIOD).await;
                 core.write_counts();
             });
         }
-        if !noted.is_written {
+        if !decision.is_written {
             return;
         }
         let client = client.map(|client| client.to_string());

@@ -43,7 +43,7 @@ pub(crate) struct Refusals {
 
 /// What the audit log has to do after a refused request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Noted {
+pub(crate) struct Decision {
     /// True if the refused request gets a line in the audit log.
     pub(crate) is_written: bool,
     /// True if a new minute starts with this refused request. [`Refusals::end`] must be called at the end of the
@@ -53,7 +53,7 @@ pub(crate) struct Noted {
 
 impl Refusals {
     /// Counts a refused request.
-    pub(crate) fn note(&mut self, sender: Sender) -> Noted {
+    pub(crate) fn record(&mut self, sender: Sender) -> Decision {
         let starts_period = self.counts.is_empty();
         let is_known = self.counts.contains_key(&sender);
         let sender = if is_known || self.counts.len() < MAX_SENDERS {
@@ -64,7 +64,7 @@ impl Refusals {
         let lines = max_lines(&sender);
         let count = self.counts.entry(sender).or_default();
         *count += 1;
-        Noted {
+        Decision {
             is_written: *count <= lines,
             starts_period,
         }
@@ -95,8 +95,8 @@ mod tests {
     use super::*;
 
     fn written(refusals: &mut Refusals, sender: &Sender, count: usize) -> usize {
-        let notes = (0..count).map(|_| refusals.note(sender.clone()));
-        notes.filter(|noted| noted.is_written).count()
+        let decisions = (0..count).map(|_| refusals.record(sender.clone()));
+        decisions.filter(|decision| decision.is_written).count()
     }
 
     #[test]
@@ -115,11 +115,11 @@ mod tests {
         let of = |address: &str| Sender::new(None, Some(address.parse().unwrap()));
         let one = of("10.0.0.1:1");
         assert_eq!(one, of("[::ffff:10.0.0.1]:2"));
-        assert!(refusals.note(one.clone()).starts_period);
+        assert!(refusals.record(one.clone()).starts_period);
         assert_eq!(written(&mut refusals, &one, 100_000), 4);
         // All addresses of one network count as one sender.
         for host in 1..1_000 {
-            refusals.note(of(&format!("[2001:db8::{host:x}]:1")));
+            refusals.record(of(&format!("[2001:db8::{host:x}]:1")));
         }
         let network = of("[2001:db8::]:1");
         assert_eq!(refusals.end(), [(one, 99_996), (network, 994)]);
@@ -130,8 +130,8 @@ mod tests {
     fn denials_from_many_addresses_log_a_bounded_number_of_lines() {
         let mut refusals = Refusals::default();
         let addresses = (0..100_000_u32).map(|n| SocketAddr::new(IpAddr::V4(n.into()), 1));
-        let notes = addresses.map(|it| refusals.note(Sender::new(None, Some(it))));
-        assert_eq!(notes.filter(|it| it.is_written).count(), MAX_SENDERS);
+        let decisions = addresses.map(|it| refusals.record(Sender::new(None, Some(it))));
+        assert_eq!(decisions.filter(|it| it.is_written).count(), MAX_SENDERS);
         assert_eq!(refusals.end(), [(Sender::Others, 99_950)]);
     }
 }

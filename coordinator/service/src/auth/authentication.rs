@@ -88,7 +88,7 @@ impl AuthService {
         }
         // The groups of a former password must not be recorded as seen now.
         if !identity.has_former_password() {
-            self.recent_uses.note(&identity);
+            self.recent_uses.record(&identity);
         }
         Ok(Some(identity))
     }

@@ -301,7 +301,7 @@ impl AuthService {
             ..sender.clone()
         };
         if identity.external.is_some() {
-            self.recent_uses.note(&identity);
+            self.recent_uses.record(&identity);
         }
         Ok(identity)
     }

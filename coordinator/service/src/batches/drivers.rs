@@ -92,7 +92,7 @@ impl BatchService {
         let is_admitted = has_driver(&batch, &report.driver, secret);
         let has_ended = batch.state().has_ended();
         if is_admitted && !has_ended {
-            self.note_time_of_report(id);
+            self.record_report_time(id);
         }
         match report.phase {
             DriverPhase::Starting => self.admit(caller, id, secret, &report).await,
@@ -100,7 +100,7 @@ impl BatchService {
             _ if !is_admitted || has_ended => Ok(self.unwanted()),
             DriverPhase::Running => {
                 let until = Instant::now() + MAX_RESPONSE_DELAY;
-                let batch = self.note_report(caller, &batch, &report).await?;
+                let batch = self.record_report(caller, &batch, &report).await?;
                 self.wait_while(id, until, |it| {
                     it.state() == BatchState::Running && !it.must_stop()
                 })
@@ -113,7 +113,7 @@ impl BatchService {
                 }
             }
             DriverPhase::Ended => {
-                let batch = self.note_report(caller, &batch, &report).await?;
+                let batch = self.record_report(caller, &batch, &report).await?;
                 self.end_reported(caller, &batch, &report).await
             }
         }
@@ -134,8 +134,8 @@ impl BatchService {
         Ok(self.servers.hadoop_tokens(user).await)
     }
 
-    fn note_time_of_report(&self, id: BatchId) {
-        self.report_times.note(id.to_string(), |id| {
+    fn record_report_time(&self, id: BatchId) {
+        self.report_times.record(id.to_string(), |id| {
             let batch = id.parse().ok().and_then(|id| self.batch_in_registry(id));
             batch.is_some_and(|it| !it.state().has_ended())
         });
@@ -193,7 +193,7 @@ impl BatchService {
             let need = format!("{feature} need protocol {PLUGIN_PROTOCOL}");
             return self.refuse_other_protocol(caller, id, report, &need).await;
         }
-        self.note_time_of_report(id);
+        self.record_report_time(id);
         let config = self.core.config();
         let launch = config.batch_launch().unwrap_or_default();
         let mut submit = batch_submit(&config, &launch, &batch);
@@ -263,7 +263,7 @@ impl BatchService {
     }
 
     /// Records what the report says about the program's application. Also replaces nodes that no longer store the log.
-    async fn note_report(
+    async fn record_report(
         &self,
         caller: &Caller,
         batch: &Arc<BatchRecord>,

@@ -175,7 +175,7 @@ impl ClusterService {
                 None => Reachable::Unknown,
             };
             ServerDiagnosis {
-                cure: defect.as_ref().map_or("", |it| it.cure).to_owned(),
+                cure: defect.as_ref().map_or("", |it| it.remedy).to_owned(),
                 problem: defect.map(|it| it.problem).unwrap_or_default(),
                 pools_without_read_limit: uncounted(|it| it.max_read_bytes),
                 pools_with_uncounted_budget: uncounted(|it| it.max_core_seconds_per_day),

@@ -1,7 +1,7 @@
 //! Use cases: the facts for `libra admin doctor`, and the problems that the console finds in the same facts.
 //!
 //! While somebody looks at the console, a background task asks the other nodes and Spark again and again. An unwatched
-//! cluster makes no such calls. So the first page is judged by what this node knows alone.
+//! cluster makes no such calls. So the first page relies only on what this node knows.
 //!
 //! **Invariant:** no page waits for these calls, so a node or a Spark server that hangs does not slow it down.
 
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use libra_doctor::{Check, Facts, Finding, Severity, judge};
+use libra_doctor::{Check, Facts, Finding, Severity, evaluate};
 use libra_proto::admin::{GatherFactsResponse, NodeReply, ServerState};
 use libra_proto::peer::diagnostics_client::DiagnosticsClient;
 use libra_proto::peer::{CheckNodeRequest, CheckNodeResponse};
@@ -227,7 +227,7 @@ async fn ask_node(
 fn diagnostics_of(gathered: GatherFactsResponse) -> Diagnostics {
     let facts = Facts::new(gathered, Vec::new());
     let mut diagnostics = Diagnostics {
-        problems: judge(&facts),
+        problems: evaluate(&facts),
         ..Diagnostics::default()
     };
     diagnostics

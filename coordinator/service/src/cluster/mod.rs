@@ -5,7 +5,7 @@ pub(crate) mod diagnosis;
 pub(crate) mod diagnostics;
 pub(crate) mod events;
 pub(crate) mod health;
-pub(crate) mod leader_note;
+pub(crate) mod leader_announcement;
 pub(crate) mod members;
 pub(crate) mod nodes;
 pub(crate) mod overview;

@@ -207,8 +207,8 @@ impl ClusterService {
         watch.is_some_and(|watch| watch.observe().is_some())
     }
 
-    /// Returns the state of the other nodes. The leader judges them by their leases. A node that is not the leader
-    /// judges them by their connections.
+    /// Returns the state of the other nodes. The leader derives it from their leases. A node that is not the leader
+    /// derives it from their connections.
     fn observations(&self, status: &Status) -> BTreeMap<NodeId, Observation> {
         let Some(watch) = &self.core.options.watch else {
             return BTreeMap::new();

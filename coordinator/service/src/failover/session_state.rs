@@ -53,9 +53,9 @@ pub(super) async fn record_change(
     if change.last == view.state.as_ref().map_or(0, |state| state.last) {
         return true;
     }
-    let note = command::Kind::NoteSessionState(NoteSessionState {
+    let proposal = command::Kind::NoteSessionState(NoteSessionState {
         session_id: view.session.session_id.clone(),
         change: Some(change),
     });
-    matches!(registry.propose(note).await, Proposed::Applied(_))
+    matches!(registry.propose(proposal).await, Proposed::Applied(_))
 }

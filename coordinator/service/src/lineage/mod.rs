@@ -89,22 +89,22 @@ impl Sender {
             ),
             Err(reason) => (Some(reason.clone()), false),
         };
-        let note = state.outbox.note(progress.position, problem);
-        if note.position == progress.position && note.problem == progress.problem {
+        let update = state.outbox.progress_update(progress.position, problem);
+        if update.position == progress.position && update.problem == progress.problem {
             return has_sent;
         }
-        match (progress.problem.as_str(), note.problem.as_str()) {
+        match (progress.problem.as_str(), update.problem.as_str()) {
             ("", "") => {}
             ("", problem) => tracing::warn!(problem, "lineage is not sent"),
             (_, "") => tracing::info!("lineage is sent again"),
             _ => {}
         }
-        let has_moved = note.position > progress.position;
-        let note = command::Kind::NoteLineage(note);
-        match self.registry.propose_as_leader(term, note).await {
+        let has_moved = update.position > progress.position;
+        let update = command::Kind::NoteLineage(update);
+        match self.registry.propose_as_leader(term, update).await {
             // Without a backlog, the next round is soon enough. So the log gets about one entry in a second.
             Proposed::Applied(_) => (has_moved || has_sent) && self.has_backlog(),
-            // The next note starts at the position that the registry has then.
+            // The next update starts at the position that the registry has then.
             failed => {
                 tracing::debug!(?failed, "cannot record the lineage export position yet");
                 false

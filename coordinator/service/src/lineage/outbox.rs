@@ -20,7 +20,7 @@ const SEND_TIME: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// A run is rejected after this many unclear failures, if other events were accepted before each. A receiver that fails
 /// half of all requests thus loses about two runs in a million.
-const MAX_STRIKES: u32 = 20;
+const MAX_UNCLEAR_FAILURES: u32 = 20;
 
 /// The runs with the numbers from `first` to `until`, as far as the registry or a history has them.
 pub(super) struct Page {
@@ -95,7 +95,7 @@ struct Pending {
     failed: Option<(Instant, String)>,
     /// `Outbox::accepted` at that time.
     accepted_at_failure: u64,
-    strikes: u32,
+    unclear_failures: u32,
 }
 
 impl Outbox {
@@ -166,7 +166,7 @@ impl Outbox {
                 self.accepted += accepted;
                 is_answering |= matches!(outcome, Ok(()) | Err(Failure::Rejected(_)));
                 if let Err(failure) = outcome {
-                    self.note_failure(number, run, failure);
+                    self.record_failure(number, run, failure);
                 }
             }
             if !is_answering || began.elapsed() >= SEND_TIME {
@@ -176,19 +176,19 @@ impl Outbox {
         self.accepted > accepted_before
     }
 
-    fn note_failure(&mut self, number: u64, mut run: Pending, failure: Failure) {
+    fn record_failure(&mut self, number: u64, mut run: Pending, failure: Failure) {
         let reason = match failure {
             Failure::Rejected(reason) => {
-                run.strikes = MAX_STRIKES;
+                run.unclear_failures = MAX_UNCLEAR_FAILURES;
                 reason
             }
             Failure::Unclear(reason) => {
-                run.strikes += u32::from(self.accepted > run.accepted_at_failure);
+                run.unclear_failures += u32::from(self.accepted > run.accepted_at_failure);
                 reason
             }
             Failure::Unavailable(reason) => reason,
         };
-        if run.strikes >= MAX_STRIKES {
+        if run.unclear_failures >= MAX_UNCLEAR_FAILURES {
             tracing::warn!(
                 id = run.id,
                 reason,
@@ -203,12 +203,12 @@ impl Outbox {
     }
 
     /// The command that moves the position as far as possible. `problem` is a reason why runs cannot be read or sent.
-    pub(super) fn note(&self, from: u64, problem: Option<String>) -> NoteLineage {
+    pub(super) fn progress_update(&self, from: u64, problem: Option<String>) -> NoteLineage {
         let first_pending = self.pending.keys().next();
         let position = first_pending.map_or(self.read_until, |it| it - 1);
         let failures = self.pending.values().filter_map(|it| it.failed.as_ref());
         let failure = failures.max().map(|(_, reason)| reason.clone());
-        let mut note = NoteLineage {
+        let mut update = NoteLineage {
             from,
             position,
             problem: failure.or(problem).unwrap_or_default(),
@@ -216,11 +216,11 @@ impl Outbox {
         };
         for (_, loss) in self.losses.range(..=position) {
             match loss {
-                Loss::Dropped(runs) => note.dropped += runs,
-                Loss::Rejected => note.rejected += 1,
+                Loss::Dropped(runs) => update.dropped += runs,
+                Loss::Rejected => update.rejected += 1,
             }
         }
-        note
+        update
     }
 }
 
@@ -236,7 +236,7 @@ async fn deliver<F: Future<Output = Result<(), Failure>>>(
             return (number, run, accepted, Err(failure));
         }
         run.events.pop_front();
-        (accepted, run.strikes) = (accepted + 1, 0);
+        (accepted, run.unclear_failures) = (accepted + 1, 0);
     }
     (number, run, accepted, Ok(()))
 }
@@ -277,8 +277,8 @@ mod tests {
     }
 
     fn counts(outbox: &Outbox) -> (u64, u64, u64) {
-        let note = outbox.note(0, None);
-        (note.position, note.dropped, note.rejected)
+        let update = outbox.progress_update(0, None);
+        (update.position, update.dropped, update.rejected)
     }
 
     #[tokio::test(start_paused = true)]
@@ -311,11 +311,11 @@ mod tests {
         let mut outbox = Outbox::default();
         let poison: Vec<u64> = (1..=40).collect();
         add(&mut outbox, &poison).await;
-        for _ in 0..MAX_STRIKES * 10 {
+        for _ in 0..MAX_UNCLEAR_FAILURES * 10 {
             send(&mut outbox, |_| unclear()).await;
         }
         assert_eq!(counts(&outbox), (0, 0, 0), "the receiver may be broken");
-        assert_eq!(outbox.note(0, None).problem, "500");
+        assert_eq!(outbox.progress_update(0, None).problem, "500");
         for number in 41..=140 {
             add(&mut outbox, &[number]).await;
             send(&mut outbox, |it| match it.parse().unwrap() {
@@ -326,7 +326,7 @@ mod tests {
             assert!(!outbox.pending.contains_key(&number), "it does not wait");
         }
         assert_eq!(counts(&outbox), (140, 0, 40));
-        assert_eq!(outbox.note(0, None).problem, "");
+        assert_eq!(outbox.progress_update(0, None).problem, "");
     }
 
     #[tokio::test(start_paused = true)]

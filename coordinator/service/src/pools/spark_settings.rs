@@ -40,7 +40,7 @@ impl PoolService {
         access
     }
 
-    /// Notes in a statement whose settings its session has.
+    /// Records in a statement whose settings its session has.
     pub(crate) fn choose_settings(&self, submit: &mut Submit) {
         if !self.supports_settings() {
             return;

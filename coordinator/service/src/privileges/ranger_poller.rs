@@ -71,15 +71,17 @@ pub async fn run(registry: RaftRegistry, service: BackgroundService) {
                 "cannot poll Ranger; using the last copy, if there is one"
             );
         }
-        let note = NoteRangerPoll {
+        let proposal = NoteRangerPoll {
             source: Some(source.clone()),
             known_at_ms: known.stored_at_ms,
             copy: copy.map(Box::new),
             error,
         };
         // After a failure, the next poll finds the same difference.
-        let noted = registry.propose(command::Kind::NoteRangerPoll(note)).await;
-        tracing::debug!(?noted, "Ranger was polled");
+        let proposed = registry
+            .propose(command::Kind::NoteRangerPoll(proposal))
+            .await;
+        tracing::debug!(?proposed, "Ranger was polled");
     }
 }
 

@@ -50,7 +50,7 @@ impl PrivilegeService {
         self.check_reassign_owned(from, to)?;
         let owned = self.granted(|it| it.privilege() == Privilege::Own && it.to == from);
         let old: Vec<Grant> = owned.into_iter().filter_map(|it| it.grant).collect();
-        // Both users have these grants while Spark judges the views.
+        // Both users have these grants while Spark checks the views.
         if !old.is_empty() {
             let new = old.iter().map(|it| Grant {
                 to: to.to_owned(),
@@ -190,7 +190,7 @@ impl PrivilegeService {
         sql: &str,
     ) -> Result<Vec<String>, String> {
         let owner = format!("reassign-owned-{}", Uuid::new_v4());
-        self.note_writer(caller, &owner, 2 * TIME_LIMIT).await?;
+        self.record_writer(caller, &owner, 2 * TIME_LIMIT).await?;
         let rows = self.run_command(caller, server, sql).await;
         // After an error, Spark may still be at work.
         let rest = if rows.is_ok() {
@@ -198,11 +198,11 @@ impl PrivilegeService {
         } else {
             TIME_LIMIT
         };
-        self.note_writer(caller, &owner, rest).await?;
+        self.record_writer(caller, &owner, rest).await?;
         rows.map_err(|it| it.to_string())
     }
 
-    async fn note_writer(
+    async fn record_writer(
         &self,
         caller: &Caller,
         owner: &str,
@@ -211,13 +211,13 @@ impl PrivilegeService {
         if safety::is_off(Safety::ReassignOwnedIsWriter) {
             return Ok(());
         }
-        let note = command::Kind::NoteWriter(NoteWriter {
+        let proposal = command::Kind::NoteWriter(NoteWriter {
             owner: owner.to_owned(),
             for_ms: millis(time),
         });
         let caller = self.core.with_new_deadline(caller);
         self.core
-            .propose(&caller, note)
+            .propose(&caller, proposal)
             .await
             .map(drop)
             .map_err(|it| it.message)

@@ -57,7 +57,7 @@ impl Core {
         let Some(catalog) = self.options.config.user_catalogs().next() else {
             return Ok(());
         };
-        let cure = self.view(|registry| {
+        let remedy = self.view(|registry| {
             if is_shared_default(id.as_str()) && registry.settings().is_some_and(|it| it.mode() == Mode::Shared) {
                 let group = group_of_default(id.as_str());
                 return Some(format!("An administrator must set `sharing` of the server group `{group}` to per-user or server-per-user"));
@@ -66,8 +66,8 @@ impl Core {
             let owner = &registry.session(id).filter(|it| caller.sees_session(it))?.user;
             (owner != caller.user().as_str()).then(|| format!("Use a session of your own, or act as `{owner}`"))
         });
-        cure.map_or(Ok(()), |cure| {
-            Err(forbidden(format!("users cannot share the session `{id}`, because the catalog `{catalog}` has `identity: user`. {cure}")))
+        remedy.map_or(Ok(()), |remedy| {
+            Err(forbidden(format!("users cannot share the session `{id}`, because the catalog `{catalog}` has `identity: user`. {remedy}")))
         })
     }
 }

@@ -41,18 +41,18 @@ impl PrivilegeService {
         let answers = join_all(servers.iter().map(|it| it.views_by_owner(SEARCH_LIMIT))).await;
         let mut reports = Vec::new();
         for (server, answer) in servers.iter().zip(answers) {
-            let report = |(state, reason, cure): (GuaranteeState, String, String)| Guarantee {
+            let report = |(state, reason, remedy): (GuaranteeState, String, String)| Guarantee {
                 server: server.address().name().to_owned(),
                 guarantee: GUARANTEE.to_owned(),
                 state: state.into(),
                 reason,
-                cure,
+                cure: remedy,
             };
             let Ok(Some(views)) = answer else {
                 let reason = "the search of Spark's catalogs timed out".to_owned();
-                let cure =
+                let remedy =
                     "open a user's page in the console to see the objects they own".to_owned();
-                reports.push(report((GuaranteeState::Unspecified, reason, cure)));
+                reports.push(report((GuaranteeState::Unspecified, reason, remedy)));
                 continue;
             };
             let owners = leavers
@@ -125,7 +125,7 @@ impl PrivilegeService {
 }
 
 impl Leaver {
-    /// State, reason and cure for the views of this user.
+    /// State, reason and remedy for the views of this user.
     fn describe(self, user: &str, views: &[String]) -> (GuaranteeState, String, String) {
         let mut named = views[..views.len().min(MAX_NAMED)].join(", ");
         if views.len() > MAX_NAMED {
@@ -150,10 +150,10 @@ impl Leaver {
             "{user} is no longer an administrator, and still owns {named}. These views fail unless {user} has grants \
              on the underlying tables"
         );
-        let cure = format!(
+        let remedy = format!(
             "{reassign_owned}. This command does not transfer views that already fail. For those, review the query, and \
              run ALTER VIEW … OWNER TO"
         );
-        (state, reason, cure)
+        (state, reason, remedy)
     }
 }

@@ -10,7 +10,7 @@ use crate::RaftRegistry;
 
 #[async_trait]
 impl ReplicaRegistry for RaftRegistry {
-    async fn note(&self, job: JobId, epoch: Epoch, nodes: Vec<NodeId>) {
+    async fn record_replicas(&self, job: JobId, epoch: Epoch, nodes: Vec<NodeId>) {
         let put = PutReplicas {
             job: job.0,
             epoch: epoch.0,

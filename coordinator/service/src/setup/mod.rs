@@ -173,7 +173,7 @@ impl ClusterService {
         Ok(plan)
     }
 
-    /// The previous plug-in would judge a waiting statement by its old groups and the new grants.
+    /// The previous plug-in would authorize a waiting statement with its old groups and the new grants.
     async fn require_present_plugins(&self) -> Result<(), ServiceError> {
         let mut servers = self.servers.all_servers();
         // A process that does not run has no statements. One that is only silent may have some.

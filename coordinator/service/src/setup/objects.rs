@@ -260,7 +260,7 @@ impl Planner<'_> {
         self.distinct(section, items.iter().map(|it| &it.name))
     }
 
-    /// Notes the differences, and returns whether there are any.
+    /// Records the differences, and returns whether there are any.
     fn compare<M: FieldTable>(
         &mut self,
         section: &str,

@@ -139,7 +139,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Notes mistakes in the fields of the item at `path`.
+    /// Records mistakes in the fields of the item at `path`.
     pub(super) fn mistakes_in(&mut self, path: &str, errors: impl IntoIterator<Item = FieldError>) {
         for it in errors {
             self.mistake(format!("{path}.{}", it.field), &it.value, it.allowed);
@@ -169,7 +169,7 @@ impl<'a> Planner<'a> {
         self.steps.push((kind, (path.to_owned(), name.to_owned())));
     }
 
-    /// Notes a difference. `None` = the item or its field does not exist on that side.
+    /// Records a difference. `None` = the item or its field does not exist on that side.
     pub(super) fn difference(
         &mut self,
         section: &str,

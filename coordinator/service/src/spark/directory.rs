@@ -55,7 +55,7 @@ pub struct Defect {
     pub code: ErrorCode,
     pub problem: String,
     /// What an operator can do about it.
-    pub cure: &'static str,
+    pub remedy: &'static str,
 }
 
 impl Defect {
@@ -64,23 +64,25 @@ impl Defect {
         Self {
             code: ErrorCode::SparkStopped,
             problem: problem.to_owned(),
-            cure: "restart this Spark server. If it has never worked, check its port and use_ssl in spark.remote",
+            remedy: "restart this Spark server. If it has never worked, check its port and use_ssl in spark.remote",
         }
     }
 
     /// Says what is wrong with the server, and what helps.
     pub fn describe(&self, server: &str) -> String {
-        let Self { problem, cure, .. } = self;
-        format!("Libra cannot use {server}: {problem}. An operator can help: {cure}")
+        let Self {
+            problem, remedy, ..
+        } = self;
+        format!("Libra cannot use {server}: {problem}. An operator can help: {remedy}")
     }
 }
 
 impl From<Unusable> for Defect {
-    fn from(Unusable { problem, cure }: Unusable) -> Self {
+    fn from(Unusable { problem, remedy }: Unusable) -> Self {
         Self {
             code: ErrorCode::SparkUnusable,
             problem,
-            cure,
+            remedy,
         }
     }
 }

@@ -33,8 +33,8 @@ const DEATH_PERIOD_MS: u64 = 600_000;
 pub(crate) struct ReportTimes(Mutex<BTreeMap<String, Instant>>);
 
 impl ReportTimes {
-    /// Notes a report of the admitted driver. Other reports must not count, because they would hide its silence.
-    pub(crate) fn note(&self, id: String, is_live: impl Fn(&str) -> bool) {
+    /// Records a report of the admitted driver. Other reports must not count, because they would hide its silence.
+    pub(crate) fn record(&self, id: String, is_live: impl Fn(&str) -> bool) {
         let mut times = self.0.lock();
         if times.insert(id, Instant::now()).is_none() {
             // A driver's last report may go to another node, so ended drivers are removed here.
@@ -129,7 +129,7 @@ impl ServerService {
         let is_admitted = |server: &ServerRecord| is_driver(server, &report.driver);
         if self.core.view(|it| it.server(id).is_some_and(is_admitted)) {
             let exists = |id: &str| self.core.view(|it| it.server(id).is_some());
-            self.report_times.note(id.to_owned(), exists);
+            self.report_times.record(id.to_owned(), exists);
         }
         let wanted = loop {
             self.core.read_index(caller).await?;

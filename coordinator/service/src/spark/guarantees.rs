@@ -109,11 +109,11 @@ fn shrunk_slot_reservations(registry: &Registry, server: &str) -> Option<Guarant
     })
 }
 
-fn unknown(reason: &str, cure: &str) -> Vec<GuaranteeReport> {
+fn unknown(reason: &str, remedy: &str) -> Vec<GuaranteeReport> {
     vec![GuaranteeReport {
         guarantee: "All guarantees about tables and cores".to_owned(),
         state: GuaranteeState::Unspecified,
         reason: reason.to_owned(),
-        cure: cure.to_owned(),
+        cure: remedy.to_owned(),
     }]
 }

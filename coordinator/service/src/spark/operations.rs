@@ -169,7 +169,7 @@ impl ServerService {
         })
     }
 
-    fn note_busy_servers(
+    fn record_busy_servers(
         &self,
         busy: BTreeSet<String>,
         servers: &mut BTreeMap<String, Server>,
@@ -238,7 +238,7 @@ impl BackgroundService {
         let mut forgotten_at = Instant::now();
         loop {
             let now = clock.tick().await;
-            self.servers.note_busy_servers(
+            self.servers.record_busy_servers(
                 self.servers.used_servers(&mut next_end),
                 &mut servers,
                 options,

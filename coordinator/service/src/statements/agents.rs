@@ -232,16 +232,16 @@ impl StatementService {
         if !statement.record.awaits_answer() || statement.record.user != caller.user.as_str() {
             return None;
         }
-        let note = NoteAnswer {
+        let proposal = NoteAnswer {
             job: statement.record.job,
             after_job: self.core.view(Registry::last_job).0,
         };
         let (core, caller) = (self.core.clone(), caller.clone());
         Some(Box::pin(async move {
             let caller = caller.with_leader_deadline(Instant::now() + RECEIPT_TIMEOUT);
-            let noted = core.propose(&caller, command::Kind::NoteAnswer(note));
-            if let Err(error) = noted.await {
-                tracing::debug!(%error, job = note.job, "cannot record the response to an agent");
+            let proposed = core.propose(&caller, command::Kind::NoteAnswer(proposal));
+            if let Err(error) = proposed.await {
+                tracing::debug!(%error, job = proposal.job, "cannot record the response to an agent");
             }
         }))
     }

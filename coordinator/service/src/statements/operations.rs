@@ -228,13 +228,13 @@ impl OperationService {
 
     /// Records in the registry that the operation's client is connected to this node, or that the client has left.
     pub async fn record_client(&self, job: JobId, has_left: bool) {
-        let attend = Attend {
+        let connection = Attend {
             job: job.0,
             node_id: self.core.options.node_id.0,
             boot_id: self.core.options.process.identity.boot_id(),
             has_left,
         };
-        self.commit(command::Kind::Attend(attend)).await;
+        self.commit(command::Kind::Attend(connection)).await;
     }
 
     /// The operations that have not ended and whose clients are connected to this node, according to the registry.
@@ -269,12 +269,12 @@ impl OperationService {
     }
 
     /// Records what a call has changed in a client's session. `change` comes from Libra's plug-in in Spark.
-    pub async fn note_session_state(&self, id: &SessionId, change: SessionStateChange) {
-        let note = NoteSessionState {
+    pub async fn record_session_state(&self, id: &SessionId, change: SessionStateChange) {
+        let proposal = NoteSessionState {
             session_id: id.to_string(),
             change: Some(change),
         };
-        self.commit(command::Kind::NoteSessionState(note)).await;
+        self.commit(command::Kind::NoteSessionState(proposal)).await;
     }
 
     /// Commits how an operation has ended. Has no effect if the registry already knows the end. `failure`: its error, and

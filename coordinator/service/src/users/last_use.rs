@@ -35,7 +35,7 @@ struct RecentUse {
 }
 
 impl RecentUses {
-    pub(crate) fn note(&self, identity: &Identity) {
+    pub(crate) fn record(&self, identity: &Identity) {
         let key = (identity.user.to_string(), identity.token_id.clone());
         let mut uses = self.uses.lock();
         if uses
@@ -80,11 +80,11 @@ impl BackgroundService {
                 self.auth.recent_uses.added.notified().await;
                 continue;
             }
-            let (caller, note) = (
+            let (caller, proposal) = (
                 self.caller(Instant::now()),
                 command::Kind::NoteUses(NoteUses { uses }),
             );
-            if self.propose(&caller, note).await.is_err() {
+            if self.propose(&caller, proposal).await.is_err() {
                 self.auth.recent_uses.forget_reported();
             }
             sleep(PAUSE).await;

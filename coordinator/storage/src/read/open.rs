@@ -160,7 +160,7 @@ fn check(
 ) -> Result<Index, ReadError> {
     let job = JobId(id.job);
     let mut index = Index::default();
-    let scanned = scan(&mut |record| index.note(&record.head, record.at));
+    let scanned = scan(&mut |record| index.add(&record.head, record.at));
     let scanned = scanned.map_err(|error| failed(job, &error))?;
     if let Some(stop) = &scanned.stop {
         return Err(damaged(job, stop.to_string()));

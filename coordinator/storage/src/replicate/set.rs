@@ -92,7 +92,7 @@ impl ReplicaSet {
         }
         if set.replicas.len() < set.wanted {
             set.replace_missing();
-            set.note();
+            set.record_replicas();
         }
         Some(set)
     }
@@ -243,7 +243,7 @@ impl ReplicaSet {
         let left = self.replicas.len();
         if left < before && !self.superseded {
             self.replace_missing();
-            self.note();
+            self.record_replicas();
         }
         self.replicas.len() > left
     }
@@ -262,7 +262,7 @@ impl ReplicaSet {
     }
 
     /// Records in the registry which nodes have replicas. If the owner dies, the new owner asks these nodes.
-    fn note(&self) {
+    fn record_replicas(&self) {
         let (Some(replica_registry), Some(peers)) =
             (self.store.replica_registry(), self.store.peers())
         else {
@@ -271,7 +271,7 @@ impl ReplicaSet {
         let mut nodes = vec![peers.this_node()];
         nodes.extend(self.replicas.iter().map(|replica| replica.node));
         let (replica_registry, job, epoch) = (Arc::clone(replica_registry), self.job, self.epoch);
-        tokio::spawn(async move { replica_registry.note(job, epoch, nodes).await });
+        tokio::spawn(async move { replica_registry.record_replicas(job, epoch, nodes).await });
     }
 
     /// The nodes on which the whole file is durable. `length` and `hash` are those of the whole file.

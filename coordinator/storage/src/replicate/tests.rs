@@ -120,11 +120,11 @@ async fn replica_lag_is_bounded_during_a_write() {
 
 /// A registry that remembers which nodes were recorded as those with replicas.
 #[derive(Clone, Default)]
-struct Notes(Arc<Mutex<Vec<Vec<u64>>>>);
+struct RecordedReplicas(Arc<Mutex<Vec<Vec<u64>>>>);
 
 #[async_trait]
-impl ReplicaRegistry for Notes {
-    async fn note(&self, job: JobId, epoch: Epoch, nodes: Vec<NodeId>) {
+impl ReplicaRegistry for RecordedReplicas {
+    async fn record_replicas(&self, job: JobId, epoch: Epoch, nodes: Vec<NodeId>) {
         assert_eq!((job, epoch), (JOB, ONE));
         let nodes = nodes.into_iter().map(|node| node.0).collect();
         self.0.lock().unwrap().push(nodes);
@@ -143,16 +143,18 @@ async fn a_replica_that_dies_mid_write_is_replaced_if_a_node_is_available() {
         if !substitute {
             directory.remove(3);
         }
-        let notes = Notes::default();
-        nodes[0].store.set_replica_registry(Arc::new(notes.clone()));
+        let recorded = RecordedReplicas::default();
+        nodes[0]
+            .store
+            .set_replica_registry(Arc::new(recorded.clone()));
         let mut writer = begin(&nodes[0], &[1, 2], &responses[..10]).await;
         nodes[1].link.kill();
         append(&mut *writer, &responses[10..]).await;
         let manifest = writer.seal().await.unwrap();
         let expected: &[u64] = if substitute { &[1, 3] } else { &[1] };
         assert_eq!(replicas(&manifest), expected);
-        until("noted", || !notes.0.lock().unwrap().is_empty()).await;
-        assert_eq!(*notes.0.lock().unwrap(), [expected]);
+        until("recorded", || !recorded.0.lock().unwrap().is_empty()).await;
+        assert_eq!(*recorded.0.lock().unwrap(), [expected]);
         if substitute {
             assert!(bytes(&nodes[2], ONE) == bytes(&nodes[0], ONE));
         }

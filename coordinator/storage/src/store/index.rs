@@ -38,7 +38,7 @@ impl Default for Index {
 
 impl Index {
     /// Adds the next record of the file. `at` is the record's position.
-    pub fn note(&mut self, head: &Head, at: u64) {
+    pub fn add(&mut self, head: &Head, at: u64) {
         match head.kind {
             Kind::Chunk => {
                 self.batch_start.get_or_insert(at);

@@ -80,7 +80,7 @@ pub struct StoreOptions {
 pub trait ReplicaRegistry: Send + Sync + 'static {
     /// Records the nodes that have replicas of an unfinished result, the owner first. The call may fail, and nobody waits
     /// for it, because the list of nodes is only needed if the owner dies.
-    async fn note(&self, job: JobId, epoch: Epoch, nodes: Vec<NodeId>);
+    async fn record_replicas(&self, job: JobId, epoch: Epoch, nodes: Vec<NodeId>);
 
     /// Whether the registry has room for a result with this many bytes. A result in the registry needs no file.
     fn has_room(&self, bytes: u64) -> bool;

@@ -56,13 +56,13 @@ impl Pages {
         }
         let range = std::mem::replace(&mut tracked.recorded, len)..len;
         let path = path.to_owned();
-        for part in self.note(Part { path, range }) {
+        for part in self.add(Part { path, range }) {
             drop_cached_pages(&part);
         }
     }
 
     /// Adds a part of a file. Returns the oldest parts if there are too many cached bytes: the caller must drop them.
-    fn note(&self, part: Part) -> Vec<Part> {
+    fn add(&self, part: Part) -> Vec<Part> {
         let mut written = self.written.lock();
         written.bytes += length(&part);
         written.parts.push_back(part);
@@ -103,15 +103,15 @@ mod tests {
     #[test]
     fn the_oldest_ranges_are_evicted_above_the_page_cache_limit() {
         let pages = Pages::default();
-        assert_eq!(pages.note(part("a", 0..MAX_CACHED_BYTES / 2)), []);
-        assert_eq!(pages.note(part("b", 0..MAX_CACHED_BYTES / 2)), []);
+        assert_eq!(pages.add(part("a", 0..MAX_CACHED_BYTES / 2)), []);
+        assert_eq!(pages.add(part("b", 0..MAX_CACHED_BYTES / 2)), []);
         assert_eq!(
-            pages.note(part("c", 0..1)),
+            pages.add(part("c", 0..1)),
             [part("a", 0..MAX_CACHED_BYTES / 2)]
         );
-        assert_eq!(pages.note(part("c", 1..MAX_CACHED_BYTES / 2)), []);
+        assert_eq!(pages.add(part("c", 1..MAX_CACHED_BYTES / 2)), []);
         let rest = [part("b", 0..MAX_CACHED_BYTES / 2), part("c", 0..1)];
-        assert_eq!(pages.note(part("d", 0..MAX_CACHED_BYTES / 2 + 1)), rest);
+        assert_eq!(pages.add(part("d", 0..MAX_CACHED_BYTES / 2 + 1)), rest);
     }
 
     #[test]

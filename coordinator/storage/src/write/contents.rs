@@ -46,8 +46,8 @@ pub(crate) enum Decision {
 
 impl Contents {
     /// Adds a record to the summary. `at` is the record's position in the file, `id` the id of the response in it.
-    pub(crate) fn note(&mut self, at: u64, head: &Head, id: &str, schema: Option<Bytes>) {
-        self.index.note(head, at);
+    pub(crate) fn add(&mut self, at: u64, head: &Head, id: &str, schema: Option<Bytes>) {
+        self.index.add(head, at);
         match head.kind {
             Kind::Schema => self.schema = schema,
             Kind::Chunk => {
@@ -73,9 +73,9 @@ impl Contents {
     }
 
     /// Adds a record that was found when an existing file was scanned.
-    pub(crate) fn note_scanned(&mut self, record: scan::Record) {
+    pub(crate) fn add_scanned(&mut self, record: scan::Record) {
         let schema = record.schema.map(Bytes::from);
-        self.note(record.at, &record.head, &record.id, schema);
+        self.add(record.at, &record.head, &record.id, schema);
     }
 
     /// Decides whether to store a response.
@@ -258,7 +258,7 @@ mod tests {
             id_len: 1,
             payload_len: bytes,
         };
-        contents.note(32, &head, "a", None);
+        contents.add(32, &head, "a", None);
         contents
     }
 

@@ -108,7 +108,7 @@ impl ResultFile {
             return Ok(None);
         };
         let mut contents = Contents::default();
-        let visit = |record| contents.note_scanned(record);
+        let visit = |record| contents.add_scanned(record);
         let scanned = scan::scan(&file, target.job, target.epoch, visit)
             .map_err(|error| target.io(&error))?;
         if let Some(stop) = &scanned.stop {
@@ -441,7 +441,7 @@ impl ResultFile {
         self.buffer(payload.clone());
         if let Some(head) = head {
             let schema = (kind == Kind::Schema).then(|| payload.clone());
-            self.contents.note(at, &head, id, schema);
+            self.contents.add(at, &head, id, schema);
         }
         Ok(())
     }

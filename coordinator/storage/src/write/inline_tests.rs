@@ -29,7 +29,7 @@ impl Room {
 
 #[async_trait]
 impl ReplicaRegistry for Room {
-    async fn note(&self, job: JobId, _epoch: Epoch, nodes: Vec<NodeId>) {
+    async fn record_replicas(&self, job: JobId, _epoch: Epoch, nodes: Vec<NodeId>) {
         panic!("{job} has replicas {nodes:?}");
     }
 

@@ -36,7 +36,7 @@ impl Step<'_> {
         // All checks have passed.
         for upload in &uploads {
             self.registry
-                .note_use_of_file(&command.user, &upload.name, self.now);
+                .record_use_of_file(&command.user, &upload.name, self.now);
         }
         let number = self.registry.records.last_batch.saturating_add(1);
         let proxy = self.requester().map(|it| it.proxy);

@@ -13,7 +13,7 @@ use libra_proto::types::{BatchId, ErrorClass, SECOND_LEVEL};
 use super::{Outcome, Step, done, malformed};
 use crate::batch_index::deadline_ms;
 use crate::error::{over_limit, reject};
-use crate::streams::note_running_total;
+use crate::streams::record_running_total;
 
 impl Step<'_> {
     pub(super) fn launch_batch(&mut self, command: &LaunchBatch) -> Outcome {
@@ -156,7 +156,7 @@ impl Step<'_> {
                 batch.streams.clone_from(&command.streams);
             }
             if !batch.streams.is_empty() {
-                note_running_total(&mut batch.running_totals, batch.usage, self.now);
+                record_running_total(&mut batch.running_totals, batch.usage, self.now);
             }
         });
         self.batch_changed(id);
@@ -174,7 +174,7 @@ impl Step<'_> {
         if batch.state().has_ended() {
             let is_new = is_terminated && batch.termination_evidence.is_empty();
             if is_new {
-                self.note_writers_stopped(&id.to_string());
+                self.record_writers_stopped(&id.to_string());
                 self.registry.update_batch(id, |batch| {
                     batch
                         .termination_evidence

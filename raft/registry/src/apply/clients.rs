@@ -15,7 +15,7 @@ use crate::lost_state;
 impl Step<'_> {
     /// Records the node to which the client of a forwarded operation is connected, or that this connection is lost.
     /// Without a connection, the operation times out: see [`abandoned_ms`](crate::records::abandoned_ms).
-    pub(super) fn attend(&mut self, command: &Attend) -> Outcome {
+    pub(super) fn record_client_connection(&mut self, command: &Attend) -> Outcome {
         let job = JobId(command.job);
         let statement = self.statement(job)?;
         let known = statement.forwarded.as_ref();
@@ -163,7 +163,7 @@ impl Step<'_> {
         Ok(done(is_expected))
     }
 
-    pub(super) fn note_answer(&mut self, command: &NoteAnswer) -> Outcome {
+    pub(super) fn record_answer(&mut self, command: &NoteAnswer) -> Outcome {
         let job = JobId(command.job);
         let is_first = self.statement(job)?.awaits_answer();
         if is_first {

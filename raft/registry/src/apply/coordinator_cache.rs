@@ -153,7 +153,7 @@ impl Step<'_> {
     }
 
     /// Records whether the registry still knows the state of a session after this statement, which is about to end.
-    pub(super) fn note_state_report(&mut self, job: JobId, is_reported: bool) {
+    pub(super) fn record_state_report(&mut self, job: JobId, is_reported: bool) {
         let running = self
             .statement(job)
             .ok()

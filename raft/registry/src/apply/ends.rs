@@ -98,21 +98,21 @@ impl Step<'_> {
             self.record_key(job, report);
         }
         self.confirm_at_end(job, command);
-        self.note_state_report(job, is_reported);
+        self.record_state_report(job, is_reported);
         self.end_in_epoch(command.epoch, job, end);
         if command.leaves_orphan {
             self.keep_slot(job);
         } else if let Ok(ended) = self.statement(job)
             && ended.written() == Written::Unknown
         {
-            self.note_answer_of(&ended.server.clone());
+            self.record_answer_of(&ended.server.clone());
         }
         Ok(done(true))
     }
 
     /// Ends an active statement without a report from the owner of its session.
     pub(super) fn end(&mut self, job: JobId, end: End) {
-        self.note_state_report(job, false);
+        self.record_state_report(job, false);
         self.end_in_epoch(NO_EPOCH, job, end);
     }
 
@@ -243,7 +243,7 @@ impl Step<'_> {
         let (id, server) = (orphan.session_id.clone(), orphan.server.clone());
         self.session_at(&id, command.epoch)?;
         self.free_kept_slot(job, &id);
-        self.note_answer_of(&server);
+        self.record_answer_of(&server);
         Ok(done(true))
     }
 

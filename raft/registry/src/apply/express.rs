@@ -11,7 +11,7 @@ use crate::records::holds_slot;
 use crate::state::Registry;
 
 impl Step<'_> {
-    pub(super) fn note_probe(&mut self, command: &NoteProbe) -> Outcome {
+    pub(super) fn record_probe(&mut self, command: &NoteProbe) -> Outcome {
         let job = JobId(command.job);
         let statement = self.statement(job)?;
         let id = statement.session_id.clone();
@@ -91,7 +91,7 @@ impl Step<'_> {
         true
     }
 
-    pub(super) fn note_give_up(&mut self, command: &NoteGiveUp) -> Outcome {
+    pub(super) fn record_give_up(&mut self, command: &NoteGiveUp) -> Outcome {
         let job = JobId(command.job);
         let statement = self.statement(job)?;
         if statement.state() != StatementState::Running

@@ -39,7 +39,7 @@ impl Step<'_> {
         }
     }
 
-    pub(super) fn note_lineage(&mut self, command: &NoteLineage) -> applied::Result {
+    pub(super) fn record_lineage(&mut self, command: &NoteLineage) -> applied::Result {
         let progress = &mut self.registry.records.lineage;
         let unsent = progress.position..=progress.last_number;
         if command.from != progress.position || !unsent.contains(&command.position) {

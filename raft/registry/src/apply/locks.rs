@@ -176,7 +176,7 @@ impl Step<'_> {
             at_ms: self.now,
         });
         let id = server_of(owner).to_owned();
-        self.note_writers_stopped(&id);
+        self.record_writers_stopped(&id);
         self.free_locks_of_dead(&command.process, outlasts_termination);
         Ok(done(true))
     }

@@ -197,7 +197,7 @@ impl Step<'_> {
         };
         self.check_enabled(kind)?;
         match kind {
-            Kind::NoteLeader(_) => Ok(self.note_leader(command)),
+            Kind::NoteLeader(_) => Ok(self.record_leader(command)),
             Kind::RegisterNode(command) => self.register_node(command),
             Kind::NodeDown(command) => self.node_down(command),
             Kind::DrainNode(command) => self.drain_node(command),
@@ -217,8 +217,8 @@ impl Step<'_> {
             Kind::MoveSession(command) => self.move_session(command),
             Kind::Submit(command) => self.submit(command),
             Kind::StartStatements(command) => self.start_statements(command),
-            Kind::NoteProbe(command) => self.note_probe(command),
-            Kind::NoteGiveUp(command) => self.note_give_up(command),
+            Kind::NoteProbe(command) => self.record_probe(command),
+            Kind::NoteGiveUp(command) => self.record_give_up(command),
             Kind::Cancel(command) => self.cancel(command),
             Kind::CancelStatements(command) => self.cancel_statements(command),
             Kind::TimeOut(command) => self.time_out(command),
@@ -237,7 +237,7 @@ impl Step<'_> {
             Kind::RevokeToken(command) => self.revoke_token(command),
             Kind::ChangeGroup(command) => self.change_members(command),
             Kind::DisableUser(command) => self.disable_user(command),
-            Kind::NoteUses(command) => self.note_uses(command),
+            Kind::NoteUses(command) => self.record_credential_uses(command),
             Kind::UseKerberosToken(command) => self.use_kerberos_token(command),
             Kind::PutServer(command) => self.put_server(command),
             Kind::EndServer(command) => self.end_server(command),
@@ -247,9 +247,9 @@ impl Step<'_> {
             Kind::ReplaceServers(command) => self.replace_servers(command),
             Kind::ScaleServerGroup(command) => self.scale_server_group(command),
             Kind::PlaceSession(command) => self.place_session(command),
-            Kind::NoteLaunchHash(command) => self.note_launch_hash(command),
+            Kind::NoteLaunchHash(command) => self.record_launch_hash(command),
             Kind::TakeUploads(command) => self.take_uploads(command),
-            Kind::Attend(command) => self.attend(command),
+            Kind::Attend(command) => self.record_client_connection(command),
             Kind::TouchSession(command) => self.touch_session(command),
             Kind::UpdateOperation(command) => self.update_operation(command),
             Kind::RecordUsage(command) => self.record_usage(command),
@@ -258,9 +258,9 @@ impl Step<'_> {
             Kind::SetOwner(command) => self.set_owner(command),
             Kind::ChangePolicy(command) => self.change_policy(command),
             Kind::ReassignPolicies(command) => self.reassign_policies(command),
-            Kind::NoteRangerPoll(command) => Ok(self.note_ranger_poll(command)),
-            Kind::NoteSessionState(command) => self.note_session_state(command),
-            Kind::NoteAnswer(command) => self.note_answer(command),
+            Kind::NoteRangerPoll(command) => Ok(self.record_ranger_poll(command)),
+            Kind::NoteSessionState(command) => self.record_session_state(command),
+            Kind::NoteAnswer(command) => self.record_answer(command),
             Kind::SubmitBatch(command) => self.submit_batch(command),
             Kind::LaunchBatch(command) => self.launch_batch(command),
             Kind::AdmitDriver(command) => self.admit_driver(command),
@@ -273,8 +273,8 @@ impl Step<'_> {
             Kind::RemoveFiles(command) => self.remove_files(command),
             Kind::SyncLocks(command) => self.sync_locks(command),
             Kind::ReportCacheLookup(command) => self.report_cache_lookup(command),
-            Kind::NoteWriter(command) => self.note_writer(command),
-            Kind::NoteLineage(command) => Ok(self.note_lineage(command)),
+            Kind::NoteWriter(command) => self.record_writer(command),
+            Kind::NoteLineage(command) => Ok(self.record_lineage(command)),
             Kind::MoveCursor(command) => self.move_cursor(command),
             Kind::FreeLocks(command) => self.free_locks(command),
             Kind::RecordTermination(command) => self.record_termination(command),
@@ -289,7 +289,7 @@ impl Step<'_> {
 
     /// Adds an event about the new leader. The proposer is the leader of this term, because `apply` has refused
     /// commands of other terms before.
-    fn note_leader(&mut self, command: &Command) -> applied::Result {
+    fn record_leader(&mut self, command: &Command) -> applied::Result {
         if command.leader_term != 0 {
             self.emit(event::Kind::LeaderElected(LeaderElected {
                 node_id: command.proposer_node,

@@ -69,7 +69,7 @@ impl Step<'_> {
         };
         if to != owner {
             self.change_owner(id, to);
-            self.note_not_stored(JobId(command.not_stored), id, owner);
+            self.record_not_stored(JobId(command.not_stored), id, owner);
         }
         self.session(id).cloned().map(applied::Result::Session)
     }
@@ -132,7 +132,7 @@ impl Step<'_> {
     }
 
     /// Records that the node `node` could not store the result of a running statement.
-    fn note_not_stored(&mut self, job: JobId, session: &str, node: u64) {
+    fn record_not_stored(&mut self, job: JobId, session: &str, node: u64) {
         if self.running_jobs(session).contains(&job) {
             self.registry
                 .update_statement(job, |statement| statement.not_stored_on.push(node));

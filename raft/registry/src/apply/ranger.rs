@@ -6,7 +6,7 @@ use libra_proto::registry::{NoteRangerPoll, RangerCopy, RangerPolls, RangerSourc
 use super::{Step, done};
 
 impl Step<'_> {
-    pub(super) fn note_ranger_poll(&mut self, command: &NoteRangerPoll) -> applied::Result {
+    pub(super) fn record_ranger_poll(&mut self, command: &NoteRangerPoll) -> applied::Result {
         let known_at_ms = self.registry.ranger_copy().map_or(0, |it| it.stored_at_ms);
         let source = command.source.as_ref();
         // A slow poll of an earlier leader must not bring old policies back.

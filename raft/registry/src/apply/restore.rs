@@ -14,10 +14,10 @@ use libra_proto::types::{BatchId, JobId};
 use prost::Message;
 
 use super::{Outcome, Step, done, malformed};
+use crate::backup_records::{Plan, restored_records};
 use crate::error::{over_limit, reject};
 use crate::indexes::Indexes;
 use crate::records::{Records, Staged};
-use crate::revive::{Plan, revive};
 use crate::snapshot;
 
 /// Length of the seed for ids of new Spark sessions, in bytes.
@@ -95,7 +95,7 @@ impl Step<'_> {
             unreachable: &command.unreachable,
             seed: &command.seed,
         };
-        let (records, summary) = revive(&self.registry.records, backup, &plan)?;
+        let (records, summary) = restored_records(&self.registry.records, backup, &plan)?;
         self.replace_records(records);
         self.update_admins();
         self.emit(event::Kind::Restored(events::Restored {

@@ -328,7 +328,7 @@ impl Step<'_> {
         }
         self.drop_orphans_at(id);
         if has_failed {
-            self.note_failed_start(
+            self.record_failed_start(
                 &group,
                 launched_at_ms,
                 reason,
@@ -337,7 +337,7 @@ impl Step<'_> {
         }
     }
 
-    fn note_failed_start(
+    fn record_failed_start(
         &mut self,
         name: &str,
         launched_at_ms: u64,
@@ -386,7 +386,7 @@ impl Step<'_> {
         }
     }
 
-    pub(super) fn note_launch_hash(&mut self, command: &NoteLaunchHash) -> Outcome {
+    pub(super) fn record_launch_hash(&mut self, command: &NoteLaunchHash) -> Outcome {
         let node = self
             .registry
             .records

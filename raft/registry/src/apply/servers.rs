@@ -249,7 +249,7 @@ impl Step<'_> {
             }
             Some(known) if known.state() == ServerState::Ending => {
                 self.registry.records.servers.remove(id);
-                self.note_removal_of(id);
+                self.record_removal_of(id);
                 self.changes.push(Change::Servers);
                 Ok(done(true))
             }

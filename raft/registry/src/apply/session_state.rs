@@ -27,7 +27,7 @@ use crate::records::{has_intent, holds_slot, waits_for_slot};
 const MAX_TOTAL_BYTES: u64 = 256 << 20;
 
 impl Step<'_> {
-    pub(super) fn note_session_state(&mut self, command: &NoteSessionState) -> Outcome {
+    pub(super) fn record_session_state(&mut self, command: &NoteSessionState) -> Outcome {
         self.session(&command.session_id)?;
         let change = command.change.as_ref();
         let changed = change.is_some_and(|it| self.change_session_state(&command.session_id, it));

@@ -21,12 +21,12 @@ impl Step<'_> {
     pub(super) fn create_session(&mut self, command: &CreateSession) -> Outcome {
         if let Some(made) = self.existing_session(command)? {
             let made = made.clone();
-            self.note_waiting_call(command);
+            self.record_waiting_call(command);
             return Ok(applied::Result::Session(made));
         }
         let owner = self.check_create(command)?;
         self.make_session(command, owner);
-        self.note_waiting_call(command);
+        self.record_waiting_call(command);
         if !self.is_for_client(command) && command.session_id != SHARED_SESSION {
             // The user wants a new session, even if an earlier session had the same name. So the user is not told
             // about the lost state of the earlier session.
@@ -314,9 +314,9 @@ impl Step<'_> {
             ..incarnation
         };
         let server = session.server.clone();
-        self.note_answer_of(&server);
+        self.record_answer_of(&server);
         self.bind_queued(&command.session_id, &incarnation.spark_session_id);
-        self.note_spark_of_group(&command.session_id, &incarnation);
+        self.record_spark_of_group(&command.session_id, &incarnation);
         self.emit(event::Kind::SessionOpened(SessionOpened {
             session_id: command.session_id.clone(),
             epoch: command.epoch,

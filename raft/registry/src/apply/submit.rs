@@ -112,7 +112,7 @@ impl Step<'_> {
         if changes_group {
             self.change_group(command);
         }
-        self.note_pool_use(command);
+        self.record_pool_use(command);
         self.carry_over_loss(command);
         if let Some(error) = self.loss_unknown_to_sender(command) {
             let refused = Submit {
@@ -347,7 +347,7 @@ impl Step<'_> {
             session.untold_move_ms = 0;
             record_use(session, command, &statement);
         });
-        self.note_user(command);
+        self.record_user(command);
         self.statement_changed(job, id);
         self.session_changed(id);
         self.emit_start(job, true);

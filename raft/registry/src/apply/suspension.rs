@@ -93,7 +93,7 @@ impl Step<'_> {
     }
 
     /// A call that goes straight to Spark needs a server, although the call is not a statement.
-    pub(super) fn note_waiting_call(&mut self, command: &CreateSession) {
+    pub(super) fn record_waiting_call(&mut self, command: &CreateSession) {
         let now = self.now;
         self.registry.amend_session(&command.session_id, |session| {
             let Some(client) = session.client.as_ref().filter(|_| command.needs_server) else {
@@ -107,7 +107,7 @@ impl Step<'_> {
     }
 
     /// Records in the server group of the session `id` what the group's suspended sessions may assume about Spark.
-    pub(super) fn note_spark_of_group(&mut self, id: &str, incarnation: &Incarnation) {
+    pub(super) fn record_spark_of_group(&mut self, id: &str, incarnation: &Incarnation) {
         let records = &mut self.registry.records;
         let session = records.sessions.get(id);
         if let Some(group) = session.and_then(|it| records.server_groups.get_mut(it.group())) {
@@ -175,7 +175,7 @@ impl Step<'_> {
 
     /// Records that the user has used the pool in the session. If the pool has changed its group, `default` now means
     /// another session. A user who had state in the earlier session is told, so that no write goes to another schema.
-    pub(super) fn note_pool_use(&mut self, command: &Submit) {
+    pub(super) fn record_pool_use(&mut self, command: &Submit) {
         let (id, used) = (command.session_id.as_str(), pool_use(command));
         if self
             .session(id)

@@ -40,7 +40,7 @@ impl Step<'_> {
             revoked_at_ms: 0,
             ..token.clone()
         };
-        self.note_user_of(&mut token);
+        self.record_user_of(&mut token);
         self.emit(event::Kind::TokenCreated(TokenCreated {
             name: token.name.clone(),
             id: token.id.clone(),

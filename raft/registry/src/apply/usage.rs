@@ -4,7 +4,7 @@ use libra_proto::registry::{RecordUsage, StatementState, Usage};
 use libra_proto::types::{JobId, SECOND_LEVEL, THIRD_LEVEL};
 
 use super::{Outcome, Step, done};
-use crate::streams::note_running_total;
+use crate::streams::record_running_total;
 
 impl Step<'_> {
     /// Records the final usage of each ended statement once, and the interim usage of running statements. All other
@@ -78,7 +78,7 @@ impl Step<'_> {
                 statement.lifecycle_changes = lifecycle_changes;
                 statement.streams.clone_from(&entry.streams);
                 if entry.is_interim {
-                    note_running_total(&mut statement.running_totals, usage, self.now);
+                    record_running_total(&mut statement.running_totals, usage, self.now);
                 } else {
                     statement.usage_at_ms = at_ms;
                 }

@@ -139,15 +139,15 @@ impl Step<'_> {
         }
     }
 
-    pub(super) fn note_uses(&mut self, command: &NoteUses) -> Outcome {
+    pub(super) fn record_credential_uses(&mut self, command: &NoteUses) -> Outcome {
         for used in &command.uses {
-            self.note_use(used);
+            self.record_credential_use(used);
         }
         self.update_admins();
         Ok(done(true))
     }
 
-    fn note_use(&mut self, used: &CredentialUse) {
+    fn record_credential_use(&mut self, used: &CredentialUse) {
         let records = &mut self.registry.records;
         if let Some(token) = records.tokens.get_mut(&used.token_id) {
             token.last_used_at_ms = self.now;
@@ -171,9 +171,9 @@ impl Step<'_> {
     }
 
     /// Records the groups of the user who sends a statement. The groups are needed later for this user's SQL views.
-    pub(super) fn note_user(&mut self, command: &Submit) {
+    pub(super) fn record_user(&mut self, command: &Submit) {
         if let Some(sender) = &command.sender {
-            self.note_use(sender);
+            self.record_credential_use(sender);
         }
     }
 
@@ -186,10 +186,10 @@ impl Step<'_> {
     }
 
     /// Makes the user of a new token known, and moves the token's groups to the user.
-    pub(super) fn note_user_of(&mut self, token: &mut TokenRecord) {
+    pub(super) fn record_user_of(&mut self, token: &mut TokenRecord) {
         if token.is_login {
             let (user, external) = (token.user.clone(), token.external_groups());
-            return self.note_use(&CredentialUse {
+            return self.record_credential_use(&CredentialUse {
                 user,
                 external,
                 token_id: String::new(),

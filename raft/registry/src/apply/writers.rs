@@ -141,7 +141,7 @@ impl Step<'_> {
     }
 
     /// Records that the lost work of this server or batch has stopped. The work's last requests can still take effect.
-    pub(super) fn note_writers_stopped(&mut self, owner: &str) {
+    pub(super) fn record_writers_stopped(&mut self, owner: &str) {
         let writer = self
             .registry
             .records
@@ -156,23 +156,23 @@ impl Step<'_> {
 
     /// Libra can forget a server that it cannot reach. If the registry knows the server's process, the termination of
     /// that process is still unconfirmed.
-    pub(super) fn note_removal_of(&mut self, id: &str) {
+    pub(super) fn record_removal_of(&mut self, id: &str) {
         if !self
             .registry
             .lock_owners()
             .any(|it| it.server_id == id && it.termination.is_none())
         {
-            self.note_writers_stopped(id);
+            self.record_writers_stopped(id);
         }
     }
 
     /// A server that answers, and has no operation left to stop, runs no lost statement.
-    pub(super) fn note_answer_of(&mut self, server: &str) {
+    pub(super) fn record_answer_of(&mut self, server: &str) {
         let id = self.server_id(server);
         if self.registry.has_detached_writer(&id)
             && self.registry.kept_slots(server).next().is_none()
         {
-            self.note_writers_stopped(&id);
+            self.record_writers_stopped(&id);
         }
     }
 
@@ -197,7 +197,7 @@ impl Step<'_> {
         }
     }
 
-    pub(super) fn note_writer(&mut self, command: &NoteWriter) -> Outcome {
+    pub(super) fn record_writer(&mut self, command: &NoteWriter) -> Outcome {
         let writer = DetachedWriter {
             name: command.owner.clone(),
             until_ms: self.now.saturating_add(command.for_ms),

@@ -30,7 +30,7 @@ fn forwarded(session: &str, operation: &str, reattachable: bool) -> Submit {
     }
 }
 
-fn attend(job: u64, node_id: u64, has_left: bool) -> Kind {
+fn client_connection(job: u64, node_id: u64, has_left: bool) -> Kind {
     Kind::Attend(Attend {
         job,
         node_id,
@@ -98,13 +98,13 @@ fn a_queued_operation_starts_only_while_its_client_is_connected() {
     let mut bench = bench();
     let running = bench.forward("a", "1", true);
     let queued = bench.forward("a", "2", true);
-    bench.done(attend(queued, 1, true));
+    bench.done(client_connection(queued, 1, true));
     bench.done(ends(running, StatementState::Succeeded));
     assert_eq!(bench.eligible("default"), 0);
     assert!(bench.jobs(start(&[queued])).is_empty());
     // The client reconnects through another node. The first node reports its loss too late.
-    bench.done(attend(queued, 2, false));
-    assert!(!bench.changed(attend(queued, 1, true)));
+    bench.done(client_connection(queued, 2, false));
+    assert!(!bench.changed(client_connection(queued, 1, true)));
     assert_eq!(bench.jobs(start(&[queued])), [queued]);
 }
 
@@ -112,7 +112,7 @@ fn a_queued_operation_starts_only_while_its_client_is_connected() {
 fn an_operation_is_cancelled_five_minutes_after_its_client_disconnects() {
     let mut bench = bench();
     let job = bench.forward("a", "1", true);
-    bench.done(attend(job, 1, true));
+    bench.done(client_connection(job, 1, true));
     bench.now += 299_999;
     assert!(bench.jobs(time_out(&[job])).is_empty());
     bench.now += 1;
@@ -126,7 +126,7 @@ fn an_operation_is_cancelled_five_minutes_after_its_client_disconnects() {
 fn a_non_reattachable_operation_is_cancelled_on_disconnect() {
     let mut bench = bench();
     let job = bench.forward("a", "1", false);
-    bench.done(attend(job, 1, true));
+    bench.done(client_connection(job, 1, true));
     assert_ne!(bench.statement(job).cancel_requested_at_ms, 0);
 }
 
@@ -135,7 +135,7 @@ fn clients_are_marked_disconnected_when_their_node_fails_or_restarts() {
     let mut bench = bench();
     bench.register(&[1, 2]);
     let jobs = [bench.forward("a", "1", true), bench.forward("b", "2", true)];
-    bench.done(attend(jobs[1], 2, false));
+    bench.done(client_connection(jobs[1], 2, false));
     bench.done(down(1, "boot-1"));
     let left = |bench: &Bench, job| bench.statement(job).forwarded.as_ref().unwrap().left_at_ms;
     assert_eq!(jobs.map(|job| left(&bench, job) != 0), [true, false]);
@@ -227,7 +227,7 @@ fn a_streaming_query_keeps_its_session_open_after_its_client_disconnects() {
     let job = bench.submitted(starts_stream("a", "1"));
     let job = job.statement.unwrap().job;
     bench.done(has_started(job));
-    bench.done(attend(job, 1, true));
+    bench.done(client_connection(job, 1, true));
     bench.now += 3_600_000;
     assert!(bench.jobs(time_out(&[job])).is_empty());
     let idle = bench.session("a").last_activity_ms;

@@ -25,7 +25,7 @@ use libra_proto::types::JobId;
 use super::bench::*;
 use super::{batches, budgets, policies, server_groups};
 use crate::Registry;
-use crate::revive::{Plan, revive};
+use crate::backup_records::{Plan, restored_records};
 
 const QUERY: &str = "SELECT * FROM t";
 const INSERT: &str = "INSERT INTO u VALUES (1)";
@@ -377,7 +377,7 @@ fn attacks_25_and_27_cache_entries_survive_a_snapshot_but_not_a_backup_restore()
         seed: &[0; 16],
     };
     let records = &bench.registry.records;
-    let (restored, _) = revive(records, records.clone(), &plan).unwrap();
+    let (restored, _) = restored_records(records, records.clone(), &plan).unwrap();
     assert!(
         restored
             .statements

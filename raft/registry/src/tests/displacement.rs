@@ -5,7 +5,7 @@ use libra_proto::registry::*;
 use libra_proto::types::SECOND_LEVEL;
 
 use super::bench::*;
-use super::session_states::{change, note};
+use super::session_states::{change, report_state};
 
 fn client(user: &str, id: &str) -> CreateSession {
     CreateSession {
@@ -24,7 +24,7 @@ fn state(kind: &str, value: &str) -> Kind {
     let mut change = change(0, &[], &[1]);
     change.objects[0].kind = kind.to_owned();
     change.objects[0].value = value.to_owned();
-    note(change)
+    report_state(change)
 }
 
 impl Bench {

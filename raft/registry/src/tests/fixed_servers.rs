@@ -53,7 +53,7 @@ fn a_server_uses_the_default_slot_count_unless_it_sets_its_own() {
     bench.done(open("a", 1, "spark-a"));
     bench.done(submit("a", "op-1"));
     bench.done(submit("a", "op-2"));
-    assert_eq!(bench.registry.demand(OTHER).taken, 1, "the referee");
+    assert_eq!(bench.registry.demand(OTHER).taken, 1, "the slot check");
     bench.done(change(OTHER, Some(2), None));
     assert_eq!(
         event_texts(&bench),

@@ -56,7 +56,7 @@ fn a_duplicate_or_stale_delivery_report_is_ignored() {
     switch(&mut bench, true);
     bench.done(reads(1, &["t"]));
     bench.done(reads(2, &["t"]));
-    let note = |from, position| {
+    let update = |from, position| {
         Kind::NoteLineage(NoteLineage {
             from,
             position,
@@ -64,9 +64,9 @@ fn a_duplicate_or_stale_delivery_report_is_ignored() {
             ..NoteLineage::default()
         })
     };
-    assert!(bench.changed(note(0, 1)));
+    assert!(bench.changed(update(0, 1)));
     for (from, position) in [(0, 1), (0, 2), (1, 0), (1, 3)] {
-        assert!(!bench.changed(note(from, position)));
+        assert!(!bench.changed(update(from, position)));
     }
     let status = |now_ms| bench.registry.lineage_status(now_ms).unwrap();
     let now = status(bench.now);

@@ -30,7 +30,7 @@ fn a_paused_pool_queues_statements_without_starting_them() {
         "although slots are free"
     );
     assert_eq!(bench.eligible("default"), 0);
-    assert_eq!(bench.jobs(start(&[2])), [0_u64; 0], "the referee too");
+    assert_eq!(bench.jobs(start(&[2])), [0_u64; 0], "apply checks it too");
 
     // Other statements do not queue behind ones that cannot start.
     bench.done(Kind::Submit(submit_to("a", "narrow", "op-3")));

@@ -46,7 +46,7 @@ fn a_pool_concurrency_limit_applies_across_all_servers() {
         [bench.in_narrow("a"), bench.in_narrow("b")],
         [Running, Queued]
     );
-    assert_eq!(bench.jobs(start(&[2])), [0; 0], "apply is the referee");
+    assert_eq!(bench.jobs(start(&[2])), [0; 0], "apply checks the limit");
     assert_eq!(bench.registry.spare_slots(OTHER, "narrow"), 0);
     let waiting = bench.registry.waiting([bench.statement(2)]);
     assert_eq!(waiting[&JobId(2)].reason, WaitReason::PoolLimit);

@@ -13,7 +13,7 @@ use crate::records::Records;
 fn reached<'a>(before: &Records, after: &'a Records, command: &Command) -> Vec<&'a str> {
     let mut names = Vec::new();
     let is_stranded = !after.nodes.is_empty() && !after.nodes.values().any(|it| it.state().is_up());
-    let mut note = |name: &'a str, is_so: bool| names.extend(is_so.then_some(name));
+    let mut record = |name: &'a str, is_so: bool| names.extend(is_so.then_some(name));
     for (id, new) in &after.sessions {
         let has_moved = before
             .sessions
@@ -23,28 +23,28 @@ fn reached<'a>(before: &Records, after: &'a Records, command: &Command) -> Vec<&
             .statements
             .values()
             .any(|it| it.state() == StatementState::Running && it.session_id == *id);
-        note(new.state().as_str_name(), true);
-        note("moved while running", has_moved && runs);
-        note("stranded", is_stranded && new.state().is_owned());
-        note("reopened", new.epoch > 2);
+        record(new.state().as_str_name(), true);
+        record("moved while running", has_moved && runs);
+        record("stranded", is_stranded && new.state().is_owned());
+        record("reopened", new.epoch > 2);
     }
     for (job, new) in &after.statements {
         let old = before.statements.get(job);
-        note(new.state().as_str_name(), true);
-        note("replicas", new.replicas.len() > 1);
-        note(
+        record(new.state().as_str_name(), true);
+        record("replicas", new.replicas.len() > 1);
+        record(
             "new replicas",
             old.is_some_and(|old| old.state().has_ended() && old != new),
         );
     }
-    note(
+    record(
         "answered again",
         before
             .requests
             .values()
             .any(|it| it.request_id == command.request_id),
     );
-    note("of the leader", command.leader_term != 0);
+    record("of the leader", command.leader_term != 0);
     names.extend(
         after
             .orphaned_operations

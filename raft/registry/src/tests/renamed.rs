@@ -7,7 +7,7 @@ use libra_proto::registry::snapshot_record::Entity;
 use libra_proto::registry::*;
 
 use super::bench::*;
-use super::session_states::{bench, change, note};
+use super::session_states::{bench, change, report_state};
 use crate::Registry;
 
 const OLD_SWITCH: &str = "spark.libra.reuseResults";
@@ -56,7 +56,7 @@ fn after_old_log() -> Bench {
     let mut state = change(0, &[], &[1]);
     state.objects[0].kind = "setting".to_owned();
     state.objects[0].name = OLD_SWITCH.to_owned();
-    bench.done(note(state));
+    bench.done(report_state(state));
     bench.done(Kind::PutServerGroup(PutServerGroup {
         name: "bi".to_owned(),
         settings: Some(ServerGroupSettings {

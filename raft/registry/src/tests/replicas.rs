@@ -193,9 +193,12 @@ fn moving_a_session_records_which_node_failed_to_store_a_result() {
             ..MoveSession::default()
         })
     };
-    let noted = |bench: &Bench, job| bench.statement(job).not_stored_on.clone();
+    let not_stored_on = |bench: &Bench, job| bench.statement(job).not_stored_on.clone();
     bench.done(give(1, 2, 1));
-    assert_eq!((noted(&bench, 1), noted(&bench, 2)), (vec![1], vec![]));
+    assert_eq!(
+        (not_stored_on(&bench, 1), not_stored_on(&bench, 2)),
+        (vec![1], vec![])
+    );
     assert!(
         bench
             .changes
@@ -206,16 +209,16 @@ fn moving_a_session_records_which_node_failed_to_store_a_result() {
     bench.done(down(3, "boot-3"));
     bench.rejects(give(2, 3, 1), RejectionCode::NoNode);
     bench.done(give(2, 2, 1));
-    assert_eq!(noted(&bench, 1), [1]);
+    assert_eq!(not_stored_on(&bench, 1), [1]);
     bench.done(give(2, 1, 1));
     bench.done(give(3, 2, 1));
-    assert_eq!(noted(&bench, 1), [1, 2, 1], "in order, and again");
+    assert_eq!(not_stored_on(&bench, 1), [1, 2, 1], "in order, and again");
     // Jobs that do not run in the session are ignored.
     bench.done(Kind::Finish(finish(2, 4, StatementState::Succeeded)));
     bench.done(give(4, 1, 2));
     bench.done(give(5, 2, 99));
     assert_eq!(
-        (noted(&bench, 1), noted(&bench, 2)),
+        (not_stored_on(&bench, 1), not_stored_on(&bench, 2)),
         (vec![1, 2, 1], vec![])
     );
 }

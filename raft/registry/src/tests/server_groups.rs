@@ -6,7 +6,7 @@ use libra_proto::types::UPLOAD_OBJECT;
 
 use super::bench::*;
 use super::locks::{lock, sync};
-use crate::revive::{Plan, revive};
+use crate::backup_records::{Plan, restored_records};
 
 const SUSPENDED: &str = "group/bi";
 
@@ -441,12 +441,12 @@ fn servers_become_outdated_only_after_all_nodes_have_the_new_plugin() {
     let mut bench = bench();
     bench.add_ready_server();
     for proposer_node in [1, 2] {
-        let note = bench.command(Kind::NoteLaunchHash(NoteLaunchHash {
+        let proposal = bench.command(Kind::NoteLaunchHash(NoteLaunchHash {
             hash: "new".to_owned(),
         }));
         bench.apply_command(&Command {
             proposer_node,
-            ..note
+            ..proposal
         });
         let server = bench.registry.server("bi-1").unwrap();
         assert_eq!(
@@ -554,7 +554,7 @@ fn a_session_reports_a_reset_if_it_was_closed_while_suspended() {
         seed: &[7; 16],
     };
     let fresh = bench_in(Mode::Isolated).registry.records;
-    let (restored, _) = revive(&fresh, bench.registry.records.clone(), &plan).unwrap();
+    let (restored, _) = restored_records(&fresh, bench.registry.records.clone(), &plan).unwrap();
     assert!(restored.sessions["a"].is_suspended() && restored.sessions["a"].lost_state.is_some());
     bench.done(close("a"));
     let create_if_missing = Some(Box::new(in_bi("a", SUSPENDED)));

@@ -25,7 +25,7 @@ pub(super) fn change(since: u64, kept: &[u64], numbers: &[u64]) -> SessionStateC
     }
 }
 
-pub(super) fn note(change: SessionStateChange) -> Kind {
+pub(super) fn report_state(change: SessionStateChange) -> Kind {
     Kind::NoteSessionState(NoteSessionState {
         session_id: "a".to_owned(),
         change: Some(change),
@@ -83,18 +83,24 @@ fn is_too_large(bench: &Bench, id: &str) -> bool {
 #[test]
 fn session_state_updates_are_merged_even_if_out_of_order() {
     let mut bench = bench();
-    assert!(bench.changed(note(change(0, &[], &[1, 2]))));
-    assert!(bench.changed(note(change(2, &[2], &[3]))));
+    assert!(bench.changed(report_state(change(0, &[], &[1, 2]))));
+    assert!(bench.changed(report_state(change(2, &[2], &[3]))));
     assert_eq!(numbers(&bench), [2, 3]);
-    assert!(!bench.changed(note(change(0, &[], &[1, 2]))), "it is older");
+    assert!(
+        !bench.changed(report_state(change(0, &[], &[1, 2]))),
+        "it is older"
+    );
     // A node that knew less than the registry.
-    assert!(bench.changed(note(change(1, &[], &[3, 4]))));
+    assert!(bench.changed(report_state(change(1, &[], &[3, 4]))));
     assert_eq!(numbers(&bench), [3, 4]);
     let foreign = SessionStateChange {
         spark_session_id: "spark-0".to_owned(),
         ..change(4, &[3, 4], &[5])
     };
-    assert!(!bench.changed(note(foreign)), "of an earlier Spark session");
+    assert!(
+        !bench.changed(report_state(foreign)),
+        "of an earlier Spark session"
+    );
     let job = bench.run("op-1").job;
     bench.done(Kind::Finish(Finish {
         session_state: Some(change(4, &[4], &[5])),
@@ -114,10 +120,10 @@ fn storing_of_session_state_resumes_when_it_fits_the_size_limit() {
     let mut bench = bench();
     let mut large = change(0, &[], &[1]);
     large.objects[0].value = "x".repeat(5 << 20);
-    bench.done(note(large));
+    bench.done(report_state(large));
     assert!(is_too_large(&bench, "a"));
     assert!(numbers(&bench).is_empty());
-    bench.done(note(change(0, &[], &[2])));
+    bench.done(report_state(change(0, &[], &[2])));
     assert!(!is_too_large(&bench, "a"));
     assert_eq!(numbers(&bench), [2]);
 }
@@ -143,11 +149,11 @@ fn the_total_size_of_all_session_state_is_limited() {
     let mut bench = bench();
     let settings = bench.registry.records.settings.as_mut();
     settings.unwrap().max_sessions = 100;
-    bench.done(note(change(0, &[], &[1])));
+    bench.done(report_state(change(0, &[], &[1])));
     // Clones copy the state, so 63 of them and the session itself have just room.
     let mut large = change(1, &[], &[2]);
     large.objects[0].value = "x".repeat((4 << 20) - 100);
-    bench.done(note(large));
+    bench.done(report_state(large));
     let mut kept = Vec::new();
     for n in 0..65 {
         let id = format!("clone-{n}");
@@ -164,7 +170,7 @@ fn the_total_size_of_all_session_state_is_limited() {
 #[test]
 fn a_session_keeps_its_state_after_its_server_is_lost() {
     let mut bench = bench();
-    bench.done(note(change(0, &[], &[1])));
+    bench.done(report_state(change(0, &[], &[1])));
     bench.done(query("read"));
     bench.done(submit("a", "write"));
     bench.done(query("waits"));
@@ -206,7 +212,7 @@ fn each_user_gets_one_error_after_session_state_is_partly_lost() {
     bench.done(of("ann", "ends"));
     bench.done(ends(1, StatementState::Succeeded));
     bench.done(of("bob", "runs"));
-    bench.done(note(SessionStateChange {
+    bench.done(report_state(SessionStateChange {
         too_large: true,
         last: 1,
         ..change(0, &[], &[])
@@ -331,7 +337,7 @@ fn a_user_is_limited_to_a_share_of_session_state_storage() {
     (settings.max_sessions, settings.user_share) = (1_000, 100);
     let mut large = change(0, &[], &[1]);
     large.objects[0].value = "x".repeat((4 << 20) - 100);
-    bench.done(note(large));
+    bench.done(report_state(large));
     let mut is_kept = |user: &str, n: u32| {
         let id = format!("{user}-{n}");
         bench.done(clone_for(user, &id));

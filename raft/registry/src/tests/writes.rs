@@ -23,7 +23,7 @@ use libra_proto::types::{CACHE_OBJECT, LockReport};
 
 use super::bench::*;
 use super::locks::lock;
-use super::session_states::{bench, change, move_to, note, open_moved};
+use super::session_states::{bench, change, move_to, open_moved, report_state};
 
 const LOST: (&str, Written) = ("LIBRA_SERVER_LOST", Written::No);
 const UNKNOWN: (&str, Written) = ("LIBRA_OUTCOME_UNKNOWN", Written::Unknown);
@@ -206,12 +206,12 @@ fn attack_5_a_lost_write_has_an_unknown_outcome_unless_its_commit_is_fenced() {
 fn attack_8_a_write_runs_again_only_with_the_same_session_state() {
     let (mut cached, mut cache) = (guarded(None), change(0, &[], &[1]));
     CACHE_OBJECT.clone_into(&mut cache.objects[0].kind);
-    cached.done(note(cache));
+    cached.done(report_state(cache));
     cached.loses_server();
     assert!(cached.starts_again());
 
     let mut changed = guarded(None);
-    changed.done(note(change(0, &[], &[1])));
+    changed.done(report_state(change(0, &[], &[1])));
     changed.loses_server();
     assert!(!changed.starts_again());
 

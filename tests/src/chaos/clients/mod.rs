@@ -21,7 +21,6 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::Fault;
-use crate::dice::Dice;
 use crate::evidence::{Dialect, History, Micros, Recorder};
 use crate::fault_loop;
 use crate::harness::{Api, sleep_for, until};
@@ -30,6 +29,7 @@ use crate::load::calls::Calls;
 use crate::load::client::{Client, Stop};
 use crate::load::targets::Targets;
 use crate::report::Report;
+use crate::rng::Rng;
 
 /// Request timeout of clients that measure availability.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -133,8 +133,8 @@ impl Clients {
         }
     }
 
-    fn dice(&self, stream: usize) -> Dice {
-        Dice::new(self.options.seed, stream as u64)
+    fn rng(&self, stream: usize) -> Rng {
+        Rng::new(self.options.seed, stream as u64)
     }
 
     fn probe(&mut self, stop: &Stop) {
@@ -152,13 +152,13 @@ impl Clients {
         let watching = watcher::run(
             self.client("probe-1", 1, SHORT_TIMEOUT),
             self.options.sessions.clone(),
-            self.dice(900),
+            self.rng(900),
             stop.clone(),
         );
         self.clients.spawn(watching);
         for n in 0..WRITERS {
             let calls = self.client("probe-1", n, SHORT_TIMEOUT);
-            let writing = register::run(calls, n as u64, self.dice(800 + n), stop.clone());
+            let writing = register::run(calls, n as u64, self.rng(800 + n), stop.clone());
             self.clients.spawn(writing);
         }
     }
@@ -172,7 +172,7 @@ impl Clients {
         for n in 1..=workers {
             let client = Client {
                 calls: self.client(&format!("worker-{}", n % WORKERS), n, LONG_TIMEOUT),
-                dice: self.dice(n),
+                rng: self.rng(n),
                 dialect: self.options.dialect,
                 stop: stop.clone(),
             };

@@ -25,7 +25,7 @@ pub(super) async fn run(calls: Calls, dialect: Dialect, rest_ms: u64, stop: Stop
                 session: calls.session.to_string(),
                 span: calls.recorder.since(began),
             };
-            calls.recorder.note(|history| history.served.push(served));
+            calls.recorder.record(|history| history.served.push(served));
         }
         pause(rest_ms).await;
     }

@@ -7,11 +7,11 @@ use serde_json::json;
 
 use super::{CREATED_WITHIN, pause};
 use crate::checkers::FIRST;
-use crate::dice::Dice;
 use crate::evidence::{Outcome, RegisterRead, RegisterWrite};
 use crate::harness::{PoolList, until};
 use crate::load::calls::{Calls, outcome};
 use crate::load::client::Stop;
+use crate::rng::Rng;
 
 /// Pools whose weights are the registers.
 const KEYS: [&str; 2] = ["register-1", "register-2"];
@@ -33,16 +33,16 @@ pub(super) async fn make(calls: &Calls) -> Result<()> {
     Ok(())
 }
 
-pub(super) async fn run(calls: Calls, client: u64, mut dice: Dice, stop: Stop) {
+pub(super) async fn run(calls: Calls, client: u64, mut rng: Rng, stop: Stop) {
     let mut value = client * VALUES_PER_CLIENT + FIRST;
     while !*stop.borrow() {
-        if dice.once_in(3) {
+        if rng.once_in(3) {
             value += 1;
-            let at = usize::from(dice.once_in(2));
+            let at = usize::from(rng.once_in(2));
             let wrote = put(&calls, KEYS[at], value).await;
             calls
                 .recorder
-                .note(|history| history.register_writes.push(wrote));
+                .record(|history| history.register_writes.push(wrote));
         } else {
             read(&calls).await;
         }
@@ -79,5 +79,5 @@ async fn read(calls: &Calls) {
     });
     calls
         .recorder
-        .note(|history| history.register_reads.extend(kept));
+        .record(|history| history.register_reads.extend(kept));
 }

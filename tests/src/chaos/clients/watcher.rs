@@ -4,20 +4,20 @@
 use libra_proto::types::JobId;
 
 use super::pause;
-use crate::dice::Dice;
 use crate::evidence::{NewestSeen, OwnerSeen};
 use crate::harness::{Session, StatementList};
 use crate::load::calls::Calls;
 use crate::load::client::Stop;
+use crate::rng::Rng;
 
 const PAUSE_MS: u64 = 25;
 
-pub(super) async fn run(calls: Calls, sessions: Vec<String>, mut dice: Dice, stop: Stop) {
+pub(super) async fn run(calls: Calls, sessions: Vec<String>, mut rng: Rng, stop: Stop) {
     while !*stop.borrow() {
-        let Some(session) = dice.one_of(&sessions) else {
+        let Some(session) = rng.one_of(&sessions) else {
             return;
         };
-        match dice.below(4) {
+        match rng.below(4) {
             0 => calls.look_at_all().await,
             1 => owner(&calls, session).await,
             _ => newest(&calls, session).await,
@@ -38,7 +38,7 @@ async fn owner(calls: &Calls, session: &str) {
         owner: found.owner.node_id,
         span,
     };
-    calls.recorder.note(|history| history.owners.push(owned));
+    calls.recorder.record(|history| history.owners.push(owned));
 }
 
 async fn newest(calls: &Calls, session: &str) {
@@ -57,5 +57,5 @@ async fn newest(calls: &Calls, session: &str) {
         job,
         span,
     };
-    calls.recorder.note(|history| history.newest.push(newest));
+    calls.recorder.record(|history| history.newest.push(newest));
 }

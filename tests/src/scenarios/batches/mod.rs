@@ -1,6 +1,6 @@
 //! Kills coordinators, drivers and submitting clients at random, while batches run on a Standalone cluster.
 //!
-//! The program of each batch notes that it runs. At the end, each batch must have succeeded, its program must have run
+//! The program of each batch records that it runs. At the end, each batch must have succeeded, its program must have run
 //! exactly once, and its log must be complete.
 
 mod program;
@@ -14,11 +14,11 @@ use tokio::time::timeout;
 
 use super::steps::{kill_and_restart, pause, try_send};
 use super::{Options, Scenario};
-use crate::dice::Dice;
 use crate::fault_loop::Client;
 use crate::harness::{Api, Cluster, Marker, Standalone, until, until_some};
 use crate::load::targets::Targets;
 use crate::report::Report;
+use crate::rng::Rng;
 use crate::scene::NOWHERE;
 
 pub use program::{Program, missing_line};
@@ -51,17 +51,17 @@ impl Scenario for Batches {
             targets: Targets::all(&cluster.apis()),
             program: &program,
             uses_context: number == 0,
-            dice: Dice::new(options.seed, u64::from(number) + 1),
+            rng: Rng::new(options.seed, u64::from(number) + 1),
             submitted: Vec::new(),
         });
         let mut submitters: Vec<_> = submitters.collect();
-        let kill = async |turn: usize, dice: &mut Dice| {
-            pause(dice, PAUSE_MS).await;
+        let kill = async |turn: usize, rng: &mut Rng| {
+            pause(rng, PAUSE_MS).await;
             if turn.is_multiple_of(2) {
-                kill_any_driver(&spark, dice).await?;
+                kill_any_driver(&spark, rng).await?;
                 return Ok("kill of a driver".to_owned());
             }
-            kill_and_restart(&mut cluster, dice.below(3) + 1, dice, 2_000).await?;
+            kill_and_restart(&mut cluster, rng.below(3) + 1, rng, 2_000).await?;
             anyhow::Ok("kill of a coordinator".to_owned())
         };
         options
@@ -82,8 +82,8 @@ impl Scenario for Batches {
     }
 }
 
-async fn kill_any_driver(spark: &Standalone, dice: &mut Dice) -> Result<()> {
-    let drawn = dice.below(RUNNING.into()) as usize;
+async fn kill_any_driver(spark: &Standalone, rng: &mut Rng) -> Result<()> {
+    let drawn = rng.below(RUNNING.into()) as usize;
     until("a driver to kill", TIME_LIMIT, || async {
         let drivers = spark.batch_drivers()?;
         // It may have ended meanwhile.
@@ -101,7 +101,7 @@ struct Submitter<'a> {
     targets: Targets,
     program: &'a Program,
     uses_context: bool,
-    dice: Dice,
+    rng: Rng,
     /// The id, the name and the number of printed lines of each batch.
     submitted: Vec<(String, String, u64)>,
 }
@@ -109,7 +109,7 @@ struct Submitter<'a> {
 impl Client for Submitter<'_> {
     async fn step(&mut self, report: &mut Report) -> Result<()> {
         let name = format!("once-{}", Marker::new());
-        let lines = self.dice.below(LINES) + 1;
+        let lines = self.rng.below(LINES) + 1;
         let batch = if self.uses_context && self.submitted.len() % CONTEXT_INTERVAL == 1 {
             self.program.batch_with_context(&name, lines, 0)
         } else {
@@ -121,8 +121,8 @@ impl Client for Submitter<'_> {
             anyhow::Ok(try_send(&api, request.header("Idempotency-Key", &name)).await)
         };
         // A client dies before it reads the answer. Its successor repeats the request at the next coordinator.
-        while self.dice.once_in(3) {
-            let _ = timeout(Duration::from_millis(self.dice.below(30)), send()).await;
+        while self.rng.once_in(3) {
+            let _ = timeout(Duration::from_millis(self.rng.below(30)), send()).await;
             report.add("interrupted submissions", 1);
         }
         let reply = until_some("a coordinator to accept a batch", ANSWER_WITHIN, send).await?;

@@ -1,4 +1,4 @@
-//! The program that the batches run. It notes each of its runs, so a second run is found.
+//! The program that the batches run. It records each of its runs, so a second run is found.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,12 +16,12 @@ const SOURCE: &str = concat!(
 const SCRIPT: &str = include_str!("counts.py");
 const CLASS: &str = "Once";
 
-/// A jar and a Python file with the program, and the directory with its notes.
+/// A jar and a Python file with the program, and the directory with the records of its runs.
 #[derive(Debug)]
 pub struct Program {
     jar: PathBuf,
     script: PathBuf,
-    notes: PathBuf,
+    records: PathBuf,
     _directory: TempDir,
 }
 
@@ -32,12 +32,12 @@ impl Program {
     /// If there is no JDK.
     pub fn compile() -> Result<Self> {
         let directory = tempfile::tempdir()?;
-        let (classes, notes) = (
+        let (classes, records) = (
             directory.path().join("classes"),
-            directory.path().join("notes"),
+            directory.path().join("records"),
         );
         let jar = directory.path().join("once.jar");
-        fs::create_dir_all(&notes)?;
+        fs::create_dir_all(&records)?;
         let script = directory.path().join("counts.py");
         fs::write(&script, SCRIPT)?;
         run(Command::new("javac")
@@ -53,7 +53,7 @@ impl Program {
         Ok(Self {
             jar,
             script,
-            notes,
+            records,
             _directory: directory,
         })
     }
@@ -65,7 +65,7 @@ impl Program {
             file: self.jar.display().to_string(),
             class_name: Some(CLASS.to_owned()),
             args: vec![
-                self.notes.display().to_string(),
+                self.records.display().to_string(),
                 name.to_owned(),
                 lines.to_string(),
                 run_ms.to_string(),
@@ -87,15 +87,15 @@ impl Program {
     /// How often the program has run, by the name of the batch.
     ///
     /// # Errors
-    /// If the notes cannot be read.
+    /// If the records cannot be read.
     pub fn runs(&self) -> Result<BTreeMap<String, u64>> {
         let count =
             |path: &Path| -> Result<u64> { Ok(fs::read_to_string(path)?.lines().count() as u64) };
         let mut runs = BTreeMap::new();
-        for note in fs::read_dir(&self.notes)? {
-            let note = note?;
-            let name = note.file_name().to_string_lossy().into_owned();
-            runs.insert(name, count(&note.path())?);
+        for record in fs::read_dir(&self.records)? {
+            let record = record?;
+            let name = record.file_name().to_string_lossy().into_owned();
+            runs.insert(name, count(&record.path())?);
         }
         Ok(runs)
     }

@@ -14,7 +14,7 @@ const PLUGIN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../coordinator/spark-
 /// A file of the package `org.libra.spark`, a text in it, and what replaces the text.
 pub(crate) type Edit = [&'static str; 3];
 
-/// A fault, and how to undo its cure.
+/// A fault, and how to undo its fix.
 struct Fault {
     name: &'static str,
     found_by: Check,
@@ -86,7 +86,7 @@ pub(super) async fn find_each(seed: u64, checks: &[Check], report: &mut Report) 
         let needed = outcome.counts.get(counted).copied().unwrap_or_default();
         let mut differences = outcome.differences.iter();
         match differences.find(|it| it.to_lowercase().contains(fault.shown_with)) {
-            Some(found) => report.note(format!(
+            Some(found) => report.add_note(format!(
                 "found after {needed} {counted}: {}\n{found}\n",
                 fault.name
             )),
@@ -111,15 +111,15 @@ pub(crate) fn build_with_edits(directory: &Path, jar: &Path, edits: &[Edit]) -> 
         copy.arg(directory).status()?.success(),
         "the plug-in was not copied"
     );
-    for [file, cure, fault] in edits {
+    for [file, fix, fault] in edits {
         let file = directory.join("src/main/java/org/libra/spark").join(file);
         let source = std::fs::read_to_string(&file)?;
         ensure!(
-            source.contains(cure),
-            "{} no longer has `{cure}`",
+            source.contains(fix),
+            "{} no longer has `{fix}`",
             file.display()
         );
-        std::fs::write(&file, source.replace(cure, fault))?;
+        std::fs::write(&file, source.replace(fix, fault))?;
     }
     let built = Command::new("sh")
         .arg(directory.join("build.sh"))

@@ -128,7 +128,7 @@ impl Outcome {
         }
         for difference in self.differences {
             // A note is printed whole.
-            report.note(format!("--seed {seed}, {difference}\n"));
+            report.add_note(format!("--seed {seed}, {difference}\n"));
             report.broken(difference.lines().next().unwrap_or_default());
         }
     }
@@ -166,7 +166,7 @@ impl Scenario for Compare {
             if let Some(groups) = &self.cases {
                 // The error has the output of all cases, and a note is printed whole.
                 if let Err(error) = servers.run_cases(groups).await {
-                    report.note(format!("{error:#}"));
+                    report.add_note(format!("{error:#}"));
                     report.broken("a case of tables.py has failed");
                 }
             }

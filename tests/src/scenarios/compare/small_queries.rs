@@ -115,7 +115,7 @@ impl SmallQueries {
         let outcome = run_script(SCRIPT, name, setup.clone(), directory, &arguments).await?;
         if self.with_fault {
             match outcome.differences.first() {
-                Some(found) => report.note(format!("the fault was found: {found}\n")),
+                Some(found) => report.add_note(format!("the fault was found: {found}\n")),
                 None => report.broken(format!("{name} has not found the fault")),
             }
             return Ok(());

@@ -19,9 +19,9 @@ use anyhow::Result;
 
 use super::steps::{kill_and_restart, pause};
 use super::{Options, Scenario};
-use crate::dice::Dice;
 use crate::harness::{Cluster, GroupProcess, SparkServer, pyspark, until, until_some};
 use crate::report::Report;
+use crate::rng::Rng;
 
 /// Fewer slots than notebooks, so that some always wait.
 const SLOTS: u32 = 3;
@@ -80,15 +80,15 @@ impl Scenario for Connect {
         let notebooks =
             (0..NOTEBOOKS).map(|number| open_notebook(number, options.seed, &ports, directory));
         let notebooks: Vec<_> = notebooks.collect::<Result<_>>()?;
-        let kill = async |turn: usize, dice: &mut Dice| {
+        let kill = async |turn: usize, rng: &mut Rng| {
             let (kind, max_delay_ms) = MOMENTS[turn % MOMENTS.len()];
             let number = match kind {
                 "queued" => until_queued(&cluster, &notebooks).await?,
                 _ => until_begun(kind, directory).await?,
             };
-            pause(dice, max_delay_ms).await;
+            pause(rng, max_delay_ms).await;
             let node = node_of(&notebooks[number], &ports).await?;
-            kill_and_restart(&mut cluster, node, dice, MAX_DOWNTIME_MS).await?;
+            kill_and_restart(&mut cluster, node, rng, MAX_DOWNTIME_MS).await?;
             anyhow::Ok(format!("kill at the moment `{kind}`"))
         };
         let mut programs: Vec<_> = notebooks.iter().collect();

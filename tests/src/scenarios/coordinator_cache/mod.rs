@@ -100,7 +100,7 @@ impl Scenario for CoordinatorCache {
             .into_iter()
             .for_each(|(name, count)| report.add(name, count));
         for difference in outcome.differences {
-            report.note(difference.clone());
+            report.add_note(difference.clone());
             report.broken(difference);
         }
         report.require("attacks", 1);
@@ -139,7 +139,7 @@ impl CoordinatorCache {
         for name in names {
             let mut found = outcome.differences.iter();
             match found.find(|it| it.starts_with(&name) && it.contains("Violation")) {
-                Some(found) => report.note(format!("found by {found}")),
+                Some(found) => report.add_note(format!("found by {found}")),
                 None => report.broken(format!(
                     "{name} has found nothing: {:?}",
                     outcome.differences

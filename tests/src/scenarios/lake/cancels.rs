@@ -6,11 +6,11 @@ use anyhow::{Context, Result, ensure};
 use tokio::time::{Instant, sleep_until};
 
 use super::site::{Site, TIME_LIMIT, User, Write, publishes};
-use crate::dice::{Dice, seed};
 use crate::harness::{
     GroupProcess, Lake, Libra, State, Statement, Submit, pyspark, sleep_for, until,
 };
 use crate::report::Report;
+use crate::rng::{Rng, seed};
 
 /// A request is held for this long after a stop, so that the stop reaches Spark first. Both orders are allowed.
 const HELD_FOR: Duration = Duration::from_millis(400);
@@ -32,7 +32,7 @@ spark.range(0, 4, 1, 2).selectExpr(f"{marker}L AS marker", "id").write.insertInt
 pub(super) async fn run(
     site: &Site,
     count: usize,
-    dice: &mut Dice,
+    rng: &mut Rng,
     report: &mut Report,
 ) -> Result<()> {
     let user = site.user_on(0).await?;
@@ -41,7 +41,7 @@ pub(super) async fn run(
         ("iceberg", 3, count),
         ("parquet", 2, count.div_ceil(4).max(4)),
     ] {
-        let table = &stop_writes(&site.lake, &user, format, kinds, count, dice, report).await?;
+        let table = &stop_writes(&site.lake, &user, format, kinds, count, rng, report).await?;
         interrupt_notebooks(site, &user, table, format, report).await?;
     }
     Ok(())
@@ -53,14 +53,14 @@ pub(super) async fn run(
 /// # Errors
 /// If a table does not match the reported state.
 pub async fn cancel_inserts(lake: &Lake, node: &Libra) -> Result<Vec<String>> {
-    let (user, dice, report) = (
+    let (user, rng, report) = (
         User::of(node, "ann"),
-        &mut Dice::new(seed(), 0),
+        &mut Rng::new(seed(), 0),
         &mut Report::default(),
     );
     let mut tables = Vec::new();
     for format in ["delta", "iceberg"] {
-        tables.push(Box::pin(stop_writes(lake, &user, format, 1, 2, dice, report)).await?);
+        tables.push(Box::pin(stop_writes(lake, &user, format, 1, 2, rng, report)).await?);
     }
     report.passed().map(|()| tables)
 }
@@ -72,7 +72,7 @@ async fn stop_writes(
     format: &'static str,
     kinds: usize,
     count: usize,
-    dice: &mut Dice,
+    rng: &mut Rng,
     report: &mut Report,
 ) -> Result<String> {
     let proxy = &lake.store.proxy;
@@ -95,10 +95,10 @@ async fn stop_writes(
         let (write, (commit, all, time)) = (Write::ALL[turn % kinds], sizes[turn % kinds]);
         // Half of the stops come before the commit's request, and half with it or after it.
         let mut is_counting = (turn / kinds).is_multiple_of(2);
-        let mut left = dice.below(if is_counting { commit } else { all - commit });
+        let mut left = rng.below(if is_counting { commit } else { all - commit });
         if is_counting {
             // The last requests before it belong to the commit already.
-            left = left.min(dice.below(commit));
+            left = left.min(rng.below(commit));
         } else if turn < 2 * kinds {
             // Each kind of write is stopped once at the commit's own request.
             left = 0;

@@ -154,7 +154,7 @@ async fn the_owner_dies(
     ensure!(ben.ended(&cancelled).await?.state == State::Cancelled);
     let doctor = site.admin("doctor").await?.out;
     ensure!(doctor.contains(&release), "{doctor}");
-    report.note(site.admin("locks list").await?.expect(0)?.out);
+    report.add_note(site.admin("locks list").await?.expect(0)?.out);
     site.admin(&format!("{release} --yes")).await?.expect(0)?;
     succeeded(&ben.ended(&waiter).await?)?;
     ben.check(

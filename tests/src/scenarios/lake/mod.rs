@@ -14,8 +14,8 @@ use anyhow::Result;
 use clap::ValueEnum;
 
 use super::{Options, Scenario};
-use crate::dice::Dice;
 use crate::report::Report;
+use crate::rng::Rng;
 pub use cancels::cancel_inserts;
 pub use extensions::stop_writes_of_an_extension;
 pub(super) use lost_writes::LostWrites;
@@ -48,19 +48,19 @@ impl Scenario for Lake {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
         let site = &mut Site::start(&[("spark.libra.lateRequestSeconds", "5")], &[], None).await?;
         let (pairs, cancels) = (options.count(4, 100), options.count(6, 100));
-        let dice = &mut Dice::new(options.seed, 0);
+        let rng = &mut Rng::new(options.seed, 0);
         for part in Part::value_variants() {
             let ended = match part {
                 _ if !self.only.is_empty() && !self.only.contains(part) => continue,
                 Part::Requests => Box::pin(store::requests(site, report)).await,
                 Part::Committers => Box::pin(store::committers(site, report)).await,
-                Part::Cancels => Box::pin(cancels::run(site, cancels, dice, report)).await,
-                Part::Pairs => Box::pin(pairs::run(site, pairs, dice, report)).await,
+                Part::Cancels => Box::pin(cancels::run(site, cancels, rng, report)).await,
+                Part::Pairs => Box::pin(pairs::run(site, pairs, rng, report)).await,
                 Part::Locks => Box::pin(locks::run(site, report)).await,
             };
             if let Err(error) = ended {
                 report.inconclusive(format!("{part:?}: {error:#}"));
-                report.note(format!("{part:?} has ended early: {error:#}"));
+                report.add_note(format!("{part:?} has ended early: {error:#}"));
             }
         }
         Ok(())

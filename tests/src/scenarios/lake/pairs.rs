@@ -12,9 +12,9 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::site::{ROWS, Rows, Site, TIME_LIMIT, User, Write, publishes};
-use crate::dice::Dice;
 use crate::harness::until_some;
 use crate::report::Report;
+use crate::rng::Rng;
 
 /// The first commit waits this long for the second. Under a lock the second does not come.
 const RACE_TIME: Duration = Duration::from_millis(700);
@@ -40,7 +40,7 @@ while directory.exists():
 pub(super) async fn run(
     site: &mut Site,
     count: usize,
-    dice: &mut Dice,
+    rng: &mut Rng,
     report: &mut Report,
 ) -> Result<()> {
     let directory = tempfile::tempdir()?;
@@ -59,7 +59,7 @@ pub(super) async fn run(
         for (number, turn) in (1_u64..).zip(0..count) {
             // So a short run has two INSERTs too.
             let kinds = if turn == 0 { 1 } else { kinds };
-            let writes = [0, 1].map(|it| (Write::ALL[dice.below(kinds) as usize], 2 * number + it));
+            let writes = [0, 1].map(|it| (Write::ALL[rng.below(kinds) as usize], 2 * number + it));
             let [first, second] = [0, 1].map(|it: usize| {
                 // The third writer is the batch.
                 write(
@@ -68,8 +68,8 @@ pub(super) async fn run(
                     writes[it].0.sql(table, writes[it].1),
                 )
             });
-            let victim = (turn % 33 == 15).then(|| dice.below(2) as usize);
-            let kills_node = (turn % 5 == 2).then(|| dice.below(6));
+            let victim = (turn % 33 == 15).then(|| rng.below(2) as usize);
+            let kills_node = (turn % 5 == 2).then(|| rng.below(6));
             let (first, second, ()) =
                 try_join3(first, second, race(site, format, kills_node, victim)).await?;
             report.add("kills of coordinators", kills_node.is_some().into());

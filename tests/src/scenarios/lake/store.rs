@@ -36,10 +36,10 @@ pub(super) async fn requests(site: &Site, report: &mut Report) -> Result<()> {
             100 * ours / plain.max(1)
         );
         if 100 * ours > limit * plain {
-            report.note(format!("{found:#?}, and plain Spark: {wanted:#?}"));
+            report.add_note(format!("{found:#?}, and plain Spark: {wanted:#?}"));
             report.broken(&line);
         }
-        report.note(line);
+        report.add_note(line);
     }
     nothing_outside_of_a_table_is_touched(site, ann, ben, report).await?;
 

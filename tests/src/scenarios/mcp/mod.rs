@@ -13,10 +13,10 @@ use tokio::time::timeout;
 use super::balancer::Balancer;
 use super::steps::{kill_and_restart, pause};
 use super::{Options, Scenario};
-use crate::dice::Dice;
 use crate::fault_loop;
 use crate::harness::{ADMIN_TOKEN, Cluster, SparkServer, tokens_of_users};
 use crate::report::Report;
+use crate::rng::Rng;
 use client::{Client, KINDS, TIME_LIMIT, job_in};
 
 /// Each write takes longer than this, so that the kill comes before its answer.
@@ -71,13 +71,13 @@ impl Scenario for Mcp {
             balancer: &balancer,
             waiting_kill: &waiting_kill,
         };
-        let kill = async |_: usize, dice: &mut Dice| {
+        let kill = async |_: usize, rng: &mut Rng| {
             let (passed, first_event) = oneshot::channel::<u64>();
             waiting_kill.set(Some(passed));
             let node = timeout(TIME_LIMIT, first_event).await??;
             balancer.avoid(node);
-            pause(dice, WRITE_MS / 2).await;
-            kill_and_restart(&mut cluster, node, dice, 3_000).await?;
+            pause(rng, WRITE_MS / 2).await;
+            kill_and_restart(&mut cluster, node, rng, 3_000).await?;
             anyhow::Ok("kill during a write".to_owned())
         };
         options

@@ -11,7 +11,7 @@ use clap::ValueEnum;
 use serde_json::{Value, json};
 
 use super::compare::{Edit, Outcome, build_with_edits};
-use super::steps::note_end;
+use super::steps::record_end;
 use super::{Options, Scenario};
 use crate::harness::{
     ADMIN_TOKEN, Catalog, Cluster, Libra, SparkBuilder, SparkServer, free_port, run_users,
@@ -86,16 +86,16 @@ impl Scenario for Policies {
         });
         if self.has(Part::Cases) {
             let ended = run_script("cases.py", nodes[0], &tokens, &order).await;
-            note_end("fixed cases", ended, report);
+            record_end("fixed cases", ended, report);
         }
         if self.without_barrier || self.has(Part::Generator) {
             run_script("generator.py", nodes[0], &tokens, &order).await?;
             let outcome = std::fs::read_to_string(directory.path().join("outcome"))?;
-            self.judge(serde_json::from_str(&outcome)?, count, report);
+            self.check(serde_json::from_str(&outcome)?, count, report);
         }
         drop(cluster);
         if self.has(Part::Ranger) {
-            note_end("cases of Ranger", check_ranger(&one, false).await, report);
+            record_end("cases of Ranger", check_ranger(&one, false).await, report);
         }
         Ok(())
     }
@@ -106,13 +106,13 @@ impl Policies {
         !self.without_barrier && (self.only.is_empty() || self.only.contains(&part))
     }
 
-    fn judge(&self, outcome: Outcome, count: usize, report: &mut Report) {
+    fn check(&self, outcome: Outcome, count: usize, report: &mut Report) {
         for (name, count) in outcome.counts {
             report.add(name, count);
         }
         for difference in outcome.differences {
             if !self.without_barrier {
-                report.note(difference.clone());
+                report.add_note(difference.clone());
                 report.broken(difference);
             } else if difference.starts_with("Leak") {
                 report.add("leaks found", 1);

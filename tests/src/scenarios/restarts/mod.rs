@@ -14,10 +14,10 @@ use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use super::batches::{ended, submit};
 use super::steps::{kill_and_restart, pause};
 use super::{Options, Scenario};
-use crate::dice::Dice;
 use crate::fault_loop::Client;
 use crate::harness::{Cluster, ProcessOptions, until};
 use crate::report::Report;
+use crate::rng::Rng;
 use crate::scene::NOWHERE;
 
 const TIME_LIMIT: Duration = Duration::from_secs(600);
@@ -69,8 +69,8 @@ impl Scenario for Restarts {
         };
         let id = submit(&api, &request).await?.batch_id;
         let mut kills = Report::default();
-        let fault = async |turn: usize, dice: &mut Dice| {
-            kill(&mut cluster, directory, turn, dice, &mut kills).await
+        let fault = async |turn: usize, rng: &mut Rng| {
+            kill(&mut cluster, directory, turn, rng, &mut kills).await
         };
         let mut source = [Source {
             directory,
@@ -145,7 +145,7 @@ async fn kill(
     cluster: &mut Cluster,
     directory: &Path,
     turn: usize,
-    dice: &mut Dice,
+    rng: &mut Rng,
     report: &mut Report,
 ) -> Result<String> {
     let starts = || fs::read_to_string(directory.join("starts"));
@@ -163,18 +163,18 @@ async fn kill(
                 .exists()
         })
     };
-    if dice.once_in(2) {
+    if rng.once_in(2) {
         until("a commit", TIME_LIMIT, || async {
             Ok(is_between_commits())
         })
         .await?;
     } else {
-        pause(dice, 3_000).await;
+        pause(rng, 3_000).await;
     }
     let name = match turn % 5 {
         0 => kill_process(spark, Signal::KILL).map(|()| "kill of Spark's driver")?,
         1 => {
-            kill_and_restart(cluster, leader, dice, 2_000).await?;
+            kill_and_restart(cluster, leader, rng, 2_000).await?;
             return Ok("kill of the leader".to_owned());
         }
         2 => {
@@ -191,7 +191,7 @@ async fn kill(
         usize::from(is_between_commits()),
     );
     if turn % 5 == 4 {
-        kill_and_restart(cluster, leader, dice, 2_000).await?;
+        kill_and_restart(cluster, leader, rng, 2_000).await?;
     }
     until("the next attempt", TIME_LIMIT, || async {
         Ok(starts()? != before)

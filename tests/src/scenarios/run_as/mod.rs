@@ -12,7 +12,7 @@ use reqwest::Method;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::steps::note_end;
+use super::steps::record_end;
 use super::{Options, Scenario};
 use crate::harness::{
     ADMIN_TOKEN, Cluster, Drivers, Libra, SecureHadoop, create_token, libra, run_users, sleep_for,
@@ -59,15 +59,15 @@ impl Scenario for RunAs {
                 (Part::Drivers, "drivers"),
             ] {
                 if has(part) {
-                    note_end(&format!("cases of {group}"), site.run(group).await, report);
+                    record_end(&format!("cases of {group}"), site.run(group).await, report);
                 }
             }
             if has(Part::Renewal) {
-                note_end("cases of renewal", site.outlive_tokens().await, report);
+                record_end("cases of renewal", site.outlive_tokens().await, report);
             }
         }
         if has(Part::Doctor) {
-            note_end("cases of doctor", check_doctor(&mut hadoop).await, report);
+            record_end("cases of doctor", check_doctor(&mut hadoop).await, report);
         }
         Ok(())
     }
@@ -165,7 +165,7 @@ impl<'a> Site<'a> {
     }
 }
 
-/// Makes one mistake after the other with one running node, and then cures them all.
+/// Makes one mistake after the other with one running node, and then fixes them all.
 async fn check_doctor(hadoop: &mut SecureHadoop) -> Result<()> {
     const PRINCIPAL: &str = "libra/doctor";
     let keytab = hadoop.hadoop.directory().join("doctor.keytab");

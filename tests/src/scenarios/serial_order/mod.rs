@@ -116,7 +116,7 @@ impl Scenario for SerialOrder {
         if self.without_fixes {
             let mut found = Report::default();
             add_outcome(&script.printed()?, &mut found)?;
-            report.note(format!("Without the fixes:\n{found}"));
+            report.add_note(format!("Without the fixes:\n{found}"));
             for fault in FAULTS {
                 report.add(fault, found.count(fault));
                 report.require(fault, 1);

@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 
 use super::{DISTURBED_GROUP, Run, STEADY_NODE};
-use crate::dice::Dice;
 use crate::harness::{Signal, Standalone};
+use crate::rng::Rng;
 
 pub(super) const DRIVER_CLASS: &str = "org.libra.spark.ServerDriver";
 pub(super) const EXECUTOR_CLASS: &str = "CoarseGrainedExecutorBackend";
@@ -49,15 +49,15 @@ impl Fault {
 
 impl Run {
     /// Injects a fault, and returns when it is over.
-    pub(super) async fn inject(&mut self, fault: Fault, dice: &mut Dice) -> Result<()> {
+    pub(super) async fn inject(&mut self, fault: Fault, rng: &mut Rng) -> Result<()> {
         // Both shorter and longer than the 20 s after which a Spark server loses its table locks.
-        let outage = Duration::from_secs(dice.between(5, 45).into());
-        let node = any_of(&self.site.cluster.others(STEADY_NODE), dice)?;
+        let outage = Duration::from_secs(rng.between(5, 45).into());
+        let node = any_of(&self.site.cluster.others(STEADY_NODE), rng)?;
         // Otherwise the steady node would stay the leader, and no fault would cause an election.
-        if fault.hits_coordinator() && dice.once_in(2) {
+        if fault.hits_coordinator() && rng.once_in(2) {
             self.site.make_leader(node).await?;
         }
-        let mut process = |class| any_of(&self.site.processes_of(DISTURBED_GROUP, class)?, dice);
+        let mut process = |class| any_of(&self.site.processes_of(DISTURBED_GROUP, class)?, rng);
         match fault {
             Fault::CoordinatorCrashed => {
                 self.site.cluster.crash(node)?;
@@ -84,7 +84,7 @@ impl Run {
             }
             Fault::ExecutorKilled => Standalone::kill(process(EXECUTOR_CLASS)?),
             Fault::StreamKilled => {
-                Standalone::kill(any_of(&self.site.spark.batch_drivers()?, dice)?.0)
+                Standalone::kill(any_of(&self.site.spark.batch_drivers()?, rng)?.0)
             }
             Fault::MetastoreKilled => {
                 self.site.lake.metastore.kill()?;
@@ -100,8 +100,8 @@ impl Run {
     }
 }
 
-fn any_of<T: Clone>(victims: &[T], dice: &mut Dice) -> Result<T> {
-    dice.one_of(victims)
+fn any_of<T: Clone>(victims: &[T], rng: &mut Rng) -> Result<T> {
+    rng.one_of(victims)
         .cloned()
         .context("there is no such process")
 }

@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde::{Deserialize, Serialize};
 use tokio::process::Command;
 
-use super::resources::{JUDGED_FROM_MINUTES, MAX_GROWTH, compared_quarters};
+use super::resources::{CHECKED_FROM_MINUTES, MAX_GROWTH, compared_quarters};
 use crate::figures::median;
 use crate::harness::sleep_for;
 use crate::report::Report;
@@ -124,13 +124,13 @@ impl Heaps {
             }
         }
         for error in &self.errors {
-            report.note(error.clone());
+            report.add_note(error.clone());
         }
     }
 
-    /// Judges a run with Libra. Growth beyond the limit is decided only by a run on `plain` Spark.
-    pub(super) fn judge(&self, plain: Option<&Self>, report: &mut Report) {
-        if self.minutes() < JUDGED_FROM_MINUTES {
+    /// Checks a run with Libra. Growth beyond the limit is decided only by a run on `plain` Spark.
+    pub(super) fn check(&self, plain: Option<&Self>, report: &mut Report) {
+        if self.minutes() < CHECKED_FROM_MINUTES {
             return;
         }
         for (at, name) in JVMS.into_iter().enumerate() {
@@ -138,10 +138,10 @@ impl Heaps {
                 report.inconclusive(format!("the heap of the {name} has too few samples"));
                 continue;
             };
-            report.note(format!("Spark {name} with Libra, heap, MB: {early:.1} in the second quarter, {late:.1} in the last"));
+            report.add_note(format!("Spark {name} with Libra, heap, MB: {early:.1} in the second quarter, {late:.1} in the last"));
             let excess = late - MAX_GROWTH * early;
             if let Some([before, after]) = plain.and_then(|it| it.medians(at)) {
-                report.note(format!("plain Spark {name}, heap, MB: {before:.1} in the second quarter, {after:.1} in the last"));
+                report.add_note(format!("plain Spark {name}, heap, MB: {before:.1} in the second quarter, {after:.1} in the last"));
                 if excess > (after - before).max(0.0) {
                     report.broken(format!("the heap of the {name} grows too much, also without the growth of plain Spark"));
                 }
@@ -203,7 +203,7 @@ mod tests {
             (without_samples(), None, 2),
         ] {
             let mut report = Report::default();
-            with_libra.judge(plain.as_ref(), &mut report);
+            with_libra.check(plain.as_ref(), &mut report);
             assert_eq!(report.verdict.exit_code(), exit_code, "{report}");
         }
     }

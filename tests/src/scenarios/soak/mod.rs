@@ -21,12 +21,12 @@ use serde_json::json;
 
 use super::steps::{add_outcome, printed_steps};
 use super::{Options, Scenario};
-use crate::dice::Dice;
 use crate::harness::{
     ADMIN_TOKEN, Certificates, Cluster, CommandOutput, GroupProcess, Lake, Standalone,
     create_token, libra, pyspark, sleep_for,
 };
 use crate::report::Report;
+use crate::rng::Rng;
 use crate::scene::NOWHERE;
 use faults::{DRIVER_CLASS, EXECUTOR_CLASS, Fault};
 use heaps::Heaps;
@@ -71,7 +71,7 @@ const REQUIRED: [&str; 11] = [
 /// stream and a dashboard. Coordinators, Spark and the metastore are killed and paused: 120 minutes (short: 10).
 #[derive(Debug, clap::Args)]
 pub(super) struct Soak {
-    /// Judges the heaps in the report of an earlier run: gives plain Spark a like load for as long, and subtracts its growth.
+    /// Checks the heaps in the report of an earlier run: gives plain Spark a like load for as long, and subtracts its growth.
     #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["short", "count"])]
     plain: Option<PathBuf>,
 }
@@ -125,12 +125,12 @@ impl Scenario for Soak {
             )?;
         }
         if let Err(error) = &outcome {
-            report.note(format!("{error:#}"));
+            report.add_note(format!("{error:#}"));
             report.inconclusive("the run has not reached its length".to_owned());
         }
-        run.resources.judge(report);
+        run.resources.check(report);
         heaps.describe(report);
-        heaps.judge(None, report);
+        heaps.check(None, report);
         run.site.ask_doctor(report).await?;
         stop_users(&mut run.users, run.site.directory.path(), report).await?;
         for count in REQUIRED {
@@ -168,9 +168,9 @@ impl Run {
         options: &Options,
         report: &mut Report,
     ) -> Result<()> {
-        let (began, mut dice, mut round) = (Instant::now(), Dice::new(options.seed, 0), Vec::new());
+        let (began, mut rng, mut round) = (Instant::now(), Rng::new(options.seed, 0), Vec::new());
         for turn in 0.. {
-            let calm = Duration::from_secs(dice.below(options.pick(1, 120)));
+            let calm = Duration::from_secs(rng.below(options.pick(1, 120)));
             self.wait(calm.min(length.saturating_sub(began.elapsed())))
                 .await?;
             if began.elapsed() >= length {
@@ -179,9 +179,9 @@ impl Run {
             if round.is_empty() {
                 round.extend(Fault::ALL);
             }
-            let fault = round.swap_remove(usize::try_from(dice.below(round.len() as u64))?);
+            let fault = round.swap_remove(usize::try_from(rng.below(round.len() as u64))?);
             self.site.announce(2 * turn + 1, &format!("{fault:?}"))?;
-            self.inject(fault, &mut dice)
+            self.inject(fault, &mut rng)
                 .await
                 .with_context(|| format!("{fault:?}"))?;
             report.add(format!("faults: {fault:?}"), 1);
@@ -366,7 +366,7 @@ impl Site {
             if finding["severity"] == "problem" {
                 report.broken(text);
             } else {
-                report.note(text);
+                report.add_note(text);
             }
         }
         Ok(())

@@ -18,7 +18,7 @@ use crate::scenarios::steps::printed_steps;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/scenarios/soak/plain.py");
 
-/// Runs as long as the run whose report is in `earlier`, and then judges the heaps of that run.
+/// Runs as long as the run whose report is in `earlier`, and then checks the heaps of that run.
 pub(super) async fn run(earlier: &Path, options: &Options, report: &mut Report) -> Result<()> {
     let (with_libra, temporary) = (Heaps::load(earlier)?, tempfile::tempdir()?);
     let directory = temporary.path();
@@ -61,7 +61,7 @@ pub(super) async fn run(earlier: &Path, options: &Options, report: &mut Report) 
     let work = wait(with_libra.length, &mut users, &lake);
     heaps.measure_during(pids, kept, work).await?;
     heaps.describe(report);
-    with_libra.judge(Some(&heaps), report);
+    with_libra.check(Some(&heaps), report);
     stop_users(&mut users, directory, report).await
 }
 

@@ -20,7 +20,7 @@ const FIGURES: [&str; 4] = [MEMORY, "open files", "threads", "disk, MB"];
 /// The largest allowed ratio of resource usage: the last quarter of a run, divided by the second.
 pub(super) const MAX_GROWTH: f64 = 1.1;
 /// In a shorter run, the processes still warm up in the second quarter.
-pub(super) const JUDGED_FROM_MINUTES: f64 = 100.0;
+pub(super) const CHECKED_FROM_MINUTES: f64 = 100.0;
 /// Logs grow until their own limits, which hours do not reach.
 const LOGS: [&str; 3] = ["audit", "stdout", "stderr"];
 const COLOURS: [&str; 6] = [
@@ -113,7 +113,7 @@ impl Resources {
     }
 
     /// Compares the last quarter of the run with the second one, for the processes that no fault hits.
-    pub(super) fn judge(&self, report: &mut Report) {
+    pub(super) fn check(&self, report: &mut Report) {
         let minutes = self.minutes();
         for (name, series) in self.series.iter().filter(|(_, it)| !it.steady.is_empty()) {
             if series.steady.len() > 1 {
@@ -127,18 +127,18 @@ impl Resources {
                 let text = format!(
                     "{name}, {figure}: {early:.1} in the second quarter, {late:.1} in the last"
                 );
-                // For a JVM, the module `heaps` judges the memory.
+                // For a JVM, the module `heaps` checks the memory.
                 let has_limit = figure != MEMORY || !name.starts_with("Spark");
-                if has_limit && minutes >= JUDGED_FROM_MINUTES && late > MAX_GROWTH * early {
+                if has_limit && minutes >= CHECKED_FROM_MINUTES && late > MAX_GROWTH * early {
                     report.broken(text);
                 } else {
-                    report.note(text);
+                    report.add_note(text);
                 }
             }
         }
-        if minutes < JUDGED_FROM_MINUTES {
-            report.note(format!(
-                "growth is judged only in runs of at least {JUDGED_FROM_MINUTES} minutes"
+        if minutes < CHECKED_FROM_MINUTES {
+            report.add_note(format!(
+                "growth is checked only in runs of at least {CHECKED_FROM_MINUTES} minutes"
             ));
         }
     }
@@ -289,7 +289,7 @@ mod tests {
             series: [("coordinator 1".to_owned(), series)].into(),
             period: Some(began..began + Duration::from_hours(2)),
         };
-        resources.judge(&mut report);
+        resources.check(&mut report);
         report.verdict
     }
 

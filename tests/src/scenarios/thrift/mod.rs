@@ -11,9 +11,9 @@ use tokio::time::timeout;
 use super::balancer::Balancer;
 use super::steps::{count_markers, kill_and_restart, pause, printed_steps};
 use super::{Options, Scenario};
-use crate::dice::Dice;
 use crate::harness::{Cluster, GroupProcess, HiveDriver, SparkServer, Submit};
 use crate::report::Report;
+use crate::rng::Rng;
 
 const STEP_WITHIN: Duration = Duration::from_secs(180);
 /// Faults hit the calls with these texts in turn.
@@ -58,15 +58,15 @@ impl Scenario for Thrift {
                 &directory.path().join(user),
             )?);
         }
-        let fault = async |turn: usize, dice: &mut Dice| {
+        let fault = async |turn: usize, rng: &mut Rng| {
             let (call, loses_answer) = (CALLS[turn / 2 % CALLS.len()], turn.is_multiple_of(2));
             let node = timeout(STEP_WITHIN, balancer.until_call(call, loses_answer)).await??;
             balancer.avoid(node);
             if loses_answer {
                 return Ok(format!("lost answer to {call}"));
             }
-            pause(dice, 20).await;
-            kill_and_restart(&mut cluster, node, dice, 1_000).await?;
+            pause(rng, 20).await;
+            kill_and_restart(&mut cluster, node, rng, 1_000).await?;
             anyhow::Ok(format!("kill during {call}"))
         };
         let mut programs: Vec<_> = clients.iter().collect();

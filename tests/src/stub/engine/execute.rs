@@ -94,8 +94,8 @@ impl Engine {
         };
         let script = self.resolve(&key, statement);
         let session = self.sessions.get_mut(&key);
-        if let Some(notes) = session.and_then(|session| session.notes.as_mut()) {
-            notes.add(statement, &request.code);
+        if let Some(tracked) = session.and_then(|session| session.tracked.as_mut()) {
+            tracked.add(statement, &request.code);
         }
         let script = match self.settings.statement_delay_ms {
             0 => script,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::session_state::Notes;
+use super::session_state::TrackedState;
 use super::{
     Caller, Engine, Millis, OperationNo, OperationState, RpcError, SessionKey, SparkError,
     Statement,
@@ -28,8 +28,8 @@ pub(super) struct Session {
     pub(super) views: BTreeMap<String, Statement>,
     pub(super) operations: BTreeMap<String, OperationNo>,
     pub(super) memory: BTreeMap<String, Memory>,
-    /// What Libra's plug-in notes about the session. `None` = Libra has not asked for that.
-    pub(super) notes: Option<Notes>,
+    /// What Libra's plug-in records about the session. `None` = Libra has not asked for that.
+    pub(super) tracked: Option<TrackedState>,
     errors: VecDeque<(String, SparkError)>,
 }
 
@@ -43,7 +43,7 @@ impl Session {
             views: BTreeMap::new(),
             operations: BTreeMap::new(),
             memory: BTreeMap::new(),
-            notes: None,
+            tracked: None,
             errors: VecDeque::new(),
         }
     }

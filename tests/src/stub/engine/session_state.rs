@@ -1,4 +1,4 @@
-//! What Libra's plug-in notes about a session: the statements that have set its settings and views. Restoring a session
+//! What Libra's plug-in records about a session: the statements that have set its settings and views. Restoring a session
 //! means running them again.
 
 use serde_json::{Value, json};
@@ -15,15 +15,15 @@ pub(super) struct Object {
     code: String,
 }
 
-/// The noted state of a session.
+/// The tracked state of a session.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Notes {
+pub(super) struct TrackedState {
     last: u64,
     objects: Vec<Object>,
 }
 
-impl Notes {
-    /// Notes a statement, if it sets something.
+impl TrackedState {
+    /// Records a statement, if it sets something.
     pub(super) fn add(&mut self, statement: &Statement, code: &str) {
         let (kind, name) = match statement {
             Statement::SetConf(name, _) => ("setting", name.as_str()),
@@ -43,44 +43,44 @@ impl Notes {
 }
 
 impl Engine {
-    /// Restores a session, and begins to note its state. `request` comes from Libra, which may repeat it. The answer is null
+    /// Restores a session, and begins to track its state. `request` comes from Libra, which may repeat it. The answer is null
     /// if there is no such session.
     pub(super) fn open_state(&mut self, request: &Value) -> Value {
         let opened = json!({"isTracked": true, "notRestored": [], "environment": "stub"});
         let key = key_of(request);
         match self.sessions.get(&key) {
             None => return Value::Null,
-            Some(session) if session.notes.is_some() => return opened,
+            Some(session) if session.tracked.is_some() => return opened,
             Some(_) => {}
         }
         let entries = request["entries"].as_array().cloned().unwrap_or_default();
-        let mut notes = Notes::default();
+        let mut tracked = TrackedState::default();
         for entry in &entries {
             let code = entry["value"].as_str().unwrap_or_default();
             let statement = compile(code);
             self.resolve(&key, &statement);
-            notes.last = entry["number"].as_u64().unwrap_or_default() - 1;
-            notes.add(&statement, code);
+            tracked.last = entry["number"].as_u64().unwrap_or_default() - 1;
+            tracked.add(&statement, code);
         }
-        notes.last = request["last"].as_u64().unwrap_or_default();
+        tracked.last = request["last"].as_u64().unwrap_or_default();
         if let Some(session) = self.sessions.get_mut(&key) {
-            session.notes = Some(notes);
+            session.tracked = Some(tracked);
         }
         opened
     }
 
-    /// What has changed in a session. `None` if its state is not noted.
+    /// What has changed in a session. `None` if its state is not tracked.
     pub(super) fn state_changes(&self, request: &Value) -> Option<Value> {
-        let notes = self.sessions.get(&key_of(request))?.notes.as_ref()?;
+        let tracked = self.sessions.get(&key_of(request))?.tracked.as_ref()?;
         let since = request["since"].as_u64().unwrap_or_default();
-        let (old, new): (Vec<&Object>, Vec<_>) = notes
+        let (old, new): (Vec<&Object>, Vec<_>) = tracked
             .objects
             .iter()
             .partition(|object| object.number <= since);
         let kept: Vec<u64> = old.iter().map(|object| object.number).collect();
         let entry = |object: &&Object| json!({"number": object.number, "kind": object.kind, "name": object.name, "value": object.code, "call": false});
         let entries: Vec<Value> = new.iter().map(entry).collect();
-        Some(json!({"last": notes.last, "kept": kept, "entries": entries}))
+        Some(json!({"last": tracked.last, "kept": kept, "entries": entries}))
     }
 }
 

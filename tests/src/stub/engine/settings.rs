@@ -82,7 +82,7 @@ pub struct Settings {
     pub restart_ms: Millis,
     /// Whether Libra's scheduler plug-in is installed, which can cancel the jobs of a command.
     pub plug_in: bool,
-    /// Whether the plug-in notes the state of sessions, so that they can continue on another server.
+    /// Whether the plug-in tracks the state of sessions, so that they can continue on another server.
     pub keeps_state: bool,
     /// The id of its catalog. Sessions move for load between servers with the same id. Empty = a private catalog.
     pub catalog_id: String,

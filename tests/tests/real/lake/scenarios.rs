@@ -1,7 +1,7 @@
 //! The short forms of `libra-chaos lake`, and of other scenarios with `--lake`.
 
 use anyhow::{Result, ensure};
-use libra_tests::dice::seed;
+use libra_tests::rng::seed;
 use libra_tests::scenarios::run;
 
 use crate::compare::passes;

@@ -7,11 +7,11 @@ mod python_workers;
 mod setup;
 
 use anyhow::{Context, Result, ensure};
-use libra_tests::dice::seed;
 use libra_tests::harness::{
     ADMIN_TOKEN, Cluster, Libra, LibraBuilder, SharedSpark, SparkServer, Yarn, libra, run_users,
     tokens_of_users, until_some,
 };
+use libra_tests::rng::seed;
 use libra_tests::scene::{NOWHERE, TIME_LIMIT};
 
 use crate::compare::passes;

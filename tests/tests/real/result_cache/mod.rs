@@ -1,10 +1,10 @@
 //! Queries get the results of equal ones, but never a stale one. `libra-chaos compare` checks that with random statements.
 
 use anyhow::{Result, ensure};
-use libra_tests::dice::seed;
 use libra_tests::harness::{
     Api, BorrowedSpark, Cluster, Libra, LibraBuilder, SparkBuilder, SparkServer, Submit, until,
 };
+use libra_tests::rng::seed;
 use libra_tests::scene::{TIME_LIMIT, session_owned_by};
 
 use crate::common::{run, run_in};

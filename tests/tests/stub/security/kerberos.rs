@@ -501,7 +501,7 @@ async fn the_gssapi_library_is_required_only_if_kerberos_is_enabled() -> Result<
     fs::write(directory.path().join("libgssapi_krb5.so.2"), "")?;
     let without_library =
         |it: LibraBuilder| it.env("LD_LIBRARY_PATH", &directory.path().display().to_string());
-    for (node, cure) in [
+    for (node, remedy) in [
         (
             without_library(node_on(&stub, &kdc, &kdc.keytab(&SERVICES)?)),
             "install MIT Kerberos",
@@ -517,7 +517,7 @@ async fn the_gssapi_library_is_required_only_if_kerberos_is_enabled() -> Result<
             std::future::ready(node.exited().map(|it| it.is_some()))
         })
         .await?;
-        assert_contains(&node.log()?, &[cure]);
+        assert_contains(&node.log()?, &[remedy]);
     }
     let node = without_library(Libra::on(stub.connection_string()).with_logins())
         .start()

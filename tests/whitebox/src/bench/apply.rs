@@ -64,7 +64,7 @@ pub async fn run() -> Result<Report> {
     report.medians("time", &[FILE, COMMANDS, REQUESTS], "s");
     for side in [COMMANDS, REQUESTS] {
         let ratio = median(&report.ratios("time", FILE, side));
-        report.judge(format!("the file to {side}"), ratio, "", Goal::AtMost(5.0));
+        report.check(format!("the file to {side}"), ratio, "", Goal::AtMost(5.0));
     }
     report.end()
 }

@@ -169,7 +169,7 @@ impl Run {
                 at_least,
             } => {
                 match at_most.map(Goal::AtMost).or(at_least.map(Goal::AtLeast)) {
-                    Some(goal) => self.report.judge(name, value, &unit, goal),
+                    Some(goal) => self.report.check(name, value, &unit, goal),
                     None => self.report.figure(name, value, &unit),
                 }
                 writeln!(io::stderr(), "{}", self.report.last_figure())?;

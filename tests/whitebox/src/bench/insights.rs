@@ -68,7 +68,7 @@ pub async fn run(options: &Options) -> Result<Report> {
         }
         report.medians(kind, &SIDES, "ms");
         let ratio = median(&report.ratios(kind, "after", "before"));
-        report.judge(
+        report.check(
             format!("{kind}, after to before"),
             ratio,
             "",

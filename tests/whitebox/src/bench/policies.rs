@@ -46,12 +46,12 @@ pub async fn run(options: &Options) -> Result<Report> {
     let [policy, view] = TPCH.map(|side| report.values("TPC-H", side).iter().sum::<f64>());
     report.figure("22 queries under policies", policy, "ms");
     report.figure("22 queries on a view", view, "ms");
-    report.judge("policies to view", policy / view, "", Goal::AtMost(1.25));
+    report.check("policies to view", policy / view, "", Goal::AtMost(1.25));
     let measure = "a table without policies";
     report.medians(measure, &OTHER_TABLE, "ms");
     let [with, without] = OTHER_TABLE.map(|side| median(&report.values(measure, side)));
     // The machine scatters by that much.
-    report.judge(
+    report.check(
         format!("{measure}, ratio"),
         with / without,
         "",

@@ -109,7 +109,7 @@ impl Report {
         self.figures.push(format!("{name}: {value:.3} {unit}"));
     }
 
-    pub(super) fn judge(&mut self, name: impl fmt::Display, value: f64, unit: &str, goal: Goal) {
+    pub(super) fn check(&mut self, name: impl fmt::Display, value: f64, unit: &str, goal: Goal) {
         let (met, sign, limit) = match goal {
             Goal::AtMost(limit) => (value <= limit, '≤', limit),
             Goal::AtLeast(limit) => (value >= limit, '≥', limit),
@@ -167,10 +167,10 @@ mod tests {
         report.row("x", "libra", 2.0, "ms");
         assert_eq!(report.values("x", "libra").len(), 1);
         report.figure("a", 1.0, "ms");
-        report.judge("b", 10.0, "ms", Goal::AtMost(10.0));
-        report.judge("c", 0.97, "", Goal::AtLeast(0.97));
+        report.check("b", 10.0, "ms", Goal::AtMost(10.0));
+        report.check("c", 0.97, "", Goal::AtLeast(0.97));
         assert!(report.is_good());
-        report.judge("d", 0.9, "", Goal::AtLeast(0.97));
+        report.check("d", 0.9, "", Goal::AtLeast(0.97));
         assert!(!report.is_good());
         assert!(report.to_string().contains("goal ≥ 0.97: MISSED"));
     }

@@ -45,7 +45,7 @@ pub async fn run(options: &Options) -> Result<Report> {
     );
     for measure in ["TPC-H", "counts of range"] {
         let [_, with, without] = SIDES.map(|side| report.values(measure, side).iter().sum::<f64>());
-        report.judge(
+        report.check(
             format!("{measure} with reservations, ratio"),
             with / without,
             "",
@@ -70,7 +70,7 @@ pub async fn run_beside_agents(options: &Options) -> Result<Report> {
     report.end()
 }
 
-/// Runs the script with this name, and judges its short queries.
+/// Runs the script with this name, and checks its short queries.
 async fn measure(name: &'static str, options: &Options) -> Result<Report> {
     let mut report = Report::begin(name)?;
     let mut spark = SparkServer::builder().conf("spark.driver.memory", "2g");
@@ -84,7 +84,7 @@ async fn measure(name: &'static str, options: &Options) -> Result<Report> {
     for (name, part, limit) in [("p50", 0.5, 4.0), ("p95", 0.95, 8.0)] {
         let (idle, with) = (quantile(&idle, part), quantile(&with, part));
         report.figure(format!("{SHORT} on an idle Spark, {name}"), idle, "ms");
-        report.judge(
+        report.check(
             format!("under load, ratio at {name}"),
             with / idle,
             "",

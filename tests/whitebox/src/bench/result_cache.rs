@@ -82,10 +82,10 @@ async fn prepare(dashboard: &Dashboard, side: &str, queries: &[String]) -> Resul
     dashboard.over_rest(2, queries, 0, None).await.map(drop)
 }
 
-fn judge_ratio(report: &mut Report, measure: &str, unit: &'static str, goal: Goal) {
+fn check_ratio(report: &mut Report, measure: &str, unit: &'static str, goal: Goal) {
     report.medians(measure, &[ON, OFF], unit);
     let ratio = median(&report.ratios(measure, ON, OFF));
-    report.judge(format!("{measure}, on to off"), ratio, "", goal);
+    report.check(format!("{measure}, on to off"), ratio, "", goal);
 }
 
 async fn misses(dashboard: &Dashboard, report: &mut Report) -> Result<()> {
@@ -100,7 +100,7 @@ async fn misses(dashboard: &Dashboard, report: &mut Report) -> Result<()> {
         let ms = 1e3 * (dashboard.processor_time()? - before) / views.queries.len() as f64;
         report.row(MEASURE, side, ms, "ms");
     }
-    judge_ratio(report, MEASURE, "ms", Goal::AtMost(1.05));
+    check_ratio(report, MEASURE, "ms", Goal::AtMost(1.05));
     Ok(())
 }
 
@@ -117,9 +117,9 @@ async fn hits(dashboard: &Dashboard, report: &mut Report) -> Result<()> {
         let all = dashboard.over_rest(VIEWERS, queries, 10, None).await?;
         report.row("8 viewers", side, all.queries_per_second, "/s");
     }
-    judge_ratio(report, "8 viewers", "/s", Goal::AtLeast(25.0));
-    judge_ratio(report, "1 viewer, p50", "ms", Goal::AtMost(0.125));
-    judge_ratio(report, "8 viewers with JDBC", "/s", Goal::AtLeast(10.0));
+    check_ratio(report, "8 viewers", "/s", Goal::AtLeast(25.0));
+    check_ratio(report, "1 viewer, p50", "ms", Goal::AtMost(0.125));
+    check_ratio(report, "8 viewers with JDBC", "/s", Goal::AtLeast(10.0));
     Ok(())
 }
 
@@ -155,7 +155,7 @@ async fn beside_thrift_server(dashboard: &Dashboard, report: &mut Report) -> Res
         }
     }
     let ratio = ours.queries_per_second / theirs.queries_per_second;
-    report.judge(
+    report.check(
         "dashboard, Libra to Thrift Server",
         ratio,
         "",
@@ -200,7 +200,7 @@ async fn without_server(dashboard: &Dashboard, report: &mut Report) -> Result<()
         median(&views.dashboards),
         "ms",
     );
-    report.judge(
+    report.check(
         "servers launched for it",
         has_server().await?.into(),
         "",
@@ -223,7 +223,7 @@ async fn new_queries(options: &Options, report: &mut Report) -> Result<()> {
             let measure = format!("new query, {kind}, {what}");
             let [with, without] =
                 SIDES.map(|side| report.values(&measure, side).iter().sum::<f64>());
-            report.judge(
+            report.check(
                 format!("{measure}, ratio"),
                 with / without,
                 "",

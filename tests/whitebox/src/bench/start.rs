@@ -88,7 +88,7 @@ pub async fn run(options: &Options) -> Result<Report> {
                 median(&report.values(&measure, side)) / median(&report.values(&measure, PLAIN));
             let name = format!("{measure}: {side} / {PLAIN}");
             if step == FIRST_ANSWER {
-                report.judge(name, ratio, "", Goal::AtMost(0.7));
+                report.check(name, ratio, "", Goal::AtMost(0.7));
             } else {
                 report.figure(name, ratio, "");
             }

@@ -52,7 +52,7 @@ pub async fn run() -> Result<Report> {
         report.medians(measure, &sides, "ms");
         let [ours, theirs] = sides.map(|side| median(&report.values(measure, side)));
         ensure!(ours > 0.0 && theirs > 0.0, "{measure} was not measured");
-        report.judge(
+        report.check(
             format!("{measure}, ratio"),
             ours / theirs,
             "",
@@ -68,7 +68,7 @@ pub async fn run() -> Result<Report> {
         );
     }
     // The smallest result is stored. The other two are streamed, through a buffer.
-    report.judge(
+    report.check(
         "peak memory for 4 times the rows, ratio",
         peaks[2] / peaks[1],
         "",

@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** the random seed determines every input.
 
-use libra_tests::dice::Dice;
+use libra_tests::rng::Rng;
 
 /// Maximum length of an input, in bytes.
 const MAX_LENGTH: usize = 64 << 10;
@@ -36,14 +36,14 @@ const TOKENS: [&[u8]; 24] = [
 
 /// Generates inputs.
 pub(super) struct Mutator {
-    dice: Dice,
+    rng: Rng,
     seeds: Vec<Vec<u8>>,
 }
 
 impl Mutator {
     pub(super) fn new(seed: u64, seeds: Vec<Vec<u8>>) -> Self {
         Self {
-            dice: Dice::new(seed, 0),
+            rng: Rng::new(seed, 0),
             seeds,
         }
     }
@@ -59,7 +59,7 @@ impl Mutator {
     }
 
     fn any_seed(&mut self) -> Vec<u8> {
-        self.dice.one_of(&self.seeds).cloned().unwrap_or_default()
+        self.rng.one_of(&self.seeds).cloned().unwrap_or_default()
     }
 
     fn change(&mut self, input: &mut Vec<u8>) {
@@ -109,7 +109,7 @@ impl Mutator {
     }
 
     fn below(&mut self, limit: usize) -> usize {
-        self.dice.below(limit as u64) as usize
+        self.rng.below(limit as u64) as usize
     }
 }
 

@@ -1,7 +1,7 @@
 //! Runs every fuzz target on a fixed number of random inputs, which `LIBRA_TEST_SEED` determines.
 
 use anyhow::{Context, Result};
-use libra_tests::dice::seed;
+use libra_tests::rng::seed;
 use libra_whitebox::fuzz::{TARGETS, run, target};
 
 /// The nightly run tries this many times the inputs of CI.

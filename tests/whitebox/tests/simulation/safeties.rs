@@ -57,7 +57,7 @@ pub(crate) fn test_for(safety: Safety) -> Option<(&'static str, &'static str)> {
             "a_partitioned_leader_cannot_renew_its_own_lease",
             "still holds its lease",
         ),
-        Safety::SlotReferee => ("running_statements_never_exceed_the_slots", "run at once"),
+        Safety::SlotCheck => ("running_statements_never_exceed_the_slots", "run at once"),
         Safety::WriteGate | Safety::CommitBarrier => {
             ("writes_survive_a_killed_server", "has taken effect twice")
         }

@@ -15,7 +15,7 @@ use std::process::{Command, Output};
 use std::thread;
 
 use anyhow::{Context, Result, anyhow, ensure};
-use libra_tests::dice;
+use libra_tests::rng;
 use mad_turmoil::time::SimClocksGuard;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
@@ -37,7 +37,7 @@ pub(crate) fn number(variable: &str) -> Option<u64> {
 /// Runs a test once for each offset from the seed of this run, each time in a separate process.
 pub(crate) fn play_seeds(test: &str, offsets: Range<u64>) -> Result<()> {
     for offset in offsets {
-        story_of(test, dice::seed().wrapping_add(offset))?;
+        story_of(test, rng::seed().wrapping_add(offset))?;
     }
     Ok(())
 }

@@ -84,7 +84,7 @@ pub(crate) struct World(Arc<Shared>);
 
 struct Shared {
     seed: u64,
-    dice: AtomicU64,
+    rng: AtomicU64,
     dir: TempDir,
     host_commands: Mutex<Vec<HostCommand>>,
     work_channels: Mutex<BTreeMap<u64, mpsc::UnboundedSender<Work>>>,
@@ -171,7 +171,7 @@ impl World {
         let log = || Arc::new(MemoryBackend::default());
         Self(Arc::new(Shared {
             seed,
-            dice: AtomicU64::new(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15)),
+            rng: AtomicU64::new(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15)),
             dir,
             host_commands: Mutex::default(),
             work_channels: Mutex::default(),
@@ -223,7 +223,7 @@ impl World {
     }
 
     fn below(&self, end: u64) -> u64 {
-        let drawn = self.0.dice.fetch_add(1, Ordering::Relaxed);
+        let drawn = self.0.rng.fetch_add(1, Ordering::Relaxed);
         let mixed = (drawn ^ (drawn >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
         let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
         (mixed ^ (mixed >> 31)) % end.max(1)

@@ -47,6 +47,6 @@ pub(super) async fn doctor(
 
 async fn check_cluster(client: &mut Client, ignored: &[Check]) -> Result<Report, AdminError> {
     let facts = gather::gather(client).await?;
-    let findings = libra_doctor::judge(&facts);
+    let findings = libra_doctor::evaluate(&facts);
     Ok(Report::new(&facts, findings, ignored))
 }

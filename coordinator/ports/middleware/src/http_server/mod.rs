@@ -99,7 +99,7 @@ async fn respond(
     exchange: Exchange,
     mut request: Request<Incoming>,
 ) -> Result<Response<Body>, Infallible> {
-    peer.note_request();
+    peer.record_request();
     request.extensions_mut().insert(peer);
     let response = router.oneshot(request).await?;
     // The body owns the exchange through this closure. `map_frame` would hide the body's length.

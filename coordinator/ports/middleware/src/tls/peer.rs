@@ -26,7 +26,7 @@ pub struct Peer {
     pub closed: CancellationToken,
     /// The outcome of a login with Kerberos: that of one HTTP request, or of a whole connection with SASL.
     pub kerberos: Option<Arc<Result<Claims, ServiceError>>>,
-    /// Whether [`Peer::note_greeting`] was called.
+    /// Whether [`Peer::record_greeting`] was called.
     has_greeted: Arc<AtomicBool>,
     /// `None` without TLS or without a client certificate.
     certificate: Option<Arc<PeerCertificate>>,
@@ -80,9 +80,9 @@ impl Peer {
     }
 
     /// Must be called for each request, once its headers have arrived. A connection without a request is closed soon.
-    pub fn note_request(&self) {
+    pub fn record_request(&self) {
         if let Some(permit) = self.permit.upgrade() {
-            permit.note_request();
+            permit.record_request();
         }
     }
 
@@ -98,13 +98,13 @@ impl Peer {
     }
 
     /// Marks the connection as coming from another node. Such connections have no limit.
-    pub fn note_node(&self) {
+    pub fn mark_as_node(&self) {
         let _ = self.count_connection(|| Ok(None));
     }
 
-    /// Notes that the client has sent its greeting. A greeting is a request that clients send only after their start,
+    /// Records that the client has sent its greeting. A greeting is a request that clients send only after their start,
     /// and not when they reconnect.
-    pub fn note_greeting(&self) {
+    pub fn record_greeting(&self) {
         self.has_greeted.store(true, Ordering::Relaxed);
     }
 

@@ -129,7 +129,7 @@ impl ConnectionPermit {
         .boxed()
     }
 
-    pub(super) fn note_request(&self) {
+    pub(super) fn record_request(&self) {
         self.has_sent_request.store(true, Ordering::Relaxed);
         let mut state = self.state.lock();
         if let State::New(number) = &mut *state {
@@ -171,7 +171,7 @@ mod tests {
     async fn a_connection_without_a_first_request_times_out() {
         let unauthenticated = UnauthenticatedConnections::default();
         let (silent, active) = (unauthenticated.add(), unauthenticated.add());
-        active.note_request();
+        active.record_request();
         let begun = Instant::now();
         silent.until_closed().await;
         assert_eq!(begun.elapsed().as_secs(), FIRST_REQUEST_TIMEOUT.as_secs());
@@ -183,7 +183,7 @@ mod tests {
     async fn a_connection_marked_for_eviction_stays_open_if_it_authenticates() {
         let unauthenticated = UnauthenticatedConnections::at_most(1);
         let (late, _newer) = (unauthenticated.add(), unauthenticated.add());
-        late.note_request();
+        late.record_request();
         late.settle(|| Ok(None)).unwrap();
         let hour = Duration::from_secs(3_600);
         assert!(timeout(hour, late.until_closed()).await.is_err());
@@ -196,7 +196,7 @@ mod tests {
         let hold = || Holder::default().hold(Limit::Connections, 1);
         of_user.settle(|| hold().map(Some)).unwrap();
         let (first, second) = (unauthenticated.add(), unauthenticated.add());
-        first.note_request();
+        first.record_request();
         let _third = unauthenticated.add();
         let is_closed = |permit: &Arc<ConnectionPermit>| permit.closing.is_cancelled();
         assert_eq!(

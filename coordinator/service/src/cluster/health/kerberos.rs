@@ -38,9 +38,9 @@ impl HealthProbe for KerberosProbe {
         let Err(error) = outcome else {
             return Some(health);
         };
-        let (problem, cure) = error.cause.problem_and_cure();
+        let (problem, remedy) = error.cause.problem_and_remedy();
         let problem = format!("{problem} ({})", error.detail.replace('"', "'"));
-        Some(health.with("problem", problem).with("cure", cure))
+        Some(health.with("problem", problem).with("cure", remedy))
     }
 }
 
@@ -73,7 +73,7 @@ impl KerberosProbe {
                 Duration::ZERO
             };
             let Ok(outcome) = timeout(patience, check).await else {
-                self.note(Err(Error::new(
+                self.record(Err(Error::new(
                     Cause::NoKdc,
                     format!("it is silent for {KDC_TIMEOUT:?}"),
                 )));
@@ -91,7 +91,7 @@ impl KerberosProbe {
                     KDC_INTERVAL
                 };
             waiting = None;
-            self.note(outcome);
+            self.record(outcome);
         }
     }
 
@@ -104,7 +104,7 @@ impl KerberosProbe {
         receiver
     }
 
-    fn note(&self, outcome: Result<(), Error>) {
+    fn record(&self, outcome: Result<(), Error>) {
         let before = self.outcome.lock().replace(outcome.clone());
         match outcome {
             Err(error) if before != Some(Err(error.clone())) => tracing::warn!("Kerberos: {error}"),

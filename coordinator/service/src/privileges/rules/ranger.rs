@@ -1,4 +1,4 @@
-//! Checks the responses of Apache Ranger, and packs them for the registry. Ranger's own engine judges them, in Spark.
+//! Checks the responses of Apache Ranger, and packs them for the registry. Ranger's own engine evaluates them, in Spark.
 //!
 //! PURE: texts in, records out.
 //!

@@ -16,7 +16,7 @@ async fn long_real_nessie_decides_for_each_user_through_faults_and_key_rotation(
 }
 
 #[test]
-fn long_the_doctor_names_the_cure_when_nessie_refuses_tokens() -> Result<()> {
+fn long_the_doctor_names_the_remedy_when_nessie_refuses_tokens() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let script = "tests/real/lake/identity/doctor.py";
     let status = lakehouse_script(script, directory.path())?.status()?;

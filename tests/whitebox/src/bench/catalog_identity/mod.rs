@@ -40,6 +40,6 @@ pub fn run(options: &Options) -> Result<Report> {
     let measure = "a small query";
     report.medians(measure, &SIDES, "ms");
     let ratio = median(&report.ratios(measure, SIDES[0], SIDES[1]));
-    report.judge("user to service", ratio, "", Goal::AtMost(1.1));
+    report.check("user to service", ratio, "", Goal::AtMost(1.1));
     report.end()
 }

@@ -61,7 +61,7 @@ pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()
         };
         let (middle, end) = (at(MEASUREMENTS / 2), at(MEASUREMENTS - 1));
         if measure == LOG {
-            report.judge(format!("{measure} after {total}"), end, "MB", MAX_LOG_MB);
+            report.check(format!("{measure} after {total}"), end, "MB", MAX_LOG_MB);
         } else {
             report.figure(format!("{measure} after {total}"), end, "MB");
         }
@@ -71,7 +71,7 @@ pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()
             // Too few statements to fill the history by the middle of the run.
             report.figure(name, grown, "");
         } else {
-            report.judge(name, grown, "", MAX_GROWTH);
+            report.check(name, grown, "", MAX_GROWTH);
         }
     }
     for id in cluster.ids() {

@@ -62,7 +62,7 @@ pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()
         report.figure(format!("{measure}, {THREE} to {ONE}"), median(&ratios), "");
         let name = format!("{measure}, added by {THREE}");
         if word == "p50" {
-            report.judge(name, median(&added), "ms", MAX_ADDED_MS);
+            report.check(name, median(&added), "ms", MAX_ADDED_MS);
         } else {
             report.figure(name, median(&added), "ms");
         }

@@ -79,7 +79,7 @@ pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()
     for clients in &options.clients {
         best = best.max(measure_with(*clients, &sides, options, report).await?);
     }
-    report.judge(
+    report.check(
         format!("throughput, {THREE}, best"),
         best,
         "statements/s",
@@ -123,7 +123,7 @@ async fn measure_with(
         for (measure, goal) in [(&measure, Goal::AtLeast(1.0)), (&cpu, Goal::AtMost(1.0))] {
             let ratios = report.ratios(measure, now, before);
             if !ratios.is_empty() {
-                report.judge(
+                report.check(
                     format!("{measure}, {now} to {before}"),
                     median(&ratios),
                     "",

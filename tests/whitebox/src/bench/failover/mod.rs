@@ -137,7 +137,7 @@ pub async fn run(options: &Options) -> Result<Report> {
     for (end, cluster) in &sides {
         cluster.until_registries_equal().await?;
         for role in &options.roles {
-            judge(*end, *role, &mut report);
+            check(*end, *role, &mut report);
         }
     }
     report.end()
@@ -156,7 +156,7 @@ async fn victim(cluster: &Cluster, role: Role) -> Result<u64> {
 }
 
 /// Adds the figures of one side, and compares them with the goals.
-fn judge(end: End, role: Role, report: &mut Report) {
+fn check(end: End, role: Role, report: &mut Report) {
     let side = name(end, role);
     let (p50, p99) = match end {
         End::Crash | End::Stop => (Some(MAX_P50_MS), Some(MAX_P99_MS)),
@@ -173,7 +173,7 @@ fn judge(end: End, role: Role, report: &mut Report) {
                 quantile(&values, share),
             );
             match goal {
-                Some(goal) if measure == RESULT => report.judge(name, value, "ms", goal),
+                Some(goal) if measure == RESULT => report.check(name, value, "ms", goal),
                 _ => report.figure(name, value, "ms"),
             }
         }

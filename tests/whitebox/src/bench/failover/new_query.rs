@@ -60,7 +60,7 @@ pub(super) async fn run(options: &Options) -> Result<Report> {
         }
         let times = report.values(RESULT, side);
         report.medians(UNDISTURBED, &[side], "ms");
-        report.judge(
+        report.check(
             format!("{side}, {RESULT}, p50"),
             median(&times),
             "ms",

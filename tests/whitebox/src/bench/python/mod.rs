@@ -58,6 +58,6 @@ pub async fn run(options: &Options) -> Result<Report> {
     let measure = "a pandas UDF over 10 million rows";
     report.medians(measure, &SIDES, "ms");
     let ratio = median(&report.ratios(measure, SIDES[0], SIDES[1]));
-    report.judge("confined to unconfined", ratio, "", Goal::AtMost(1.05));
+    report.check("confined to unconfined", ratio, "", Goal::AtMost(1.05));
     report.end()
 }

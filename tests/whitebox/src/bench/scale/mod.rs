@@ -264,7 +264,7 @@ async fn throughput(
         sides.reverse();
     }
     let ratio = median(&report.ratios(&measure, "large", "empty"));
-    report.judge(
+    report.check(
         format!("{measure}, large / empty"),
         ratio,
         "",
@@ -279,7 +279,7 @@ fn memory(cluster: &Cluster, report: &mut Report) -> Result<()> {
     for id in cluster.ids() {
         let peak = process::peak_memory(cluster.node(id)?.coordinator()?)?;
         let name = format!("{} nodes, peak memory of node {id}", cluster.ids().len());
-        report.judge(name, peak, "MB", MAX_MEMORY_MB);
+        report.check(name, peak, "MB", MAX_MEMORY_MB);
     }
     Ok(())
 }
@@ -324,7 +324,7 @@ async fn failovers(
     nothing_ran_twice(stub).await?;
     let times = report.values(RESULT, "failover");
     report.figure("failover, p50", median(&times), "ms");
-    report.judge(
+    report.check(
         "failover, p99",
         quantile(&times, 0.99),
         "ms",

@@ -49,7 +49,7 @@ pub(super) async fn measure(api: &Api, repeats: usize, report: &mut Report) -> R
                 remark = " (stopped at the time limit)";
             }
         }
-        report.judge(
+        report.check(
             format!("{path}{remark}, p99"),
             quantile(&times, 0.99),
             "ms",

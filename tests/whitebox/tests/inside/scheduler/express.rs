@@ -8,7 +8,7 @@ use libra_proto::registry::{
     SchedulingMode, StatementRecord, StatementState,
 };
 use libra_proto::types::{JobId, THIRD_LEVEL};
-use libra_tests::dice::{Dice, seed};
+use libra_tests::rng::{Rng, seed};
 use libra_whitebox::sandbox::{
     MemoryRegistry, cancel, finish, orphan_stopped, pool, settings, submit,
 };
@@ -87,11 +87,11 @@ impl Active {
 
     fn one(
         &self,
-        dice: &mut Dice,
+        rng: &mut Rng,
         is_meant: fn(&StatementRecord) -> bool,
     ) -> Option<&StatementRecord> {
         let meant: Vec<_> = self.0.iter().filter(|it| is_meant(it)).collect();
-        dice.one_of(&meant).copied()
+        rng.one_of(&meant).copied()
     }
 }
 
@@ -121,29 +121,29 @@ fn gives_up(statement: &StatementRecord) -> Kind {
     })
 }
 
-fn event(active: &Active, dice: &mut Dice) -> Option<Kind> {
-    Some(match dice.between(0, 99) {
-        0..28 if active.0.len() < 40 => submit("s", dice.one_of(&USERS)?, dice.one_of(&POOLS)?),
+fn event(active: &Active, rng: &mut Rng) -> Option<Kind> {
+    Some(match rng.between(0, 99) {
+        0..28 if active.0.len() < 40 => submit("s", rng.one_of(&USERS)?, rng.one_of(&POOLS)?),
         28..55 => {
-            let queued = active.one(dice, |it| {
+            let queued = active.one(rng, |it| {
                 it.started_at_ms == 0 && it.probe_verdict() == ProbeVerdict::Unspecified
             });
-            probed(queued?, dice.below(4) > 0)
+            probed(queued?, rng.below(4) > 0)
         }
-        55..72 => gives_up(active.one(dice, |it| it.express_slot() == Small)?),
+        55..72 => gives_up(active.one(rng, |it| it.express_slot() == Small)?),
         72..94 => {
-            let running = active.one(dice, |it| it.state() == StatementState::Running)?;
-            let leaves_orphan = dice.below(8) == 0;
+            let running = active.one(rng, |it| it.state() == StatementState::Running)?;
+            let leaves_orphan = rng.below(8) == 0;
             finish(running.job, !leaves_orphan, leaves_orphan)
         }
-        94..96 => cancel(active.one(dice, |it| !it.state().has_ended())?.job),
-        _ => orphan_stopped(active.one(dice, |it| it.state().has_ended())?.job),
+        94..96 => cancel(active.one(rng, |it| !it.state().has_ended())?.job),
+        _ => orphan_stopped(active.one(rng, |it| it.state().has_ended())?.job),
     })
 }
 
 #[tokio::test]
 async fn express_slots_keep_their_limits_and_never_leak_under_random_events() {
-    let mut dice = Dice::new(seed(), 3);
+    let mut rng = Rng::new(seed(), 3);
     let fifo = PoolRecord {
         scheduling_mode: SchedulingMode::Fifo.into(),
         ..pool("fifo", 1, 0)
@@ -158,15 +158,15 @@ async fn express_slots_keep_their_limits_and_never_leak_under_random_events() {
     let drill = scheduler(&registry).await;
     let (mut has_suspended, mut has_promoted) = (false, false);
     for n in 0..EVENTS {
-        if let Some(command) = event(&Active::of(&registry), &mut dice) {
+        if let Some(command) = event(&Active::of(&registry), &mut rng) {
             registry.apply(command);
         }
-        match dice.between(0, 49) {
+        match rng.between(0, 49) {
             0 => drill.crash_arbiter(SERVER),
-            1 => drill.crash_pool(SERVER, dice.one_of(&POOLS).unwrap()),
+            1 => drill.crash_pool(SERVER, rng.one_of(&POOLS).unwrap()),
             _ => {}
         }
-        for _ in 0..dice.between(0, 6) {
+        for _ in 0..rng.between(0, 6) {
             yield_now().await;
         }
         let active = Active::of(&registry);

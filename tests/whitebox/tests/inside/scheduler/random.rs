@@ -3,7 +3,7 @@
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{OpenSession, PoolRecord, ResetSession, SchedulingMode};
 use libra_proto::types::SessionId;
-use libra_tests::dice::{Dice, seed};
+use libra_tests::rng::{Rng, seed};
 use libra_whitebox::sandbox::{
     MemoryRegistry, cancel, finish, open_session, orphan_stopped, pool, put_pool, settings, submit,
 };
@@ -27,11 +27,11 @@ async fn slots_match_the_model_after_each_random_event() {
 }
 
 async fn run(stream: u64, events: u32) {
-    let mut dice = Dice::new(seed(), stream);
+    let mut rng = Rng::new(seed(), stream);
     let registry = MemoryRegistry::new();
     registry.apply(settings(6, SchedulingMode::Fair, 0));
     for name in POOLS {
-        registry.apply(put_pool(some_pool(name, &mut dice)));
+        registry.apply(put_pool(some_pool(name, &mut rng)));
     }
     for (n, session) in SESSIONS.iter().enumerate() {
         let server = [SERVER, ELSEWHERE][n % 2];
@@ -43,8 +43,8 @@ async fn run(stream: u64, events: u32) {
     let drill = scheduler(&registry).await;
     let mut model = Model::default();
     for n in 0..events {
-        event(&registry, &drill, &model, &mut dice);
-        for _ in 0..dice.between(0, 6) {
+        event(&registry, &drill, &model, &mut rng);
+        for _ in 0..rng.between(0, 6) {
             yield_now().await;
         }
         model.follow(registry.journal());
@@ -73,45 +73,45 @@ fn event(
     registry: &MemoryRegistry,
     drill: &libra_actors::scheduler::StandaloneScheduler,
     model: &Model,
-    dice: &mut Dice,
+    rng: &mut Rng,
 ) {
-    match dice.between(0, 99) {
+    match rng.between(0, 99) {
         0..42 => {
-            let session = dice.one_of(&SESSIONS).unwrap();
-            let user = format!("user-{}", dice.between(1, 3));
-            registry.apply(submit(session, &user, dice.one_of(&POOLS).unwrap()));
+            let session = rng.one_of(&SESSIONS).unwrap();
+            let user = format!("user-{}", rng.between(1, 3));
+            registry.apply(submit(session, &user, rng.one_of(&POOLS).unwrap()));
         }
         42..82 => {
-            if let Some(job) = dice.one_of(&model.all(Status::Running)) {
-                let succeeded = dice.between(0, 2) > 0;
-                let left_behind = !succeeded && dice.between(0, 2) == 0;
+            if let Some(job) = rng.one_of(&model.all(Status::Running)) {
+                let succeeded = rng.between(0, 2) > 0;
+                let left_behind = !succeeded && rng.between(0, 2) == 0;
                 registry.apply(finish(*job, succeeded, left_behind));
             }
         }
         82..86 => {
             let jobs = [model.all(Status::Queued), model.all(Status::Running)].concat();
-            if let Some(job) = dice.one_of(&jobs) {
+            if let Some(job) = rng.one_of(&jobs) {
                 registry.apply(cancel(*job));
             }
         }
         86..90 => {
-            if let Some(job) = dice.one_of(&model.all(Status::LeftBehind)) {
+            if let Some(job) = rng.one_of(&model.all(Status::LeftBehind)) {
                 registry.apply(orphan_stopped(*job));
             }
         }
-        90 => drill.crash_arbiter(dice.one_of(&[SERVER, ELSEWHERE]).unwrap()),
+        90 => drill.crash_arbiter(rng.one_of(&[SERVER, ELSEWHERE]).unwrap()),
         91..95 => {
-            let server = dice.one_of(&[SERVER, ELSEWHERE]).unwrap();
-            drill.crash_pool(server, dice.one_of(&POOLS).unwrap());
+            let server = rng.one_of(&[SERVER, ELSEWHERE]).unwrap();
+            drill.crash_pool(server, rng.one_of(&POOLS).unwrap());
         }
         95..97 => {
-            let name = dice.one_of(&POOLS).unwrap();
-            registry.apply(put_pool(some_pool(name, dice)));
+            let name = rng.one_of(&POOLS).unwrap();
+            registry.apply(put_pool(some_pool(name, rng)));
         }
-        97..98 => lose_session(registry, dice.one_of(&SESSIONS).unwrap()),
+        97..98 => lose_session(registry, rng.one_of(&SESSIONS).unwrap()),
         _ => {
             let version = registry.view(|registry| registry.settings().unwrap().version);
-            let order = *dice
+            let order = *rng
                 .one_of(&[SchedulingMode::Fair, SchedulingMode::Fifo])
                 .unwrap();
             registry.apply(settings(6, order, version));
@@ -119,19 +119,19 @@ fn event(
     }
 }
 
-fn some_pool(name: &str, dice: &mut Dice) -> PoolRecord {
+fn some_pool(name: &str, rng: &mut Rng) -> PoolRecord {
     let inside = match name {
         "fifo" => SchedulingMode::Fifo,
         _ => SchedulingMode::Fair,
     };
     PoolRecord {
         max_running: if name == "narrow" {
-            dice.between(1, 3)
+            rng.between(1, 3)
         } else {
             0
         },
         scheduling_mode: inside.into(),
-        ..pool(name, dice.between(1, 5), dice.between(0, 3))
+        ..pool(name, rng.between(1, 5), rng.between(0, 3))
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_proto::registry::PoolRecord;
-use libra_tests::dice::{Dice, seed};
+use libra_tests::rng::{Rng, seed};
 use libra_whitebox::sandbox::{MemoryRegistry, PretendSpark, pool, put_pool, submit};
 
 use crate::scheduler::{SERVER, registry, scheduler};
@@ -17,9 +17,9 @@ const NAMES: [&str; 4] = ["alpha", "beta", "gamma", "omega"];
 
 #[tokio::test(start_paused = true)]
 async fn shares_hold_for_random_sets_of_pools() {
-    let mut dice = Dice::new(seed(), 0);
+    let mut rng = Rng::new(seed(), 0);
     for set in 0..8 {
-        let mut pools = NAMES.map(|name| pool(name, dice.between(1, 5), dice.between(0, 4)));
+        let mut pools = NAMES.map(|name| pool(name, rng.between(1, 5), rng.between(0, 4)));
         let registry = registry(SLOTS, &pools);
         for (n, pool) in std::iter::repeat_n(pools.clone(), 500)
             .flatten()
@@ -35,7 +35,7 @@ async fn shares_hold_for_random_sets_of_pools() {
         let _drill = scheduler(&registry).await;
         check(&registry, &pools, &format!("set {set} after a restart")).await;
 
-        pools[3].weight += dice.between(1, 4);
+        pools[3].weight += rng.between(1, 4);
         registry.apply(put_pool(pools[3].clone()));
         check(&registry, &pools, &format!("set {set} after PUT")).await;
     }
