@@ -4,59 +4,47 @@
 //! records ([`libra_proto::registry`]). The indexes are derived from the records, and are built again when a snapshot
 //! is restored.
 //!
+//! | module | subject |
+//! |---|---|
+//! | [`apply`] | passes each command to its subject; the checks that all commands share |
+//! | [`state`] | the records, their indexes, snapshots, and the basic reads |
+//! | [`statements`], [`sessions`], [`batches`] | the work of users |
+//! | [`pools`] | slots, queues and limits |
+//! | [`nodes`], [`servers`] | the coordinators, and the Spark servers |
+//! | [`tables`] | locks, commit grants and writers |
+//! | [`access`] | users, tokens, grants and policies |
+//! | [`cluster`] | settings, setups, and the restore of backups |
+//!
+//! Each subject has its reads beside its commands. A command is a method of [`apply::Step`], and a read is a method of
+//! [`Registry`].
+//!
 //! **Invariant:** PURE. No runtime, no consensus library, no disk, no clock, no randomness and no hash map: the
 //! same entries in the same order give the same state on every node, byte for byte.
 
+mod access;
 mod apply;
-mod backup_records;
-mod batch_index;
 mod batches;
-mod budgets;
 mod cluster;
-mod coordinator_cache;
-mod default_sessions;
-mod demand;
 mod error;
-mod express;
-mod idempotency;
-mod index_maps;
-mod indexes;
-mod lineage;
-mod locks;
-mod lost_state;
-mod placement;
-mod policies;
-mod pool_limits;
-mod queries;
-mod records;
-mod replica_placement;
-mod reservations;
-mod result_cache;
-mod retention;
+mod nodes;
+mod pools;
 mod servers;
-mod session_kinds;
-mod snapshot;
+mod sessions;
 mod state;
-mod statement_limits;
-mod streams;
-mod update;
-mod users;
-mod waiting;
-mod writers;
+mod statements;
+mod tables;
 
-#[cfg(any(test, feature = "simulation"))]
-mod testing;
 #[cfg(test)]
 mod tests;
 
 pub use apply::UnsupportedLevel;
-pub use batches::{MissingReplica, WAITS_FOR_ANSWER};
-pub use cluster::{UnderReplicated, UnderReplicatedPage};
+pub use batches::records::{MissingReplica, WAITS_FOR_ANSWER};
 pub use error::RestoreError;
-pub use queries::{PoolLoad, StatementCounts, Totals};
-pub use records::{FEATURE_LEVEL, SHARED_SESSION, holds_slot, session_key};
-pub use servers::SessionDemand;
-pub use session_kinds::{default_session_name, group_of_default, is_shared_default};
+pub use nodes::reads::{UnderReplicated, UnderReplicatedPage};
+pub use pools::waiting::{WaitReason, Waiting};
+pub use servers::reads::SessionDemand;
 pub use state::Registry;
-pub use streams::ListedStream;
-pub use waiting::{WaitReason, Waiting};
+pub use state::reads::{PoolLoad, StatementCounts, Totals};
+pub use state::records::{FEATURE_LEVEL, SHARED_SESSION, holds_slot, session_key};
+pub use state::session_kinds::{default_session_name, group_of_default, is_shared_default};
+pub use statements::streams::ListedStream;

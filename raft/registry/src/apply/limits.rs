@@ -9,22 +9,22 @@ use crate::error::over_limit;
 use crate::state::Registry;
 
 /// How much of a limit a command needs, and how much of the limit is in use.
-pub(super) struct Need<'a> {
+pub(crate) struct Need<'a> {
     /// The refusal if the limit is reached.
-    pub(super) code: RejectionCode,
+    pub(crate) code: RejectionCode,
     /// What the refusal names: a session, a pool or a server.
-    pub(super) subject: &'a str,
-    pub(super) user: &'a str,
-    pub(super) limit: u64,
+    pub(crate) subject: &'a str,
+    pub(crate) user: &'a str,
+    pub(crate) limit: u64,
     /// How much all users hold.
-    pub(super) taken: u64,
-    pub(super) amount: u64,
+    pub(crate) taken: u64,
+    pub(crate) amount: u64,
 }
 
 impl Registry {
     /// Refuses a request that exceeds a limit, or the user's share of the limit. `own` returns how much the user holds.
     /// If the user holds nothing yet, the request may exceed the share.
-    pub(super) fn check_limit(
+    pub(crate) fn check_limit(
         &self,
         need: &Need<'_>,
         may_use_reserve: bool,
@@ -56,7 +56,7 @@ impl Registry {
 
 impl Step<'_> {
     /// Refuses a command that exceeds a limit: see [`Registry::check_limit`].
-    pub(super) fn check_limit(
+    pub(crate) fn check_limit(
         &self,
         need: &Need<'_>,
         own: impl FnOnce() -> u64,
@@ -66,7 +66,7 @@ impl Step<'_> {
     }
 
     /// Checks a statement that must wait. Refuses it if its pool's queue is full, or if there is no room for its text.
-    pub(super) fn check_queue(&self, command: &Submit) -> Result<(), Rejection> {
+    pub(crate) fn check_queue(&self, command: &Submit) -> Result<(), Rejection> {
         let settings = self.registry.records.settings.unwrap_or_default();
         let (pool, user) = (command.pool.as_str(), command.user.as_str());
         let queue = Need {

@@ -3,47 +3,9 @@
 //! **Invariant:** `apply` is deterministic, and every command gets an answer, even a malformed one: there is never a
 //! panic. A refused command and a repeated request change nothing but the clock and the applied index.
 
-mod batch_restarts;
-mod batch_submits;
-mod batches;
-mod clients;
-mod closing;
-mod coordinator_cache;
-mod displacement;
-mod ends;
-mod express;
-mod files;
-mod fixed_servers;
-mod grants;
-mod kerberos;
 mod levels;
-mod limits;
-mod lineage;
-mod locks;
-mod moves;
-mod nodes;
-mod owners;
-mod policies;
-mod pools;
-mod ranger;
-mod replicas;
+pub(crate) mod limits;
 mod requests;
-mod restore;
-mod result_cache;
-mod server_groups;
-mod servers;
-mod session_state;
-mod sessions;
-mod settings;
-mod setup;
-mod starts;
-mod submit;
-mod suspension;
-mod tokens;
-mod usage;
-mod users;
-mod writers;
-mod writes;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -58,13 +20,12 @@ use libra_proto::safety::{self, Safety};
 use libra_proto::types::{BatchId, Change, JobId};
 use thiserror::Error;
 
-use super::error::reject;
-use super::records::LogPosition;
-use super::state::Registry;
-use super::writers::EVERYTHING;
+use crate::error::reject;
+use crate::state::Registry;
+use crate::state::records::LogPosition;
 
 /// The answer to a command. `Err` = the command was refused, and nothing has changed.
-type Outcome = Result<applied::Result, Rejection>;
+pub(crate) type Outcome = Result<applied::Result, Rejection>;
 
 /// The node must stop, because it would apply commands differently from the other nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -72,18 +33,18 @@ type Outcome = Result<applied::Result, Rejection>;
 pub struct UnsupportedLevel;
 
 /// A command while it is being applied, with the changes and events that it causes.
-struct Step<'a> {
-    registry: &'a mut Registry,
+pub(crate) struct Step<'a> {
+    pub(crate) registry: &'a mut Registry,
     /// Registry time while the command is applied. All timestamps that the command sets have this value.
-    now: u64,
-    changes: &'a mut Vec<Change>,
+    pub(crate) now: u64,
+    pub(crate) changes: &'a mut Vec<Change>,
     /// Events for operators.
-    events: Vec<event::Kind>,
+    pub(crate) events: Vec<event::Kind>,
     /// Ids of the changed sessions. Each session is added to `changes` once, at the end.
-    touched: BTreeSet<String>,
-    command: &'a Command,
+    pub(crate) touched: BTreeSet<String>,
+    pub(crate) command: &'a Command,
     /// The requester to show in the events; `None` = the user who sent the command.
-    asked_by: Option<Requester>,
+    pub(crate) asked_by: Option<Requester>,
 }
 
 impl Registry {
@@ -191,7 +152,7 @@ impl Registry {
 }
 
 impl Step<'_> {
-    fn run(&mut self, command: &Command) -> Outcome {
+    pub(crate) fn run(&mut self, command: &Command) -> Outcome {
         let Some(kind) = &command.kind else {
             return Err(reject(RejectionCode::Malformed, "command"));
         };
@@ -283,7 +244,7 @@ impl Step<'_> {
     }
 
     /// The requester of the command, as it is stored in records. `None` if a node acts on its own.
-    fn requester(&self) -> Option<Box<Requester>> {
+    pub(crate) fn requester(&self) -> Option<Box<Requester>> {
         (!self.command.user.is_empty()).then(|| Box::new(requester(self.command)))
     }
 
@@ -299,15 +260,15 @@ impl Step<'_> {
         done(false)
     }
 
-    fn emit(&mut self, event: event::Kind) {
+    pub(crate) fn emit(&mut self, event: event::Kind) {
         self.events.push(event);
     }
 
-    fn session_changed(&mut self, id: &str) {
+    pub(crate) fn session_changed(&mut self, id: &str) {
         self.touched.insert(id.to_owned());
     }
 
-    fn statement_changed(&mut self, job: JobId, session: &str) {
+    pub(crate) fn statement_changed(&mut self, job: JobId, session: &str) {
         // The id of an existing session always parses.
         let Ok(session) = session.parse() else { return };
         let change = Change::Statement(job, session);
@@ -316,17 +277,11 @@ impl Step<'_> {
         }
     }
 
-    fn batch_changed(&mut self, id: BatchId) {
+    pub(crate) fn batch_changed(&mut self, id: BatchId) {
         let change = Change::Batch(id);
         if self.changes.last() != Some(&change) {
             self.changes.push(change);
         }
-    }
-
-    fn settings_changed(&mut self) {
-        self.registry.settings_changed_at = (self.now, self.registry.records.applied_index);
-        self.registry.raise_revision(EVERYTHING);
-        self.changes.push(Change::Settings);
     }
 
     fn add_session_changes(self) {
@@ -334,7 +289,7 @@ impl Step<'_> {
         self.changes.extend(sessions.map(Change::Session));
     }
 
-    fn session(&self, id: &str) -> Result<&SessionRecord, Rejection> {
+    pub(crate) fn session(&self, id: &str) -> Result<&SessionRecord, Rejection> {
         let found = self.registry.records.sessions.get(id);
         found
             .map(AsRef::as_ref)
@@ -345,7 +300,7 @@ impl Step<'_> {
     /// session can change it (invariant I1 in `ARCHITECTURE.md`).
     ///
     /// Tests can switch this check off ([`Safety::EpochCheck`]): then an older epoch is accepted too.
-    fn session_at(&self, id: &str, epoch: u64) -> Result<&SessionRecord, Rejection> {
+    pub(crate) fn session_at(&self, id: &str, epoch: u64) -> Result<&SessionRecord, Rejection> {
         let session = self.session(id)?;
         let is_allowed = epoch < session.epoch && safety::is_off(Safety::EpochCheck);
         if session.epoch == epoch || is_allowed {
@@ -355,7 +310,7 @@ impl Step<'_> {
         }
     }
 
-    fn statement(&self, job: JobId) -> Result<&StatementRecord, Rejection> {
+    pub(crate) fn statement(&self, job: JobId) -> Result<&StatementRecord, Rejection> {
         let found = self.registry.records.statements.get(&job);
         found
             .map(AsRef::as_ref)
@@ -400,18 +355,31 @@ fn answer(outcome: Outcome) -> Applied {
     }
 }
 
-fn done(changed: bool) -> applied::Result {
+pub(crate) fn done(changed: bool) -> applied::Result {
     applied::Result::Done(Done { changed })
 }
 
-fn malformed(subject: &str) -> Rejection {
+pub(crate) fn malformed(subject: &str) -> Rejection {
     reject(RejectionCode::Malformed, subject)
 }
 
 /// The refusal of a command with an old epoch. Its `limit` is the session's present epoch.
-fn stale(session: &SessionRecord) -> Rejection {
+pub(crate) fn stale(session: &SessionRecord) -> Rejection {
     Rejection {
         limit: session.epoch,
         ..reject(RejectionCode::StaleEpoch, session.session_id.as_str())
     }
+}
+
+/// A refusal because the session is closing, closed or failed.
+pub(crate) fn refuse_ended(session: &SessionRecord) -> Rejection {
+    let code = match session.state() {
+        SessionState::Failed => RejectionCode::SessionFailed,
+        SessionState::Unspecified
+        | SessionState::Starting
+        | SessionState::Open
+        | SessionState::Closing
+        | SessionState::Closed => RejectionCode::SessionClosed,
+    };
+    reject(code, session.session_id.as_str())
 }

@@ -5,8 +5,8 @@ use libra_proto::registry::{Applied, Command, Rejection, RejectionCode, RequestR
 
 use super::malformed;
 use crate::error::over_limit;
-use crate::records::LogPosition;
 use crate::state::Registry;
+use crate::state::records::LogPosition;
 
 /// Length of a request id, in bytes.
 const REQUEST_ID_BYTES: usize = 16;

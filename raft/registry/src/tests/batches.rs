@@ -5,8 +5,8 @@ use libra_proto::registry::*;
 use libra_proto::types::{BatchId, ErrorClass};
 
 use super::bench::*;
-use super::moves::Move;
-use super::restores;
+use super::cluster::restores;
+use super::random::moves::Move;
 
 const SECRET: [u8; 2] = [1, 2];
 
@@ -574,7 +574,7 @@ fn a_batch_does_not_restart_if_its_termination_is_unconfirmed() {
         process: "batch-1/1/p".to_owned(),
         server: "batch-1".to_owned(),
         sequence: 1,
-        locks: vec![super::locks::lock("t", true)],
+        locks: vec![super::tables::locks::lock("t", true)],
         ..LockOwner::default()
     };
     bench.done(Kind::SyncLocks(SyncLocks {

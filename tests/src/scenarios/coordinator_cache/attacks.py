@@ -1,4 +1,4 @@
-"""Ways to a stale or forbidden hit. raft/registry/src/tests/coordinator_cache.rs lists them, and tests 10, 13, 26, 27 and 30."""
+"""Ways to a stale or forbidden hit. raft/registry/src/tests/statements/coordinator_cache.rs lists them, and tests 10, 13, 26, 27 and 30."""
 
 import contextlib
 import json

@@ -1,0 +1,13 @@
+//! Statements, from their acceptance to their end.
+//!
+//! Commands, in the order of a statement's life: [`submit`], [`starts`], [`ends`], [`usage`] and [`lineage`]. Reads:
+//! [`streams`] and [`lineage_reads`]. [`cache`] answers statements with earlier results.
+
+mod cache;
+pub(crate) mod ends;
+mod lineage;
+pub(crate) mod lineage_reads;
+mod starts;
+pub(crate) mod streams;
+mod submit;
+mod usage;

@@ -1,0 +1,4 @@
+//! Tests of locks and commit grants.
+
+pub(super) mod locks;
+mod writes;
