@@ -2,6 +2,7 @@
 
 - No path and no name of a type has one of `TERMS`.
 - No text has an old name from that table, or one of `WORDS`.
+- No source file and no document has one of `PRIVATE_WORDS`, or uses "note" as a verb.
 """
 
 import pathlib
@@ -17,6 +18,22 @@ TERMS = re.compile(r"rights?|reus(e[ds]?|able)|shortcuts?|promises?|parked|folde
 # These words have no other meaning here. The rest of the table's single words are also plain English.
 WORDS = {"rights", "promises", "parked", "checkup"}
 TYPE = re.compile(r"\b(?:struct|enum|trait|type|class|record|interface|message|service) ([A-Z]\w*)")
+# Private words, each with the standard words for it.
+PRIVATE_WORDS = {
+    "cure cures cured": "remedy",
+    "judge judges judged judging judgement judgment": "check or evaluate",
+    "revive revives revived revival": "restore",
+    "attend attends": "connect",
+    "rig rigs": "testbed",
+    "strike strikes": "nemesis or fault",
+    "referee referees": "history or checker",
+    "dice": "rng",
+    "noted noting": "record",
+}
+NOTE_AS_VERB = re.compile(r"(?:fn |def |void |\.)note(?=\()|\bnote(?:_[a-z]|[A-Z])\w*(?=\()|\bNotes (?:a|an|the|that|whether)\b")
+# The field `cure` and the command `Attend` are in released messages. The other names are Spark's.
+PUBLIC_NAMES = re.compile(r"""["'`.]cure\b|\bcure: |\bAttend\b|[rR]eviveOffers|\.revive\.""")
+SOURCES = (".rs", ".java", ".py", ".md")
 WORD = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])")
 
 
@@ -32,12 +49,29 @@ def words(text):
     return {word.lower() for word in set(WORD.findall(text))}
 
 
-def problems(path, names):
-    text = (ROOT / path).read_text(encoding="utf-8")
+def private_words(text, present):
+    """`present` has the words of the text. It spares most files the slower searches."""
+    for forms, standard in PRIVATE_WORDS.items():
+        if found := present.intersection(forms.split()):
+            found &= words(PUBLIC_NAMES.sub(" ", text))
+            yield from (f"`{word}` is a private word; write {standard}" for word in sorted(found))
+    if present & {"note", "notes"}:
+        yield from (f"`{verb}` uses note as a verb; write record" for verb in sorted(set(NOTE_AS_VERB.findall(text))))
+
+
+def replaced_terms(path, text, present, names):
     for name in [path, *TYPE.findall(text)]:
         yield from (f"`{word}` in {name}" for word in words(name) if TERMS.fullmatch(word))
     yield from (f"`{name}`" for name in names if name in text)
-    yield from (f"`{word}`" for word in WORDS & words(text))
+    yield from (f"`{word}`" for word in WORDS & present)
+
+
+def problems(path, names):
+    text = (ROOT / path).read_text(encoding="utf-8")
+    present = words(text) | words(path)
+    yield from (f"{term} was replaced; see {CHANGELOG}" for term in replaced_terms(path, text, present, names))
+    if path.endswith(SOURCES):
+        yield from private_words(f"{path}\n{text}", present)
 
 
 def main():
@@ -45,7 +79,7 @@ def main():
     paths = subprocess.check_output(command, cwd=ROOT, text=True).splitlines()
     paths = [path for path in paths if (ROOT / path).exists() and not EXEMPT.fullmatch(path)]
     names = old_names()
-    found = [f"{path}: {problem} was replaced; see {CHANGELOG}" for path in paths for problem in problems(path, names)]
+    found = [f"{path}: {problem}" for path in paths for problem in problems(path, names)]
     print("\n".join(found) or f"none of {len(names)} old names is in use")
     return 1 if found else 0
 

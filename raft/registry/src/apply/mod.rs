@@ -13,8 +13,8 @@ use std::sync::Arc;
 use libra_proto::events::{Event, LeaderElected, Position, event};
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{
-    Applied, Command, Done, Rejection, RejectionCode, Requester, SessionRecord, StatementRecord,
-    applied,
+    Applied, Command, Done, Rejection, RejectionCode, Requester, SessionRecord, SessionState,
+    StatementRecord, applied,
 };
 use libra_proto::safety::{self, Safety};
 use libra_proto::types::{BatchId, Change, JobId};

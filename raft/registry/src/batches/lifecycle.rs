@@ -1,7 +1,7 @@
 //! Batches: accepted, launched, admitted, ended.
 //!
 //! **Invariant I14:** a batch has at most one driver, the first one that asks. Only this driver runs the program. So no
-//! launch, however often it is repeated, can run the program twice. `batch_restarts` has the only exception.
+//! launch, however often it is repeated, can run the program twice. `restarts` has the only exception.
 
 use libra_proto::events::{BatchEnded, event};
 use libra_proto::registry::{

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use libra_proto::events::{SettingsChanged, event};
 use libra_proto::registry::{ChosenSettings, Mode, PutSettings, RejectionCode, Settings, applied};
-use libra_proto::types::{SECOND_LEVEL, THIRD_LEVEL};
+use libra_proto::types::{Change, SECOND_LEVEL, THIRD_LEVEL};
 
 use crate::apply::{Outcome, Step, malformed};
 use crate::error::over_limit;

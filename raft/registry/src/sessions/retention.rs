@@ -20,7 +20,7 @@ const MIN_CODE_RETENTION_MS: u64 = 3_600_000;
 /// another client.
 pub(super) const MIN_ABANDONED_IDLE_MS: u64 = 600_000;
 
-/// A suspended session costs Spark nothing, so in SHARED mode its idle timeout is at least one night.
+/// A suspended session costs Spark nothing, so in SHARED mode its idle timeout is at least one day.
 const MIN_SUSPENDED_TIMEOUT_MS: u64 = 86_400_000;
 
 impl Registry {

@@ -33,7 +33,7 @@ impl Step<'_> {
         {
             self.set_write_scope(JobId(statement.job), &request.directory);
             if request.is_stream {
-                // The writer may have created its table before this report, which changes the catalog.
+                // The stream may have created its table before this report, which changes the catalog.
                 self.registry.raise_revision(EVERYTHING);
             }
         }
