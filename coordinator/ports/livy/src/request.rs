@@ -118,7 +118,8 @@ pub(crate) struct Resources {
 }
 
 impl Resources {
-    /// The Spark settings that the request asks for. `meaning` classifies each one. `user` is the user of the session or batch.
+    /// The Spark settings that the request asks for. `meaning` classifies each one. `user` is the user of the session
+    /// or batch.
     ///
     /// # Errors
     /// When a setting is refused.

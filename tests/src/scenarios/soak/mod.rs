@@ -71,7 +71,8 @@ const REQUIRED: [&str; 11] = [
 /// stream and a dashboard. Coordinators, Spark and the metastore are killed and paused: 120 minutes (short: 10).
 #[derive(Debug, clap::Args)]
 pub(super) struct Soak {
-    /// Checks the heaps in the report of an earlier run: gives plain Spark a like load for as long, and subtracts its growth.
+    /// Checks the heaps in the report of an earlier run: gives plain Spark a like load for as long, and subtracts its
+    /// growth.
     #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["short", "count"])]
     plain: Option<PathBuf>,
 }

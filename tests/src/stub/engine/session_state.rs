@@ -1,5 +1,5 @@
-//! What Libra's plug-in records about a session: the statements that have set its settings and views. Restoring a session
-//! means running them again.
+//! What Libra's plug-in records about a session: the statements that have set its settings and views. Restoring a
+//! session means running them again.
 
 use serde_json::{Value, json};
 
@@ -43,8 +43,8 @@ impl TrackedState {
 }
 
 impl Engine {
-    /// Restores a session, and begins to track its state. `request` comes from Libra, which may repeat it. The answer is null
-    /// if there is no such session.
+    /// Restores a session, and begins to track its state. `request` comes from Libra, which may repeat it. The answer
+    /// is null if there is no such session.
     pub(super) fn open_state(&mut self, request: &Value) -> Value {
         let opened = json!({"isTracked": true, "notRestored": [], "environment": "stub"});
         let key = key_of(request);
