@@ -531,7 +531,7 @@ impl Client {
         {
             return self.push_to_plugin(state, limit).await;
         }
-        self.note_push(state, matches!(answer, Ok(Some(_))));
+        self.record_push(state, matches!(answer, Ok(Some(_))));
         answer.map(|it| it.is_some())
     }
 
@@ -548,7 +548,7 @@ impl Client {
         let revision = self
             .call_plugin::<String>(Call::PushState(state), limit)
             .await;
-        self.note_push(state, matches!(revision, Ok(Some(_))));
+        self.record_push(state, matches!(revision, Ok(Some(_))));
         revision.map(|it| it.is_some())
     }
 
@@ -848,7 +848,7 @@ mod tests {
             Call::AnswerRows(&read("rows-answer")),
         ]
         .map(|call| json!(call)["call"].take());
-        assert_eq!(json!(names), example("calls"));
+        assert_eq!(json!(names[..]), example("calls"));
         assert_eq!(
             json!(read::<PolicyBinding>("policy-binding")),
             example("policy-binding")

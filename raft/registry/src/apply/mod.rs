@@ -3,47 +3,9 @@
 //! **Invariant:** `apply` is deterministic, and every command gets an answer, even a malformed one: there is never a
 //! panic. A refused command and a repeated request change nothing but the clock and the applied index.
 
-mod batch_restarts;
-mod batch_submits;
-mod batches;
-mod clients;
-mod closing;
-mod coordinator_cache;
-mod displacement;
-mod ends;
-mod express;
-mod files;
-mod fixed_servers;
-mod grants;
-mod kerberos;
 mod levels;
-mod limits;
-mod lineage;
-mod locks;
-mod moves;
-mod nodes;
-mod owners;
-mod policies;
-mod pools;
-mod ranger;
-mod replicas;
+pub(crate) mod limits;
 mod requests;
-mod restore;
-mod result_cache;
-mod server_groups;
-mod servers;
-mod session_state;
-mod sessions;
-mod settings;
-mod setup;
-mod starts;
-mod submit;
-mod suspension;
-mod tokens;
-mod usage;
-mod users;
-mod writers;
-mod writes;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -51,39 +13,38 @@ use std::sync::Arc;
 use libra_proto::events::{Event, LeaderElected, Position, event};
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{
-    Applied, Command, Done, Rejection, RejectionCode, Requester, SessionRecord, StatementRecord,
-    applied,
+    Applied, Command, Done, Rejection, RejectionCode, Requester, SessionRecord, SessionState,
+    StatementRecord, applied,
 };
 use libra_proto::safety::{self, Safety};
 use libra_proto::types::{BatchId, Change, JobId};
 use thiserror::Error;
 
-use super::error::reject;
-use super::records::LogPosition;
-use super::state::Registry;
-use super::writers::EVERYTHING;
+use crate::error::reject;
+use crate::state::Registry;
+use crate::state::records::LogPosition;
 
 /// The answer to a command. `Err` = the command was refused, and nothing has changed.
-type Outcome = Result<applied::Result, Rejection>;
+pub(crate) type Outcome = Result<applied::Result, Rejection>;
 
-/// Why the node must stop: it would apply commands differently from the other nodes.
+/// The node must stop, because it would apply commands differently from the other nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("the cluster uses data formats that this version of Libra does not support")]
 pub struct UnsupportedLevel;
 
 /// A command while it is being applied, with the changes and events that it causes.
-struct Step<'a> {
-    registry: &'a mut Registry,
+pub(crate) struct Step<'a> {
+    pub(crate) registry: &'a mut Registry,
     /// Registry time while the command is applied. All timestamps that the command sets have this value.
-    now: u64,
-    changes: &'a mut Vec<Change>,
+    pub(crate) now: u64,
+    pub(crate) changes: &'a mut Vec<Change>,
     /// Events for operators.
-    events: Vec<event::Kind>,
+    pub(crate) events: Vec<event::Kind>,
     /// Ids of the changed sessions. Each session is added to `changes` once, at the end.
-    touched: BTreeSet<String>,
-    command: &'a Command,
+    pub(crate) touched: BTreeSet<String>,
+    pub(crate) command: &'a Command,
     /// The requester to show in the events; `None` = the user who sent the command.
-    asked_by: Option<Requester>,
+    pub(crate) asked_by: Option<Requester>,
 }
 
 impl Registry {
@@ -191,13 +152,13 @@ impl Registry {
 }
 
 impl Step<'_> {
-    fn run(&mut self, command: &Command) -> Outcome {
+    pub(crate) fn run(&mut self, command: &Command) -> Outcome {
         let Some(kind) = &command.kind else {
             return Err(reject(RejectionCode::Malformed, "command"));
         };
         self.check_enabled(kind)?;
         match kind {
-            Kind::NoteLeader(_) => Ok(self.note_leader(command)),
+            Kind::NoteLeader(_) => Ok(self.record_leader(command)),
             Kind::RegisterNode(command) => self.register_node(command),
             Kind::NodeDown(command) => self.node_down(command),
             Kind::DrainNode(command) => self.drain_node(command),
@@ -217,8 +178,8 @@ impl Step<'_> {
             Kind::MoveSession(command) => self.move_session(command),
             Kind::Submit(command) => self.submit(command),
             Kind::StartStatements(command) => self.start_statements(command),
-            Kind::NoteProbe(command) => self.note_probe(command),
-            Kind::NoteGiveUp(command) => self.note_give_up(command),
+            Kind::NoteProbe(command) => self.record_probe(command),
+            Kind::NoteGiveUp(command) => self.record_give_up(command),
             Kind::Cancel(command) => self.cancel(command),
             Kind::CancelStatements(command) => self.cancel_statements(command),
             Kind::TimeOut(command) => self.time_out(command),
@@ -237,7 +198,7 @@ impl Step<'_> {
             Kind::RevokeToken(command) => self.revoke_token(command),
             Kind::ChangeGroup(command) => self.change_members(command),
             Kind::DisableUser(command) => self.disable_user(command),
-            Kind::NoteUses(command) => self.note_uses(command),
+            Kind::NoteUses(command) => self.record_credential_uses(command),
             Kind::UseKerberosToken(command) => self.use_kerberos_token(command),
             Kind::PutServer(command) => self.put_server(command),
             Kind::EndServer(command) => self.end_server(command),
@@ -247,9 +208,9 @@ impl Step<'_> {
             Kind::ReplaceServers(command) => self.replace_servers(command),
             Kind::ScaleServerGroup(command) => self.scale_server_group(command),
             Kind::PlaceSession(command) => self.place_session(command),
-            Kind::NoteLaunchHash(command) => self.note_launch_hash(command),
+            Kind::NoteLaunchHash(command) => self.record_launch_hash(command),
             Kind::TakeUploads(command) => self.take_uploads(command),
-            Kind::Attend(command) => self.attend(command),
+            Kind::Attend(command) => self.record_client_connection(command),
             Kind::TouchSession(command) => self.touch_session(command),
             Kind::UpdateOperation(command) => self.update_operation(command),
             Kind::RecordUsage(command) => self.record_usage(command),
@@ -258,9 +219,9 @@ impl Step<'_> {
             Kind::SetOwner(command) => self.set_owner(command),
             Kind::ChangePolicy(command) => self.change_policy(command),
             Kind::ReassignPolicies(command) => self.reassign_policies(command),
-            Kind::NoteRangerPoll(command) => Ok(self.note_ranger_poll(command)),
-            Kind::NoteSessionState(command) => self.note_session_state(command),
-            Kind::NoteAnswer(command) => self.note_answer(command),
+            Kind::NoteRangerPoll(command) => Ok(self.record_ranger_poll(command)),
+            Kind::NoteSessionState(command) => self.record_session_state(command),
+            Kind::NoteAnswer(command) => self.record_answer(command),
             Kind::SubmitBatch(command) => self.submit_batch(command),
             Kind::LaunchBatch(command) => self.launch_batch(command),
             Kind::AdmitDriver(command) => self.admit_driver(command),
@@ -273,8 +234,8 @@ impl Step<'_> {
             Kind::RemoveFiles(command) => self.remove_files(command),
             Kind::SyncLocks(command) => self.sync_locks(command),
             Kind::ReportCacheLookup(command) => self.report_cache_lookup(command),
-            Kind::NoteWriter(command) => self.note_writer(command),
-            Kind::NoteLineage(command) => Ok(self.note_lineage(command)),
+            Kind::NoteWriter(command) => self.record_writer(command),
+            Kind::NoteLineage(command) => Ok(self.record_lineage(command)),
             Kind::MoveCursor(command) => self.move_cursor(command),
             Kind::FreeLocks(command) => self.free_locks(command),
             Kind::RecordTermination(command) => self.record_termination(command),
@@ -283,13 +244,13 @@ impl Step<'_> {
     }
 
     /// The requester of the command, as it is stored in records. `None` if a node acts on its own.
-    fn requester(&self) -> Option<Box<Requester>> {
+    pub(crate) fn requester(&self) -> Option<Box<Requester>> {
         (!self.command.user.is_empty()).then(|| Box::new(requester(self.command)))
     }
 
     /// Adds an event about the new leader. The proposer is the leader of this term, because `apply` has refused
     /// commands of other terms before.
-    fn note_leader(&mut self, command: &Command) -> applied::Result {
+    fn record_leader(&mut self, command: &Command) -> applied::Result {
         if command.leader_term != 0 {
             self.emit(event::Kind::LeaderElected(LeaderElected {
                 node_id: command.proposer_node,
@@ -299,15 +260,15 @@ impl Step<'_> {
         done(false)
     }
 
-    fn emit(&mut self, event: event::Kind) {
+    pub(crate) fn emit(&mut self, event: event::Kind) {
         self.events.push(event);
     }
 
-    fn session_changed(&mut self, id: &str) {
+    pub(crate) fn session_changed(&mut self, id: &str) {
         self.touched.insert(id.to_owned());
     }
 
-    fn statement_changed(&mut self, job: JobId, session: &str) {
+    pub(crate) fn statement_changed(&mut self, job: JobId, session: &str) {
         // The id of an existing session always parses.
         let Ok(session) = session.parse() else { return };
         let change = Change::Statement(job, session);
@@ -316,17 +277,11 @@ impl Step<'_> {
         }
     }
 
-    fn batch_changed(&mut self, id: BatchId) {
+    pub(crate) fn batch_changed(&mut self, id: BatchId) {
         let change = Change::Batch(id);
         if self.changes.last() != Some(&change) {
             self.changes.push(change);
         }
-    }
-
-    fn settings_changed(&mut self) {
-        self.registry.settings_changed_at = (self.now, self.registry.records.applied_index);
-        self.registry.raise_revision(EVERYTHING);
-        self.changes.push(Change::Settings);
     }
 
     fn add_session_changes(self) {
@@ -334,7 +289,7 @@ impl Step<'_> {
         self.changes.extend(sessions.map(Change::Session));
     }
 
-    fn session(&self, id: &str) -> Result<&SessionRecord, Rejection> {
+    pub(crate) fn session(&self, id: &str) -> Result<&SessionRecord, Rejection> {
         let found = self.registry.records.sessions.get(id);
         found
             .map(AsRef::as_ref)
@@ -345,7 +300,7 @@ impl Step<'_> {
     /// session can change it (invariant I1 in `ARCHITECTURE.md`).
     ///
     /// Tests can switch this check off ([`Safety::EpochCheck`]): then an older epoch is accepted too.
-    fn session_at(&self, id: &str, epoch: u64) -> Result<&SessionRecord, Rejection> {
+    pub(crate) fn session_at(&self, id: &str, epoch: u64) -> Result<&SessionRecord, Rejection> {
         let session = self.session(id)?;
         let is_allowed = epoch < session.epoch && safety::is_off(Safety::EpochCheck);
         if session.epoch == epoch || is_allowed {
@@ -355,7 +310,7 @@ impl Step<'_> {
         }
     }
 
-    fn statement(&self, job: JobId) -> Result<&StatementRecord, Rejection> {
+    pub(crate) fn statement(&self, job: JobId) -> Result<&StatementRecord, Rejection> {
         let found = self.registry.records.statements.get(&job);
         found
             .map(AsRef::as_ref)
@@ -400,18 +355,31 @@ fn answer(outcome: Outcome) -> Applied {
     }
 }
 
-fn done(changed: bool) -> applied::Result {
+pub(crate) fn done(changed: bool) -> applied::Result {
     applied::Result::Done(Done { changed })
 }
 
-fn malformed(subject: &str) -> Rejection {
+pub(crate) fn malformed(subject: &str) -> Rejection {
     reject(RejectionCode::Malformed, subject)
 }
 
 /// The refusal of a command with an old epoch. Its `limit` is the session's present epoch.
-fn stale(session: &SessionRecord) -> Rejection {
+pub(crate) fn stale(session: &SessionRecord) -> Rejection {
     Rejection {
         limit: session.epoch,
         ..reject(RejectionCode::StaleEpoch, session.session_id.as_str())
     }
+}
+
+/// A refusal because the session is closing, closed or failed.
+pub(crate) fn refuse_ended(session: &SessionRecord) -> Rejection {
+    let code = match session.state() {
+        SessionState::Failed => RejectionCode::SessionFailed,
+        SessionState::Unspecified
+        | SessionState::Starting
+        | SessionState::Open
+        | SessionState::Closing
+        | SessionState::Closed => RejectionCode::SessionClosed,
+    };
+    reject(code, session.session_id.as_str())
 }
