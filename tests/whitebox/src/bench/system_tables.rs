@@ -81,7 +81,7 @@ pub async fn run(options: &Options) -> Result<Report> {
     }
     report.medians(measure, &SIDES, "ms");
     let ratio = median(&report.ratios(measure, SIDES[0], SIDES[1]));
-    report.judge("long to short history", ratio, "", Goal::AtMost(2.0));
+    report.check("long to short history", ratio, "", Goal::AtMost(2.0));
 
     let before = peak_memory(long.coordinator()?)?;
     let (rows, ms) = query(&long, SUM).await?;
@@ -89,7 +89,7 @@ pub async fn run(options: &Options) -> Result<Report> {
     ensure!(rows[0][..2].iter().all(is_complete), "{rows:?}");
     report.figure("a sum over all statements", ms / 1e3, "s");
     let growth = peak_memory(long.coordinator()?)? - before;
-    report.judge(
+    report.check(
         "growth of the coordinator's peak memory",
         growth,
         "MB",
