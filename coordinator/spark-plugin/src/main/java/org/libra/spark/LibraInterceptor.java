@@ -2,6 +2,7 @@ package org.libra.spark;
 
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.protocol.Protocol;
+import org.libra.spark.server.ConnectInterceptor;
 import org.slf4j.LoggerFactory;
 import org.sparkproject.connect.grpc.Metadata;
 import org.sparkproject.connect.grpc.ServerCall;

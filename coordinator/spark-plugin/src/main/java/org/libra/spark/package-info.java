@@ -1,5 +1,5 @@
 /**
- * The entry points, and the order of the hooks. Settings and coordinators name the public classes,
- * so never rename or move one.
+ * The classes that Spark, the JVM, a coordinator or a script loads by name. Never rename or move
+ * one. No other package imports them.
  */
 package org.libra.spark;

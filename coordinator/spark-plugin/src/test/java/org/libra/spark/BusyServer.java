@@ -21,7 +21,7 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.OperationsReport;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate.Pool;
 import org.libra.spark.scheduling.CoreScheduler;
-import org.libra.spark.scheduling.usage.OperationTracker;
+import org.libra.spark.usage.OperationTracker;
 
 /** A server with two cores. One is reserved for {@code interactive}; a test can hold the other. */
 final class BusyServer implements AutoCloseable {

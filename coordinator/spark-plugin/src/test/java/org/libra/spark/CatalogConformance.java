@@ -23,11 +23,11 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 import org.libra.spark.ServerWithAuthorization.Session;
+import org.libra.spark.calls.CatalogGuarantees;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.NameRules;
 import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.GrantMessages;
-import org.libra.spark.protocol.calls.CatalogGuarantees;
 
 /**
  * The rules that hold in every catalog. A subclass names the catalogs of one Spark server.

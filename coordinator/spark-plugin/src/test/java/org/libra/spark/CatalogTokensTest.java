@@ -31,12 +31,12 @@ import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.RestCatalog.Answer;
 import org.libra.spark.RestCatalog.Request;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.RequestContext;
-import org.libra.spark.authorization.Ticket;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.identity.TokenRelay;
 import org.libra.spark.common.NeedsLake;
+import org.libra.spark.request.Caller;
+import org.libra.spark.request.RequestContext;
+import org.libra.spark.request.Ticket;
 
 /** Whose token a catalog with {@code identity: user} gets. Each test has its own users. */
 @NeedsLake

@@ -38,15 +38,15 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.libra.spark.RemoteWarehouse.Calls;
-import org.libra.spark.authorization.Caller;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.ParallelCalls;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.QueuedLock;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
-import org.libra.spark.write.locks.registry.LockRegistries;
-import org.libra.spark.write.locks.registry.LockRegistryClient;
+import org.libra.spark.registry.LockRegistries;
+import org.libra.spark.registry.LockRegistryClient;
+import org.libra.spark.request.Caller;
 
 /**
  * Commits of plain files: their results and calls beside plain Spark, their failures, and their

@@ -31,15 +31,15 @@ import org.junit.jupiter.params.provider.ValueSource;
 import org.libra.spark.ConnectServer.Client;
 import org.libra.spark.Overlap.Background;
 import org.libra.spark.ServerWithAuthorization.Session;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.NeedsLake;
 import org.libra.spark.common.UserCode;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.OperationsReport;
-import org.libra.spark.scheduling.usage.OperationTracker;
+import org.libra.spark.request.Caller;
+import org.libra.spark.request.RequestContext;
+import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.locks.TableTurn;
 

@@ -13,10 +13,10 @@ import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.SparkConnectServiceGrpc;
 import org.libra.spark.ConnectServer.Client;
 import org.libra.spark.RemoteWarehouse.Calls;
-import org.libra.spark.cache.results.ResultCache;
 import org.libra.spark.protocol.CacheMessages;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.Protocol;
+import org.libra.spark.resultcache.ResultCache;
 import org.sparkproject.connect.grpc.Metadata;
 import org.sparkproject.connect.grpc.stub.MetadataUtils;
 

@@ -6,10 +6,10 @@ import java.util.List;
 import java.util.Map;
 import java.util.UUID;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.protocol.CallerInfo;
+import org.libra.spark.request.Caller;
+import org.libra.spark.request.RequestContext;
 import org.libra.spark.write.WriteAttempts;
 
 /** Runs writes that fail, and asks the plug-in about them as a coordinator does. */

@@ -13,7 +13,7 @@ import org.apache.spark.SparkContext;
 import org.libra.spark.ServerWithAuthorization.Session;
 import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.OperationsReport;
-import org.libra.spark.scheduling.usage.OperationTracker;
+import org.libra.spark.usage.OperationTracker;
 
 /** Counts the data files that a write creates. */
 final class FileCounts {

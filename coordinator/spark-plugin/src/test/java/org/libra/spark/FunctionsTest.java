@@ -36,11 +36,11 @@ import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.libra.spark.ConnectServer.Client;
 import org.libra.spark.ServerWithAuthorization.Session;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.RequestContext;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.privileges.RequiredPrivileges;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.request.Caller;
+import org.libra.spark.request.RequestContext;
 import org.sparkproject.connect.protobuf.ByteString;
 
 /** The functions and models of the server need no CODE. What a user has uploaded stays theirs. */

@@ -20,9 +20,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.ServerWithAuthorization.Session;
-import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
-import org.libra.spark.authorization.views.GlobalTempViewsByUser;
+import org.libra.spark.request.Caller;
+import org.libra.spark.session.GlobalTempViewsByUser;
 
 /** A global temporary view belongs to its creator. Ann creates views, and Bob is hostile. */
 class GlobalTempViewsTest {

@@ -19,6 +19,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Hook;
 import org.libra.spark.common.Hook.Point;
+import org.libra.spark.hooks.HookOrder;
 import scala.collection.mutable.Buffer;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -116,7 +117,7 @@ class HookOrderTest {
           # These replace commands that the others must see as written.
           BEFORE_EXECUTION | PrivilegeCheck RecordVisibleChanges ResultCache | HideCatalogSettings KeepLockedSettings ClearOwnCache ListOwnUploads
           # It records the key of Spark's cache.
-          BEFORE_EXECUTION | * | NoteCachedPlans
+          BEFORE_EXECUTION | * | RecordCachedPlans
           # These rules can plan other queries, which must not pass for the statement's own.
           BEFORE_EXECUTION | SmallQueries | ApplyPolicies RefreshFileLists RefreshStaleCacheEntries
           # It calls the planner itself, so an earlier strategy would see the plan twice.

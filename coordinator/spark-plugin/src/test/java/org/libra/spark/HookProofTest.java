@@ -32,6 +32,7 @@ import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.common.proof.HookProof;
 import org.libra.spark.compat.SparkVersion;
+import org.libra.spark.hooks.HookOrder;
 import scala.collection.immutable.Seq;
 import scala.runtime.BoxedUnit;
 

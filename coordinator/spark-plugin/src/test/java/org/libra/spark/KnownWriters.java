@@ -8,8 +8,8 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.QueuedLock;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
-import org.libra.spark.write.locks.registry.LockRegistries;
-import org.libra.spark.write.locks.registry.LockRegistryClient;
+import org.libra.spark.registry.LockRegistries;
+import org.libra.spark.registry.LockRegistryClient;
 
 /** Answers in place of a registry with {@code tables.writers: plugin}. It grants each lock. */
 final class KnownWriters {

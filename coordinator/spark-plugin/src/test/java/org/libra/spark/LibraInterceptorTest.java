@@ -15,7 +15,7 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.protocol.CallRequest;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.Protocol;
-import org.libra.spark.scheduling.usage.OperationTracker;
+import org.libra.spark.usage.OperationTracker;
 import org.sparkproject.connect.grpc.Metadata;
 import org.sparkproject.connect.grpc.MethodDescriptor;
 import org.sparkproject.connect.grpc.ServerCall;

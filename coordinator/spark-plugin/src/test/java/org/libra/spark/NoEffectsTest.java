@@ -41,7 +41,7 @@ import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.Operations;
 import org.libra.spark.protocol.ProfileReport;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
-import org.libra.spark.scheduling.usage.ProfileCollector;
+import org.libra.spark.usage.ProfileCollector;
 import org.sparkproject.connect.protobuf.Descriptors.Descriptor;
 import scala.Function1;
 import scala.Option;

@@ -19,7 +19,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.libra.spark.ServerWithAuthorization.Session;
 import org.libra.spark.protocol.OperationsReport;
-import org.libra.spark.scheduling.usage.OperationTracker;
+import org.libra.spark.usage.OperationTracker;
 
 /** Runs statements, and checks what the plug-in reports about them. */
 class OperationReportsTest {

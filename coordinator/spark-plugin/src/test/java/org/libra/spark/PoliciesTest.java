@@ -25,10 +25,10 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.policies.NullOnError;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
 import org.libra.spark.catalog.CatalogAdapter;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.policies.NullOnError;
 
 /** What depends on the internals of each Spark. The scenario {@code policies} has the rest. */
 class PoliciesTest {

@@ -30,11 +30,11 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.libra.spark.ServerWithAuthorization.Session;
-import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.early.RequestCheck;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CaseClass;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.request.Caller;
 import org.libra.spark.session.python.PythonSandbox;
 import org.sparkproject.connect.protobuf.TextFormat;
 

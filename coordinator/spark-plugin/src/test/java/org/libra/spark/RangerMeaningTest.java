@@ -11,9 +11,9 @@ import org.apache.spark.SparkContext;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.HomeDirectories;
 import org.libra.spark.common.NeedsLake;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.HomeDirectories;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
 
 /** Ranger's filters and masks keep their meaning too, although they have no bindings. */

@@ -20,13 +20,14 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.RequestContext;
-import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.authorization.early.RequireLiveCaller;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.LocalSpark;
+import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
+import org.libra.spark.request.Caller;
+import org.libra.spark.request.RequestContext;
 
 /** Ann's request creates the only thread of a pool. Bob's request then uses that thread. */
 class RequireLiveCallerTest {

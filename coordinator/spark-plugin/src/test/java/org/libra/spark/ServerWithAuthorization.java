@@ -8,16 +8,17 @@ import java.util.Map;
 import java.util.function.Supplier;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.classic.SparkSession;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.RequestContext;
-import org.libra.spark.authorization.Ticket;
-import org.libra.spark.authorization.grants.GrantRequest;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.LocalSpark;
+import org.libra.spark.grants.GrantRequest;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.hooks.LibraExtensions;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
+import org.libra.spark.request.Caller;
+import org.libra.spark.request.RequestContext;
+import org.libra.spark.request.Ticket;
 
 /** A local Spark with the plug-in's rules. The user {@code admin} is its administrator. */
 final class ServerWithAuthorization implements AutoCloseable {

@@ -26,7 +26,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.libra.spark.BusyServer.Statement;
 import org.libra.spark.common.DriverContext;
-import org.libra.spark.scheduling.usage.ProfileCollector;
+import org.libra.spark.usage.ProfileCollector;
 
 /** No statement waits for one that waits for cores (I18). A task holds the unreserved core. */
 @Timeout(150)

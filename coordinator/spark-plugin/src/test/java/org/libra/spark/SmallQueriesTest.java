@@ -44,11 +44,11 @@ import org.libra.spark.SmallQueryServer.Run;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.protocol.OperationsReport;
 import org.libra.spark.protocol.ProfileReport;
-import org.libra.spark.scheduling.usage.OperationTracker;
-import org.libra.spark.scheduling.usage.ProfileCollector;
 import org.libra.spark.smallqueries.Decision;
 import org.libra.spark.smallqueries.SmallQueries;
 import org.libra.spark.smallqueries.task.SmallJob;
+import org.libra.spark.usage.OperationTracker;
+import org.libra.spark.usage.ProfileCollector;
 import scala.Option;
 import scala.reflect.ClassTag;
 

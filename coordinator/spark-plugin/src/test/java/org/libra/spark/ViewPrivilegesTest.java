@@ -14,11 +14,11 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIf;
 import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.ServerWithAuthorization.Session;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
 import org.libra.spark.authorization.privileges.RequiredPrivileges;
 import org.libra.spark.compat.SparkVersion;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.request.Caller;
 
 /**
  * Texts that one user writes and another one runs: views, metric views, functions. Ann owns the

@@ -1,2 +1,2 @@
-/** Who may do what. This package has the basic terms: the caller, a privilege and its object. */
+/** Checks plans and requests against the grants, and applies policies to plans. */
 package org.libra.spark.authorization;

@@ -1,2 +1,5 @@
-/** Decides when cached results, rows and metadata are still valid. */
+/**
+ * Keeps Spark's cached file lists, metadata and rows fresh. This package has the catalogs' answers
+ * for one statement.
+ */
 package org.libra.spark.cache;

@@ -1,4 +1,5 @@
 /**
- * Helpers without a subject: plans, hooks, errors, SQL tokens, and the current thread's operation.
+ * Helpers without a subject: plans, hooks, errors, SQL tokens, Spark's extensions, and the current
+ * thread's operation.
  */
 package org.libra.spark.common;

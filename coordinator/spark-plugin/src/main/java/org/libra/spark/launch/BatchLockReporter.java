@@ -6,8 +6,8 @@ import java.util.List;
 import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
-import org.libra.spark.write.locks.registry.LockRegistries;
-import org.libra.spark.write.locks.registry.LockRegistryClient;
+import org.libra.spark.registry.LockRegistries;
+import org.libra.spark.registry.LockRegistryClient;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 

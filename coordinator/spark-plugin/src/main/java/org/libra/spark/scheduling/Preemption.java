@@ -22,7 +22,7 @@ import org.apache.spark.scheduler.TaskInfo;
 import org.apache.spark.scheduler.TaskSetManager;
 import org.apache.spark.util.ThreadUtils;
 import org.libra.spark.scheduling.CoreGate.GatedPool;
-import org.libra.spark.scheduling.usage.TaskUsage;
+import org.libra.spark.usage.TaskUsage;
 
 /**
  * Frees cores for a pool that has waited too long, by killing the newest tasks of pools that exceed

@@ -9,14 +9,14 @@ import java.util.Queue;
 import java.util.Set;
 import java.util.TreeSet;
 import org.apache.spark.SparkContext;
-import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
 import org.libra.spark.compat.SparkThreads;
+import org.libra.spark.request.RequestContext;
 import org.libra.spark.scheduling.Submissions.Work;
-import org.libra.spark.scheduling.usage.OperationTracker;
+import org.libra.spark.usage.OperationTracker;
 
 /**
  * Finds the statements that wait for the work of another statement, so that this work can run at

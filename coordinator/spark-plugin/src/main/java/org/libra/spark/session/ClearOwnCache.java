@@ -8,12 +8,12 @@ import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.ClearCacheCommand$;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.PrivateMembers;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.request.Caller;
 
 /**
  * Makes a user's CLEAR CACHE remove only the entries that no other user has asked for. Spark's

@@ -9,10 +9,10 @@ import org.apache.spark.sql.execution.command.ListArchivesCommand;
 import org.apache.spark.sql.execution.command.ListFilesCommand;
 import org.apache.spark.sql.execution.command.ListJarsCommand;
 import org.apache.spark.sql.execution.command.RunnableCommand;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.request.Caller;
 import scala.collection.concurrent.Map;
 import scala.jdk.javaapi.CollectionConverters;
 

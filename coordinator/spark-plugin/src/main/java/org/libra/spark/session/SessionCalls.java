@@ -30,13 +30,12 @@ import org.apache.spark.sql.execution.command.CreateFunctionCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
 import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
-import org.libra.spark.authorization.early.ConnectPlanInspector;
-import org.libra.spark.authorization.views.GlobalTempViewsByUser;
 import org.libra.spark.common.SqlTokens;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionObjectFormats.RecordedCall;
+import org.libra.spark.request.ConnectPlans;
 import scala.Option;
 
 /**
@@ -141,7 +140,7 @@ final class SessionCalls {
   void note(Plan sent) {
     Plan plan;
     try {
-      plan = ConnectPlanInspector.decompress(sent);
+      plan = ConnectPlans.decompress(sent);
     } catch (IOException unreadable) {
       // Skip a plan that cannot be decompressed. Any view or function that it creates is later
       // reported as not restorable.

@@ -15,7 +15,7 @@ import java.util.function.Consumer;
 import java.util.function.Supplier;
 import org.apache.spark.connect.proto.Plan;
 import org.libra.spark.protocol.CommitMessages.CancelledWriteStatus;
-import org.libra.spark.write.locks.registry.LockWaits;
+import org.libra.spark.registry.LockWaits;
 
 /**
  * One attempt to run an operation that may write. {@link WriteAttempts} finds that of a thread.

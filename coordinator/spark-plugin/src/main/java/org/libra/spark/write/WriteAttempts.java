@@ -13,12 +13,12 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
+import org.libra.spark.registry.LockRegistries;
+import org.libra.spark.registry.LockRegistryClient;
+import org.libra.spark.registry.LockWaits;
 import org.libra.spark.write.WriteAttempt.Gate;
 import org.libra.spark.write.WriteAttempt.Grant;
 import org.libra.spark.write.WriteAttempt.State;
-import org.libra.spark.write.locks.registry.LockRegistries;
-import org.libra.spark.write.locks.registry.LockRegistryClient;
-import org.libra.spark.write.locks.registry.LockWaits;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 

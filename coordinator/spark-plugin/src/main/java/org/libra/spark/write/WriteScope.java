@@ -18,7 +18,7 @@ import org.libra.spark.catalog.commands.CommandTable;
 import org.libra.spark.catalog.commands.FileInsert;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.TableFormats;
-import org.libra.spark.write.files.Directories;
+import org.libra.spark.storage.Directories;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 

@@ -20,11 +20,11 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.MethodSource;
-import org.libra.spark.catalog.metadata.RowsMessages;
-import org.libra.spark.protocol.calls.CoordinatorCalls;
+import org.libra.spark.calls.CoordinatorCalls;
+import org.libra.spark.calls.probes.ProbeMessages;
+import org.libra.spark.metadata.RowsMessages;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
 import org.libra.spark.scheduling.diagnostics.StatementLog;
-import org.libra.spark.smallqueries.probes.ProbeMessages;
 import org.libra.spark.write.load.Transfers;
 
 /**

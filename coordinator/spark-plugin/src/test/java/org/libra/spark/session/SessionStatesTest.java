@@ -59,7 +59,7 @@ class SessionStatesTest {
             .withExtensions(
                 extensions -> {
                   extensions.injectPlanNormalizationRule(
-                      session -> new NoteCachedPlans((SparkSession) session).forSpark());
+                      session -> new RecordCachedPlans((SparkSession) session).forSpark());
                   return BoxedUnit.UNIT;
                 })
             .getOrCreate();

@@ -30,8 +30,8 @@ import org.libra.spark.common.operations.Operations;
 import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
 import org.libra.spark.protocol.LockMessages.WriteRequest;
+import org.libra.spark.registry.LockRegistries;
 import org.libra.spark.write.WriteAttempt.State;
-import org.libra.spark.write.locks.registry.LockRegistries;
 
 /** Keys, eviction and commit grants. Spark only provides the local properties. */
 @Timeout(120)

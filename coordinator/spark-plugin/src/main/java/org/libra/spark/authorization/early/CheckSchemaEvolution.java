@@ -11,13 +11,12 @@ import org.apache.spark.sql.catalyst.plans.logical.JoinHint;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.MergeIntoTable;
 import org.apache.spark.sql.classic.SparkSession;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.policies.rules.ApplyPolicies;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
-import org.libra.spark.authorization.privileges.RequestGrants;
 import org.libra.spark.authorization.privileges.RequiredPrivileges;
 import org.libra.spark.common.Plans;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.request.Caller;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -30,7 +29,7 @@ public final class CheckSchemaEvolution {
 
   /** Throws if a privilege or a policy forbids the plan, and records its tables for the history. */
   public static void check(LogicalPlan plan, SparkSession session) {
-    Grants grants = RequestGrants.forCheck();
+    Grants grants = PrivilegeCheck.grantsForCheck();
     Caller caller = Caller.current();
     RequiredPrivileges needs = new RequiredPrivileges(session, grants);
     needs.add(plan, caller);

@@ -1,8 +1,6 @@
 package org.libra.spark.authorization.early;
 
-import com.github.luben.zstd.ZstdInputStream;
 import java.io.IOException;
-import java.io.InputStream;
 import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.LinkedHashSet;
@@ -18,18 +16,16 @@ import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.Relation;
 import org.apache.spark.connect.proto.SQL;
 import org.apache.spark.sql.classic.SparkSession;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Privilege;
-import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.arrow.LocalData;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.PythonPrivileges;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
+import org.libra.spark.authorization.python.PythonPrivileges;
 import org.libra.spark.authorization.views.GlobalTempViews;
+import org.libra.spark.catalog.objects.Privilege;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.compat.ConnectMessages;
-import org.sparkproject.connect.protobuf.ByteString;
-import org.sparkproject.connect.protobuf.CodedInputStream;
-import org.sparkproject.connect.protobuf.Descriptors.FieldDescriptor;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.request.Caller;
+import org.libra.spark.request.ConnectPlans;
 import org.sparkproject.connect.protobuf.Message;
 
 /**
@@ -38,64 +34,7 @@ import org.sparkproject.connect.protobuf.Message;
  * <p>Messages and fields are looked up by name, because older Spark versions lack some of them.
  */
 public final class ConnectPlanInspector {
-  /** The limits for nesting depth and size of a decompressed plan. They equal Spark's defaults. */
-  public static final int MAX_LEVELS = 1_024;
-
-  private static final int MAX_BYTES = 512 << 20;
-
   private ConnectPlanInspector() {}
-
-  /**
-   * Returns the command of a plan. For a query it returns an empty command, without decompressing.
-   *
-   * @throws IOException if a command cannot be decompressed
-   */
-  public static Command commandOf(Plan plan) throws IOException {
-    FieldDescriptor field = field(plan, "compressed_operation");
-    boolean isCompressed =
-        field != null && plan.hasField(field) && isCommand((Message) plan.getField(field));
-    return (isCompressed ? decompress(plan) : plan).getCommand();
-  }
-
-  /** Returns whether the plan is a command of {@code pyspark.ml} that Spark can read. */
-  public static boolean isMlCommand(Plan plan) {
-    try {
-      return commandOf(plan).hasMlCommand();
-    } catch (IOException unreadable) {
-      return false;
-    }
-  }
-
-  private static boolean isCommand(Message compressed) {
-    return compressed.getField(field(compressed, "op_type")).toString().contains("COMMAND");
-  }
-
-  /**
-   * Returns the plan, decompressed if necessary.
-   *
-   * @throws IOException if it cannot be decompressed
-   */
-  public static Plan decompress(Plan plan) throws IOException {
-    FieldDescriptor field = field(plan, "compressed_operation");
-    if (field == null || !plan.hasField(field)) {
-      return plan;
-    }
-    Message compressed = (Message) plan.getField(field);
-    try (InputStream data =
-        new ZstdInputStream(
-            ((ByteString) compressed.getField(field(compressed, "data"))).newInput())) {
-      CodedInputStream input = CodedInputStream.newInstance(data);
-      input.setRecursionLimit(MAX_LEVELS);
-      input.setSizeLimit(MAX_BYTES);
-      Plan.Builder unpacked = Plan.newBuilder();
-      if (isCommand(compressed)) {
-        unpacked.getCommandBuilder().mergeFrom(input);
-      } else {
-        unpacked.getRootBuilder().mergeFrom(input);
-      }
-      return unpacked.build();
-    }
-  }
 
   /**
    * Returns the privileges needed for the parts of a request that bypass Spark's analyzer, such as
@@ -150,7 +89,7 @@ public final class ConnectPlanInspector {
         needs.addAll(GlobalTempViews.toChange(drop.getViewName(), caller, server));
       }
       try {
-        addParts(message instanceof Plan plan ? decompress(plan) : message, open);
+        addParts(message instanceof Plan plan ? ConnectPlans.decompress(plan) : message, open);
       } catch (IOException unreadable) {
         // Fail closed: a plan that cannot be decompressed here may contain user code, so require
         // the CODE privilege.
@@ -173,7 +112,7 @@ public final class ConnectPlanInspector {
         return true;
       }
       try {
-        addParts(message instanceof Plan plan ? decompress(plan) : message, open);
+        addParts(message instanceof Plan plan ? ConnectPlans.decompress(plan) : message, open);
       } catch (IOException unreadable) {
         return true;
       }
@@ -198,9 +137,5 @@ public final class ConnectPlanInspector {
   static boolean isPlainSql(Plan plan) {
     SQL sql = plan.getRoot().getSql();
     return plan.getRoot().hasSql() && sql.equals(SQL.newBuilder().setQuery(sql.getQuery()).build());
-  }
-
-  private static FieldDescriptor field(Message message, String name) {
-    return message.getDescriptorForType().findFieldByName(name);
   }
 }

@@ -17,11 +17,11 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connect.common.DataTypeProtoConverter;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.types.DataType;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Privilege;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.privileges.RequiredPrivileges;
+import org.libra.spark.catalog.objects.Privilege;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.request.Caller;
 import org.libra.spark.session.settings.Environment;
 import org.sparkproject.connect.protobuf.Message;
 

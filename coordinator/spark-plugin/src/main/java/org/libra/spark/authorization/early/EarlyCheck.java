@@ -14,22 +14,21 @@ import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.execution.command.ResetCommand;
 import org.apache.spark.sql.execution.command.SetCommand;
 import org.apache.spark.sql.internal.SQLConf;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.RequestContext;
-import org.libra.spark.authorization.Securable;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.owners.CatalogEntry;
 import org.libra.spark.authorization.owners.IcebergViews;
-import org.libra.spark.authorization.owners.ObjectNames;
 import org.libra.spark.authorization.owners.PresentOwners;
-import org.libra.spark.authorization.owners.StatementLookups;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
-import org.libra.spark.authorization.privileges.RequestGrants;
 import org.libra.spark.authorization.privileges.RequiredPrivileges;
+import org.libra.spark.cache.StatementLookups;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.objects.ObjectNames;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.ViewScope;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.request.Caller;
+import org.libra.spark.request.RequestContext;
 import org.libra.spark.session.settings.Environment;
 
 /**
@@ -43,7 +42,7 @@ import org.libra.spark.session.settings.Environment;
 public record EarlyCheck(SparkSession session) implements PlanRule {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    RequestGrants.beforeAnalysis();
+    PrivilegeCheck.advanceGrantsBeforeAnalysis();
     Grants grants = Grants.current();
     Caller caller = Caller.current();
     List<ViewScope.Level> views = ViewScope.around(plan);

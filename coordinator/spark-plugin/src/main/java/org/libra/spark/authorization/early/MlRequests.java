@@ -8,8 +8,8 @@ import org.apache.commons.lang3.StringUtils;
 import org.apache.spark.connect.proto.Fetch;
 import org.apache.spark.connect.proto.MlCommand;
 import org.apache.spark.connect.proto.MlOperator;
-import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.privileges.RequiredPrivileges;
+import org.libra.spark.request.Caller;
 import org.sparkproject.connect.protobuf.Message;
 
 /**

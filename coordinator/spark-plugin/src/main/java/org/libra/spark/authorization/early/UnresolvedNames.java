@@ -15,18 +15,18 @@ import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.ViewCatalog;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Privilege;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
-import org.libra.spark.authorization.owners.ObjectNames;
 import org.libra.spark.authorization.privileges.RequiredPrivileges;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.objects.ObjectNames;
+import org.libra.spark.catalog.objects.Privilege;
 import org.libra.spark.catalog.sources.Source;
 import org.libra.spark.catalog.sources.SourceAdapter;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.SqlSearchPath;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.request.Caller;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**

@@ -16,15 +16,16 @@ import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.TableChange;
 import org.apache.spark.sql.connector.catalog.ViewCatalog;
-import org.libra.spark.authorization.Securable;
-import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.cache.StatementLookups;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.TableEntries;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.TableFormats;
+import org.libra.spark.grants.Grants;
 
 /**
  * A schema, table or view, and the place where its catalog stores the owner. Checks no privileges.

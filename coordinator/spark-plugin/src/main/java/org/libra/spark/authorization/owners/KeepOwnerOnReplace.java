@@ -18,14 +18,14 @@ import org.apache.spark.sql.execution.command.AlterViewAsCommand;
 import org.apache.spark.sql.execution.command.AlterViewSchemaBindingCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.command.SaveAsV1TableCommand;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.cache.tables.InlineCurrentUser;
 import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CaseClass;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.request.Caller;
 
 /**
  * Preserves the owner of a table or view when another user replaces it.

@@ -17,15 +17,16 @@ import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.execution.datasources.v2.V2SessionCatalog;
-import org.libra.spark.authorization.Securable;
-import org.libra.spark.authorization.grants.Grants;
+import org.libra.spark.cache.StatementLookups;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.HiveClients;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.TableFormats;
+import org.libra.spark.grants.Grants;
 import scala.jdk.javaapi.CollectionConverters;
 
 /** Finds the tables and views of one owner in a list, with as few calls as the catalog allows. */

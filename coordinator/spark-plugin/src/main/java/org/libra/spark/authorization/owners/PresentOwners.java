@@ -10,9 +10,10 @@ import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
-import org.libra.spark.authorization.Securable;
+import org.libra.spark.cache.StatementLookups;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.objects.Securable;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**

@@ -9,13 +9,13 @@ import org.apache.spark.sql.catalyst.plans.logical.TruncateTable;
 import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
-import org.libra.spark.authorization.Caller;
 import org.libra.spark.catalog.commands.CommandEffects.Trait;
 import org.libra.spark.catalog.commands.CommandTable;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.Reflection;
 import org.libra.spark.compat.TableFormats;
+import org.libra.spark.request.Caller;
 import scala.Option;
 import scala.collection.immutable.Map;
 

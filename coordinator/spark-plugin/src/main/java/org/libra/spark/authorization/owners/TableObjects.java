@@ -13,14 +13,14 @@ import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.write.RowLevelOperationTable;
-import org.libra.spark.authorization.Securable;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.NameRules;
 import org.libra.spark.catalog.TableEntries;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.TableFormats;
+import org.libra.spark.grants.Grants;
 import scala.Option;
 
 /**

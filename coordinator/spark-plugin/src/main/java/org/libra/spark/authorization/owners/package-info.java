@@ -1,2 +1,2 @@
-/** Which object a name means, who owns it, and how owners are recorded. */
+/** Who owns an object, and how owners are recorded. */
 package org.libra.spark.authorization.owners;

@@ -10,9 +10,9 @@ import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.pipelines.graph.DataflowGraph;
 import org.apache.spark.sql.pipelines.graph.Table;
-import org.libra.spark.authorization.Caller;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.compat.CaseClass;
+import org.libra.spark.request.Caller;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**

@@ -16,11 +16,11 @@ import org.apache.spark.sql.pipelines.graph.GraphRegistrationContext;
 import org.apache.spark.sql.pipelines.graph.PipelineUpdateContext;
 import org.apache.spark.sql.pipelines.graph.StreamingFlowExecution;
 import org.apache.spark.sql.pipelines.graph.TriggeredGraphExecution;
-import org.libra.spark.authorization.RequestContext;
-import org.libra.spark.authorization.early.ConnectPlanInspector;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.Pipelines;
+import org.libra.spark.request.ConnectPlans;
+import org.libra.spark.request.RequestContext;
 import org.libra.spark.write.WriteAttempts;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -41,7 +41,7 @@ public final class PipelineRuns {
   public static void onRequest(ExecutePlanRequest request, RequestContext context) {
     PipelineCommand command;
     try {
-      command = ConnectPlanInspector.commandOf(request.getPlan()).getPipelineCommand();
+      command = ConnectPlans.commandOf(request.getPlan()).getPipelineCommand();
     } catch (IOException unreadable) {
       // Such a plan needs the privilege CODE, and Spark cannot read it either.
       return;

@@ -1,7 +1,8 @@
 package org.libra.spark.authorization.policies;
 
 import java.util.List;
-import org.libra.spark.authorization.Caller;
+import org.libra.spark.grants.policies.Policy;
+import org.libra.spark.request.Caller;
 
 /**
  * A policy that applies to one read of a table.

@@ -1,2 +1,2 @@
-/** Row filters and masks: their definitions, their plan nodes, and the uses that they allow. */
+/** What a user under row filters and masks may do with a table, and may see of it. */
 package org.libra.spark.authorization.policies;

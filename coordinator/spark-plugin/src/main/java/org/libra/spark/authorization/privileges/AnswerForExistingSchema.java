@@ -11,16 +11,16 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.execution.command.CreateDatabaseCommand;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Privilege;
-import org.libra.spark.authorization.Securable;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.owners.RecordSchemaOwner;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.objects.Privilege;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.request.Caller;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**

@@ -34,23 +34,23 @@ import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
 import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.StructType;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Locations;
-import org.libra.spark.authorization.Privilege;
-import org.libra.spark.authorization.Securable;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.HomeDirectories;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.commands.CommandEffects.Trait;
 import org.libra.spark.catalog.commands.CommandTable;
 import org.libra.spark.catalog.commands.FileInsert;
+import org.libra.spark.catalog.objects.Locations;
+import org.libra.spark.catalog.objects.Privilege;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.catalog.sources.ColumnDefaults;
 import org.libra.spark.catalog.sources.Globs;
 import org.libra.spark.catalog.sources.Source;
 import org.libra.spark.catalog.sources.SourceAdapter;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.NodeField;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.HomeDirectories;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.request.Caller;
 import org.libra.spark.session.settings.Environment;
 import org.libra.spark.session.settings.SettingRules;
 import scala.Function1;
@@ -308,7 +308,7 @@ public final class PathPrivileges {
     HomeDirectories homes = HomeDirectories.current();
     if ((use == Use.READ_PLAIN && homes.allowsReading(caller, path))
         || (use == Use.WRITE_PLAIN && homes.allowsWriting(caller, path))) {
-      privileges.noteHome();
+      privileges.markHomeAsUsed();
     } else {
       privileges.need(Privilege.PATH, path, caller);
     }

@@ -7,17 +7,17 @@ import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.ExplainCommand;
-import org.libra.spark.authorization.Privilege;
-import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.owners.CatalogEntry;
 import org.libra.spark.authorization.owners.RecordOwners;
 import org.libra.spark.catalog.commands.CommandEffects;
 import org.libra.spark.catalog.commands.CommandEffects.Trait;
 import org.libra.spark.catalog.commands.CommandTable;
+import org.libra.spark.catalog.objects.Privilege;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.common.NodeField;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.protocol.OperationsReport.LifecycleChange.Kind;
-import org.libra.spark.scheduling.usage.UsedTables;
+import org.libra.spark.usage.UsedTables;
 import scala.Some;
 
 /**

@@ -15,16 +15,12 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.execution.command.SetCommand;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Privilege;
-import org.libra.spark.authorization.Securable;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.HomeDirectories;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.owners.PresentOwners;
 import org.libra.spark.authorization.owners.RecordSchemaOwner;
 import org.libra.spark.cache.tables.RefreshStaleCacheEntries;
 import org.libra.spark.catalog.commands.CommandTable;
+import org.libra.spark.catalog.objects.Privilege;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
@@ -32,10 +28,16 @@ import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.UserCode;
 import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.compat.CallStack;
-import org.libra.spark.scheduling.usage.OperationTracker;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.HomeDirectories;
+import org.libra.spark.grants.RequestGrants;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.request.Caller;
+import org.libra.spark.request.RequestContext;
 import org.libra.spark.session.settings.Environment;
 import org.libra.spark.session.settings.SessionSettings;
 import org.libra.spark.session.settings.SettingRules;
+import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.streams.StreamedFiles;
 import org.sparkproject.connect.grpc.ServerCall;
@@ -69,7 +71,7 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
     if (isInExecution && isPartOfCommand()) {
       return plan;
     }
-    Grants grants = RequestGrants.forCheck();
+    Grants grants = grantsForCheck();
     // A step of a recursive query was checked with the query. It now has the tables of policies
     // too.
     if (isInExecution && grants.hasPolicies() && CallStack.isInRecursion()) {
@@ -97,7 +99,7 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
   public static void checkTimeTravelSubquery(LogicalPlan plan, SparkSession session) {
     if (Grants.current().requiresPrivilegeCheck(Caller.current())
         && CallStack.isInTimeTravelSubquery()) {
-      Grants grants = RequestGrants.forCheck();
+      Grants grants = grantsForCheck();
       RequiredPrivileges needs = new RequiredPrivileges(session, grants);
       needs.addWithoutPolicies(plan, "in a subquery of TIMESTAMP AS OF", Caller.current());
       refuse(needs, grants);
@@ -220,6 +222,35 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
       needs.add(plan, Caller.current());
       refuse(needs, grants);
     }
+  }
+
+  /**
+   * Lets the next statement of a script begin with the latest groups, because the analysis checks
+   * the latest grants. A statement that has passed its check keeps its state.
+   */
+  public static void advanceGrantsBeforeAnalysis() {
+    if (RequestGrants.lastChecked() != Grants.current()
+        && !isInExecution()
+        && !CallStack.isPastAnalysis()) {
+      grantsForCheck();
+    }
+  }
+
+  /**
+   * Returns the state of the grants for the check of a plan's privileges. An internal plan is not
+   * checked, so the plan stays with the state that has allowed its statement.
+   */
+  public static Grants grantsForCheck() {
+    RequestContext request = RequestContext.ofThread();
+    Grants last = RequestGrants.lastChecked();
+    Grants latest = Grants.current();
+    // The usual case needs no look at the stack.
+    boolean isUsual = last == latest && RequestContext.ownerOfThread() != null;
+    if (request == null || (!isUsual && isInternalPlan())) {
+      return last;
+    }
+    RequestGrants.moveTo(latest, request);
+    return latest;
   }
 
   static boolean isInExecution() {

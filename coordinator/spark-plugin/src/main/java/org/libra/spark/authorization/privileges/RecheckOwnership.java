@@ -3,14 +3,14 @@ package org.libra.spark.authorization.privileges;
 import java.util.List;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Privilege;
-import org.libra.spark.authorization.Securable;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
-import org.libra.spark.authorization.owners.StatementLookups;
+import org.libra.spark.cache.StatementLookups;
 import org.libra.spark.catalog.commands.CommandTable;
+import org.libra.spark.catalog.objects.Privilege;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.common.PlanRule;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.request.Caller;
 import org.libra.spark.write.locks.LockedCommand;
 
 /**

@@ -3,15 +3,15 @@ package org.libra.spark.authorization.privileges;
 import java.util.List;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Privilege;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.catalog.commands.CommandTable;
+import org.libra.spark.catalog.objects.Privilege;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.request.Caller;
 
 /**
  * Refuses a command that would run as part of another plan. A request of Spark Connect can put one

@@ -12,20 +12,20 @@ import org.apache.spark.sql.catalyst.expressions.InputFileName;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.types.StructType;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Privilege;
-import org.libra.spark.authorization.Securable;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.owners.CatalogLookupResult;
 import org.libra.spark.authorization.owners.PresentOwners;
 import org.libra.spark.authorization.owners.RecordSchemaOwner;
-import org.libra.spark.authorization.policies.Bindings;
-import org.libra.spark.authorization.policies.Policy;
 import org.libra.spark.authorization.policies.Restriction;
 import org.libra.spark.authorization.policies.UsesUnderPolicies;
 import org.libra.spark.catalog.commands.CommandEffects.Trait;
 import org.libra.spark.catalog.commands.CommandTable;
+import org.libra.spark.catalog.objects.Privilege;
+import org.libra.spark.catalog.objects.Securable;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.grants.policies.Bindings;
+import org.libra.spark.grants.policies.Policy;
+import org.libra.spark.request.Caller;
 
 /**
  * Records how a plan uses tables and schemas, and judges that by the policies of Libra and Ranger.

@@ -16,16 +16,15 @@ import org.apache.spark.sql.execution.python.ArrowWindowPythonExec;
 import org.apache.spark.sql.execution.python.FlatMapCoGroupsInBatchExec;
 import org.apache.spark.sql.execution.python.FlatMapGroupsInBatchExec;
 import org.apache.spark.sql.execution.python.MapInBatchExec;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.PythonPrivileges;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
-import org.libra.spark.authorization.privileges.RequestGrants;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequestGrants;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.request.Caller;
 import org.libra.spark.session.python.PythonSandbox;
 
 /**

@@ -1,2 +1,5 @@
-/** Controls what a Python function in the sandbox gets from its plan, and what it may return. */
+/**
+ * What PYTHON covers, what a Python function in the sandbox gets from its plan, and what the
+ * function may return.
+ */
 package org.libra.spark.authorization.python;

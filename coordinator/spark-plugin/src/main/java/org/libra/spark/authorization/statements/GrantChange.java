@@ -6,17 +6,17 @@ import java.util.UUID;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.ExternalCommandRunner;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Privilege;
-import org.libra.spark.authorization.Securable;
-import org.libra.spark.authorization.grants.GrantRequest;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.owners.CatalogLookupResult;
 import org.libra.spark.authorization.policies.rules.PolicyChecks;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.objects.Privilege;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.common.Errors;
+import org.libra.spark.grants.GrantRequest;
+import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.GrantMessages;
+import org.libra.spark.request.Caller;
 
 /**
  * Executes a GRANT or REVOKE statement. The result has one row for each warning from the

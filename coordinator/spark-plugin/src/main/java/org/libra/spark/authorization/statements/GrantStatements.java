@@ -10,14 +10,14 @@ import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.ExternalCommandRunner;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Privilege;
-import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
+import org.libra.spark.catalog.objects.Privilege;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.OwnStatements;
 import org.libra.spark.common.Plans;
 import org.libra.spark.common.SqlTokens;
+import org.libra.spark.request.Caller;
 
 /**
  * Adds the following statements to Spark SQL.

@@ -12,23 +12,23 @@ import org.apache.spark.sql.RowFactory;
 import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Privilege;
-import org.libra.spark.authorization.Securable;
-import org.libra.spark.authorization.grants.GrantRequest;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.owners.CatalogLookupResult;
-import org.libra.spark.authorization.owners.ObjectNames;
-import org.libra.spark.authorization.policies.Policy;
 import org.libra.spark.authorization.policies.rules.PolicyChecks;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
 import org.libra.spark.catalog.CatalogAdapter;
+import org.libra.spark.catalog.objects.ObjectNames;
+import org.libra.spark.catalog.objects.Privilege;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.OwnStatements;
 import org.libra.spark.common.Plans;
 import org.libra.spark.common.SqlTokens;
+import org.libra.spark.grants.GrantRequest;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.grants.policies.Policy;
 import org.libra.spark.protocol.GrantMessages;
+import org.libra.spark.request.Caller;
 
 /**
  * Adds the following statements to Spark SQL.

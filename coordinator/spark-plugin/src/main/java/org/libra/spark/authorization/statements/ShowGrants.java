@@ -11,15 +11,15 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.types.DataTypes;
 import org.apache.spark.sql.types.StructType;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Securable;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.owners.CatalogLookupResult;
 import org.libra.spark.authorization.owners.OwnedObjects;
 import org.libra.spark.authorization.privileges.RequiredPrivileges;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.UserCatalogs;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.common.Errors;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.request.Caller;
 
 /**
  * Answers {@code SHOW GRANTS}. The coordinator's {@code privileges/reasons.rs} gives the same

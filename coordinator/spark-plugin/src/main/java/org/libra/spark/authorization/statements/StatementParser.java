@@ -6,8 +6,8 @@ import java.util.Locale;
 import java.util.Set;
 import org.apache.spark.sql.catalyst.parser.ParserUtils;
 import org.apache.spark.sql.classic.SparkSession;
-import org.libra.spark.authorization.Securable;
-import org.libra.spark.authorization.owners.ObjectNames;
+import org.libra.spark.catalog.objects.ObjectNames;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.SqlTokens;
 

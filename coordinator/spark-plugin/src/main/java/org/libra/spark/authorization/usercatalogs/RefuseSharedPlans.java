@@ -9,12 +9,12 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.AlterViewAsCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.authorization.views.GlobalTempViews;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
+import org.libra.spark.grants.Grants;
 
 /**
  * Keeps a user's storage keys out of Spark's cache and out of global temporary views. All sessions

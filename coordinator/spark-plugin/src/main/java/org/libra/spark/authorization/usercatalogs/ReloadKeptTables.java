@@ -16,13 +16,13 @@ import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.write.RowLevelOperationTable;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
-import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.TableFormats;
+import org.libra.spark.request.RequestContext;
 
 /**
  * Asks the catalog again for each table and view that an earlier request has loaded. So a revoked

@@ -10,13 +10,13 @@ import org.apache.spark.sql.execution.command.AlterViewAsCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.command.DropTempViewCommand;
 import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.request.Caller;
 
 /**
  * Says what a user lacks to use a global temporary view of another user. While authorization is on,
- * {@link GlobalTempViewsByUser} hides such views. These checks cover the rest: plans that were
+ * {@code GlobalTempViewsByUser} hides such views. These checks cover the rest: plans that were
  * resolved earlier, the mode report, and read-only tokens.
  */
 public final class GlobalTempViews {

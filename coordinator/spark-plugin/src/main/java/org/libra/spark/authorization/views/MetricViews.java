@@ -32,8 +32,6 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.types.Metadata;
 import org.apache.spark.sql.types.MetadataBuilder;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
@@ -43,6 +41,8 @@ import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.compat.MetricViewNodes;
 import org.libra.spark.compat.MetricViewNodes.Column;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.request.Caller;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 

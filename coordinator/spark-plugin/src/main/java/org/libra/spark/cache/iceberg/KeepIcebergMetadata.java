@@ -7,7 +7,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.function.Supplier;
 import org.apache.spark.sql.classic.SparkSession;
-import org.libra.spark.authorization.owners.StatementLookups;
+import org.libra.spark.cache.StatementLookups;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.iceberg.TableLoads;
 import org.libra.spark.compat.iceberg.TableMetadata;

@@ -36,7 +36,7 @@ import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.ParallelCalls;
 import org.libra.spark.common.Plans;
-import org.libra.spark.write.files.Directories;
+import org.libra.spark.storage.Directories;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.jdk.javaapi.CollectionConverters;

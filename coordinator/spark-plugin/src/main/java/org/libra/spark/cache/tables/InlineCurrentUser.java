@@ -13,13 +13,13 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.DataTypes;
 import org.apache.spark.unsafe.types.UTF8String;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.grants.HomeDirectoryOfCaller;
-import org.libra.spark.authorization.policies.IsMember;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
+import org.libra.spark.grants.HomeDirectoryOfCaller;
+import org.libra.spark.grants.policies.IsMember;
+import org.libra.spark.request.Caller;
 
 /**
  * Keeps one user from getting another user's rows out of Spark's cache.

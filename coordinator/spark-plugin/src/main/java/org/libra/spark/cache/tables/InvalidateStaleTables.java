@@ -15,7 +15,7 @@ import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.PrivateMembers;
-import org.libra.spark.write.files.TableSettings;
+import org.libra.spark.storage.TableSettings;
 
 /**
  * Invalidates stale entries in the session's table relation cache.

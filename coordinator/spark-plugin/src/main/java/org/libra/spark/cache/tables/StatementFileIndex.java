@@ -36,7 +36,7 @@ import org.libra.spark.cache.listings.SharedListings;
 import org.libra.spark.cache.listings.Validity;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
-import org.libra.spark.write.files.Directories;
+import org.libra.spark.storage.Directories;
 import scala.Option;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;

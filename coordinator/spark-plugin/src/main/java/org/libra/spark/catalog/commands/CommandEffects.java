@@ -1,7 +1,7 @@
 package org.libra.spark.catalog.commands;
 
 import java.util.Set;
-import org.libra.spark.authorization.Privilege;
+import org.libra.spark.catalog.objects.Privilege;
 
 /**
  * A row of the {@link CommandTable}.

@@ -20,11 +20,11 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
-import org.libra.spark.authorization.Ticket;
 import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.HttpClients;
 import org.libra.spark.protocol.Json;
+import org.libra.spark.request.Ticket;
 
 /** Calls the coordinators' OAuth 2 token endpoint. */
 public final class TokenClient {

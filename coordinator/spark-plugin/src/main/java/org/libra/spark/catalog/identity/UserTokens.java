@@ -6,7 +6,6 @@ import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import org.apache.spark.SparkContext;
-import org.libra.spark.authorization.Ticket;
 import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.catalog.identity.TokenClient.Refused;
 import org.libra.spark.catalog.identity.TokenClient.Token;
@@ -15,6 +14,7 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.compat.iceberg.IcebergAuth;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate.CatalogIdentity;
+import org.libra.spark.request.Ticket;
 
 /**
  * A driver's access tokens for the {@link UserCatalogs}: one for each catalog, user and set of

@@ -16,7 +16,7 @@ import org.apache.spark.sql.execution.datasources.v2.FileDataSourceV2;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.sources.DataSourceRegister;
 import org.apache.spark.util.Utils;
-import org.libra.spark.authorization.Securable;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.compat.SparkClasses;
 import scala.Option;

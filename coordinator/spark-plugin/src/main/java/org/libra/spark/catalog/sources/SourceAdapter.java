@@ -5,7 +5,7 @@ import java.io.IOException;
 import java.util.List;
 import java.util.Locale;
 import java.util.regex.Pattern;
-import org.libra.spark.authorization.Locations;
+import org.libra.spark.catalog.objects.Locations;
 
 /** Says where one kind of data source finds its data, and so on what its users need PATH. */
 public enum SourceAdapter {

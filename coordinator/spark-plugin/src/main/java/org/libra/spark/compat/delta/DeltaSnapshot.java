@@ -3,17 +3,15 @@ package org.libra.spark.compat.delta;
 import static org.libra.spark.compat.Reflection.callGetterChain;
 
 import java.util.List;
-import java.util.Map;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.types.StructType;
 import org.apache.spark.util.Utils;
-import org.libra.spark.common.Errors;
-import org.libra.spark.common.Plans;
 import org.libra.spark.compat.Reflection;
 import org.libra.spark.compat.TableFormats;
 import scala.Option;
+import scala.collection.immutable.Map;
 
 /** The newest snapshot of a Delta table that this server knew at one moment, read by reflection. */
 public final class DeltaSnapshot {
@@ -35,17 +33,14 @@ public final class DeltaSnapshot {
   }
 
   /** The options of a write can have credentials for the directory. */
-  public static DeltaSnapshot ofPath(
-      String path, Map<String, String> options, SparkSession session) {
+  public static DeltaSnapshot ofPath(String path, Map<String, String> options, SparkSession session)
+      throws ReflectiveOperationException {
     String name = DeltaLogStore.DELTA_PACKAGE + "DeltaLog$";
     Object logs =
-        Errors.orThrow(
-            () ->
-                Class.forName(name, true, Utils.getContextOrSparkClassLoader())
-                    .getField("MODULE$")
-                    .get(null));
-    return new DeltaSnapshot(
-        Reflection.call(logs, "forTable", session, new Path(path), Plans.map(options)));
+        Class.forName(name, true, Utils.getContextOrSparkClassLoader())
+            .getField("MODULE$")
+            .get(null);
+    return new DeltaSnapshot(Reflection.call(logs, "forTable", session, new Path(path), options));
   }
 
   public Path directory() {

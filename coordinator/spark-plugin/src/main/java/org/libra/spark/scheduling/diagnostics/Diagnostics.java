@@ -3,14 +3,14 @@ package org.libra.spark.scheduling.diagnostics;
 import java.util.List;
 import java.util.Objects;
 import org.apache.spark.SparkContext;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Disclosure;
-import org.libra.spark.authorization.RequestContext;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.request.Caller;
+import org.libra.spark.request.Disclosure;
+import org.libra.spark.request.RequestContext;
 
 /** The causes and the log of one operation. They are redacted when a coordinator asks for them. */
 public final class Diagnostics {

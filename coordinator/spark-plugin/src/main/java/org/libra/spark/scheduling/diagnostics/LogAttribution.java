@@ -7,12 +7,12 @@ import java.util.regex.Pattern;
 import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.Schedulable;
 import org.apache.spark.scheduler.TaskSetManager;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.SparkThreads;
+import org.libra.spark.grants.Grants;
 
 /**
  * Finds the statement to which a log event belongs. In doubt it finds none. It takes none of
@@ -23,9 +23,13 @@ record LogAttribution(SparkContext spark) {
   private static final Pattern STAGE =
       Pattern.compile("(?:(?:Lost task|[Tt]ask) [\\d.]++ in stage|Stage) (\\d{1,9})\\b");
 
-  /** These search whole catalogs, check policies, and refresh the cached data of all users. */
+  /**
+   * These packages search whole catalogs, check policies, and refresh the cached data of all users.
+   */
   private static final Pattern WORK_ON_OTHER_OBJECTS =
-      Pattern.compile("org\\.libra\\.spark\\.(authorization|cache|catalog|session)\\.");
+      Pattern.compile(
+          "org\\.libra\\.spark\\."
+              + "(authorization|cache|catalog|grants|metadata|request|resultcache|session)\\.");
 
   /** Returns the statement for which this thread works, or null. */
   Diagnostics ofThread() {

@@ -8,8 +8,8 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.types.Metadata;
 import org.apache.spark.sql.types.StructType;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.request.Caller;
 
 /**
  * Finds the texts with which a user would read the server's environment variables or system

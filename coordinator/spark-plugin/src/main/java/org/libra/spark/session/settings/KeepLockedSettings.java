@@ -10,11 +10,11 @@ import org.apache.spark.sql.execution.command.AlterTableSetPropertiesCommand;
 import org.apache.spark.sql.execution.command.AlterTableUnsetPropertiesCommand;
 import org.apache.spark.sql.execution.command.ResetCommand;
 import org.apache.spark.sql.execution.command.SetCommand;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.common.proof.SinglePassAnalyzer;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.request.Caller;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**

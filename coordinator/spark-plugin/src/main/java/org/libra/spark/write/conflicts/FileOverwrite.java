@@ -16,7 +16,7 @@ import org.libra.spark.catalog.commands.FileInsert;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.NodeField;
 import org.libra.spark.common.Plans;
-import org.libra.spark.write.files.Directories;
+import org.libra.spark.storage.Directories;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**

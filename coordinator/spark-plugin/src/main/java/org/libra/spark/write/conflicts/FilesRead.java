@@ -34,7 +34,7 @@ import org.libra.spark.cache.tables.RefreshFileLists;
 import org.libra.spark.cache.tables.StatementFileIndex;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.PrivateMembers;
-import org.libra.spark.write.files.Directories;
+import org.libra.spark.storage.Directories;
 import scala.Option;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;

@@ -14,6 +14,7 @@ import org.apache.hadoop.mapreduce.lib.output.PathOutputCommitterFactory;
 import org.apache.parquet.hadoop.ParquetOutputCommitter;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.storage.TableSettings;
 
 /** Creates and classifies Hadoop's committers, which move the files of a job into the table. */
 public final class Committers {

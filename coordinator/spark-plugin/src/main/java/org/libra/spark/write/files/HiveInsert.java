@@ -16,6 +16,7 @@ import org.apache.hadoop.security.AccessControlException;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalogUtils;
+import org.libra.spark.storage.Directories;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 

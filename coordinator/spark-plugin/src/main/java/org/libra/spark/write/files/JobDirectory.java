@@ -14,6 +14,7 @@ import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.libra.spark.common.HadoopLogin;
+import org.libra.spark.storage.Directories;
 
 /**
  * The directory {@code _temporary/N} of a table, where one job keeps its files until it commits

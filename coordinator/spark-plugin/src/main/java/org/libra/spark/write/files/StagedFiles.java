@@ -15,6 +15,7 @@ import org.apache.commons.lang3.function.FailableFunction;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.libra.spark.common.ParallelCalls;
+import org.libra.spark.storage.Directories;
 
 /**
  * The files that the tasks of a job have written, and their way into the table. The result is that

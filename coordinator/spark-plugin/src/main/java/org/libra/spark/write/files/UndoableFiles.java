@@ -21,6 +21,7 @@ import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.security.AccessControlException;
 import org.libra.spark.common.ParallelCalls;
+import org.libra.spark.storage.Directories;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 

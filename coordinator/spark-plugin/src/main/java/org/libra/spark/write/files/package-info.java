@@ -1,2 +1,2 @@
-/** Commits of plain files: job directories, committers, rollback and their settings. */
+/** Commits of plain files: job directories, committers and rollback. */
 package org.libra.spark.write.files;

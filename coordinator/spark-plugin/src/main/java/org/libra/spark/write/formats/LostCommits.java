@@ -3,13 +3,13 @@ package org.libra.spark.write.formats;
 import java.io.IOException;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connect.service.SessionHolder;
-import org.libra.spark.authorization.Caller;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.CommitMessages.Lookup;
 import org.libra.spark.protocol.CommitMessages.Query;
 import org.libra.spark.protocol.Json;
-import org.libra.spark.write.locks.registry.LockRegistries;
+import org.libra.spark.registry.LockRegistries;
+import org.libra.spark.request.Caller;
 
 /** Answers a coordinator's calls about the commit of a lost server. See {@link Receipt}. */
 public final class LostCommits {

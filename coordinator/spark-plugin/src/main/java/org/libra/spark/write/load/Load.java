@@ -20,14 +20,14 @@ import org.apache.spark.sql.catalyst.util.CharVarcharUtils;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.types.StructType;
 import org.apache.spark.storage.BlockId;
-import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
 import org.libra.spark.common.operations.StoredRows;
-import org.libra.spark.write.locks.registry.LockWaits;
+import org.libra.spark.registry.LockWaits;
+import org.libra.spark.request.RequestContext;
 
 /** Reads the files of one operation, and keeps their rows as {@link StoredRows}. */
 final class Load {

@@ -7,10 +7,10 @@ import java.util.Collection;
 import java.util.List;
 import java.util.TreeSet;
 import java.util.function.IntFunction;
-import org.libra.spark.scheduling.usage.OperationTracker;
-import org.libra.spark.write.locks.registry.LockRegistries;
-import org.libra.spark.write.locks.registry.LockRegistryClient;
-import org.libra.spark.write.locks.registry.LockWaits;
+import org.libra.spark.registry.LockRegistries;
+import org.libra.spark.registry.LockRegistryClient;
+import org.libra.spark.registry.LockWaits;
+import org.libra.spark.usage.OperationTracker;
 
 /**
  * A lock shared by all Spark servers and batches. It is taken in this process first, and then in

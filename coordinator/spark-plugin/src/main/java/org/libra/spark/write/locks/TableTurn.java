@@ -5,13 +5,13 @@ import java.util.List;
 import org.apache.hadoop.fs.Path;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
-import org.libra.spark.scheduling.usage.OperationTracker;
+import org.libra.spark.registry.LockRegistries;
+import org.libra.spark.registry.LockRegistryClient;
+import org.libra.spark.registry.LockWaits;
+import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.write.WriteAttempt;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.WriteScope;
-import org.libra.spark.write.locks.registry.LockRegistries;
-import org.libra.spark.write.locks.registry.LockRegistryClient;
-import org.libra.spark.write.locks.registry.LockWaits;
 
 /**
  * The turn of a table, which a write takes after it has lost a conflict, so that it does not lose

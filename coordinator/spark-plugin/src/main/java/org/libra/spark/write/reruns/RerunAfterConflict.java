@@ -6,7 +6,7 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.internal.SQLConf;
-import org.libra.spark.authorization.owners.StatementLookups;
+import org.libra.spark.cache.StatementLookups;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.Operations;

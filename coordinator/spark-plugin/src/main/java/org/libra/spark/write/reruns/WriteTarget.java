@@ -1,7 +1,6 @@
 package org.libra.spark.write.reruns;
 
 import java.util.List;
-import java.util.Map;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
 import org.apache.spark.sql.catalyst.analysis.ResolvedTable;
@@ -16,6 +15,7 @@ import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.SaveIntoDataSourceCommand;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.libra.spark.catalog.commands.CommandTable;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.NodeField;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.IcebergLog;
@@ -46,9 +46,11 @@ sealed interface WriteTarget {
     } else if (command instanceof ReplaceTableAsSelect replace) {
       return ofReplaced((ResolvedIdentifier) replace.name());
     } else if (command instanceof SaveIntoDataSourceCommand save) {
-      Map<String, String> options = CollectionConverters.asJava(save.options());
+      var options = Plans.map(CollectionConverters.asJava(save.options()));
       return TableFormats.isDeltaObject(save.dataSource()) && save.options().contains("path")
-          ? new Delta(DeltaSnapshot.ofPath(save.options().apply("path"), options, session))
+          ? new Delta(
+              Errors.orThrow(
+                  () -> DeltaSnapshot.ofPath(save.options().apply("path"), options, session)))
           : null;
     }
     LogicalPlan relation = CommandTable.writtenRelation(command);

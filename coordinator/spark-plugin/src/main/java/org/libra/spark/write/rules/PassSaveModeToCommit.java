@@ -13,19 +13,19 @@ import org.apache.spark.sql.catalyst.expressions.Attribute;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.cache.results.UnknownExtensions;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
+import org.libra.spark.common.UnknownExtensions;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.request.Caller;
+import org.libra.spark.storage.Directories;
+import org.libra.spark.storage.IgnoreCommitProtocolSetting;
+import org.libra.spark.storage.TableSettings;
 import org.libra.spark.write.files.Committers;
-import org.libra.spark.write.files.Directories;
-import org.libra.spark.write.files.IgnoreCommitProtocolSetting;
 import org.libra.spark.write.files.JobDirectory;
-import org.libra.spark.write.files.TableSettings;
 import org.libra.spark.write.files.WrittenPartitions;
 import org.libra.spark.write.locks.AddTableLocks;
 import org.libra.spark.write.locks.LockedCommand;
@@ -176,7 +176,7 @@ public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
             .sessionState()
             .conf()
             .fileCommitProtocolClass()
-            .equals(TableSettings.commitProtocol())
+            .equals(TableSettings.COMMIT_PROTOCOL_CLASS)
         && UnknownExtensions.installed(session.sparkContext().conf()).stream()
             .allMatch(it -> it.matches(EXTENSIONS_WITH_SPARKS_WRITER))
         && Errors.orThrow(() -> Committers.willUseFileCommitter(write.outputPath(), job));

@@ -17,9 +17,9 @@ import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.protocol.LockMessages.AbandonedCommit;
-import org.libra.spark.write.files.Directories;
-import org.libra.spark.write.locks.registry.LockRegistries;
-import org.libra.spark.write.locks.registry.LockRegistryClient;
+import org.libra.spark.registry.LockRegistries;
+import org.libra.spark.registry.LockRegistryClient;
+import org.libra.spark.storage.Directories;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**

@@ -23,10 +23,10 @@ import org.libra.spark.common.NodeField;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.delta.DeltaLogStore;
+import org.libra.spark.storage.TableSettings;
 import org.libra.spark.write.WriteAttempt;
 import org.libra.spark.write.WriteAttempt.State;
 import org.libra.spark.write.WriteAttempts;
-import org.libra.spark.write.files.TableSettings;
 import scala.Option;
 
 /**

@@ -8,11 +8,11 @@ import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import org.apache.hadoop.fs.Path;
 import org.libra.spark.common.Errors;
-import org.libra.spark.write.files.Directories;
+import org.libra.spark.registry.LockRegistries;
+import org.libra.spark.registry.LockRegistryClient;
+import org.libra.spark.registry.LockWaits;
+import org.libra.spark.storage.Directories;
 import org.libra.spark.write.locks.ClusterLock;
-import org.libra.spark.write.locks.registry.LockRegistries;
-import org.libra.spark.write.locks.registry.LockRegistryClient;
-import org.libra.spark.write.locks.registry.LockWaits;
 import org.sparkproject.guava.collect.MapMaker;
 
 /**

@@ -9,9 +9,9 @@ import java.util.WeakHashMap;
 import org.apache.spark.connect.proto.UserContext;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connect.service.SessionHolder;
-import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.compat.SparkThreads;
+import org.libra.spark.request.RequestContext;
 import org.sparkproject.connect.protobuf.Descriptors.FieldDescriptor;
 import org.sparkproject.connect.protobuf.Message;
 

@@ -10,7 +10,7 @@ import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.libra.spark.compat.SparkThreads;
 import org.libra.spark.compat.TableFormats;
-import org.libra.spark.write.files.Directories;
+import org.libra.spark.storage.Directories;
 import scala.jdk.javaapi.CollectionConverters;
 import scala.jdk.javaapi.OptionConverters;
 

@@ -7,7 +7,7 @@ import java.util.stream.Collectors;
 import org.apache.spark.connect.proto.Plan;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
-import org.libra.spark.authorization.Caller;
+import org.libra.spark.request.Caller;
 import org.sparkproject.connect.protobuf.ByteString;
 import org.sparkproject.connect.protobuf.TextFormat;
 

@@ -16,16 +16,16 @@ import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.Relation;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Privilege;
-import org.libra.spark.authorization.Securable;
 import org.libra.spark.authorization.early.RequestCheck;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.PythonPrivileges;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
+import org.libra.spark.authorization.python.PythonPrivileges;
+import org.libra.spark.catalog.objects.Privilege;
+import org.libra.spark.catalog.objects.Securable;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredPrivilege;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
+import org.libra.spark.request.Caller;
 import org.sparkproject.connect.protobuf.ByteString;
 
 class GrantsTest {

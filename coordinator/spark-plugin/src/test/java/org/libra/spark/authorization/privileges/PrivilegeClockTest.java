@@ -17,14 +17,14 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
-import org.libra.spark.authorization.Caller;
 import org.libra.spark.authorization.early.RequestCheck;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.LocalSpark;
 import org.libra.spark.common.operations.Operation;
+import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
+import org.libra.spark.request.Caller;
 import scala.runtime.BoxedUnit;
 
 /** How long the privilege checks take, measured around them while Spark plans queries. */

@@ -15,11 +15,11 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.common.LocalSpark;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredPrivilege;
 import org.libra.spark.protocol.CallerInfo;
+import org.libra.spark.request.Caller;
 
 /** Each row is a statement, and the privileges that bob needs for it. Nobody has any grant. */
 class RequiredPrivilegesTest {

@@ -15,8 +15,8 @@ import org.apache.spark.sql.catalyst.plans.logical.OneRowRelation;
 import org.apache.spark.sql.execution.command.ClearCacheCommand$;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
-import org.libra.spark.authorization.Privilege;
 import org.libra.spark.catalog.commands.CommandEffects.Changes;
+import org.libra.spark.catalog.objects.Privilege;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.SparkJars;
 

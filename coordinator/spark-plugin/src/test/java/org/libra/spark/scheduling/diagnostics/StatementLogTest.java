@@ -9,7 +9,7 @@ import java.io.IOException;
 import java.util.List;
 import org.apache.logging.log4j.LogManager;
 import org.junit.jupiter.api.Test;
-import org.libra.spark.authorization.Disclosure;
+import org.libra.spark.request.Disclosure;
 import org.slf4j.LoggerFactory;
 import org.slf4j.helpers.NOPLoggerFactory;
 

@@ -28,13 +28,13 @@ import org.apache.spark.sql.catalyst.plans.logical.Sample;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.policies.HiddenColumn;
-import org.libra.spark.authorization.policies.Policy;
-import org.libra.spark.authorization.policies.PolicyBarrier;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.policies.HiddenColumn;
+import org.libra.spark.grants.policies.Policy;
+import org.libra.spark.grants.policies.PolicyBarrier;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 

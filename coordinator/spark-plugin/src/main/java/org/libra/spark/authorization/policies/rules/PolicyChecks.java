@@ -9,24 +9,24 @@ import org.apache.spark.sql.catalyst.expressions.CurrentUser;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.View;
 import org.apache.spark.sql.classic.SparkSession;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Securable;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.HomeDirectoryOfCaller;
 import org.libra.spark.authorization.owners.CatalogLookupResult;
-import org.libra.spark.authorization.owners.ObjectNames;
-import org.libra.spark.authorization.policies.Bindings;
-import org.libra.spark.authorization.policies.NullOnError;
-import org.libra.spark.authorization.policies.Policy;
 import org.libra.spark.authorization.policies.Restriction;
 import org.libra.spark.cache.tables.InlineCurrentUser;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.objects.ObjectNames;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.Plans;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.HomeDirectoryOfCaller;
+import org.libra.spark.grants.policies.Bindings;
+import org.libra.spark.grants.policies.NullOnError;
+import org.libra.spark.grants.policies.Policy;
 import org.libra.spark.protocol.GrantMessages;
+import org.libra.spark.request.Caller;
 
 /**
  * Tries policies on their tables. Owners are exempt, so their own queries would show no problem.

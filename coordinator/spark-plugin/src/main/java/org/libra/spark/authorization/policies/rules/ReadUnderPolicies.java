@@ -14,11 +14,11 @@ import org.apache.spark.sql.catalyst.plans.logical.SerializeFromObject;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.ExternalRDD;
 import org.apache.spark.sql.execution.LogicalRDD;
-import org.libra.spark.authorization.RequestContext;
-import org.libra.spark.authorization.policies.Policy;
 import org.libra.spark.authorization.privileges.TableUses;
 import org.libra.spark.compat.CallStack;
-import org.libra.spark.scheduling.usage.OperationTracker;
+import org.libra.spark.grants.policies.Policy;
+import org.libra.spark.request.RequestContext;
+import org.libra.spark.usage.OperationTracker;
 
 /**
  * A scan under policies, with what each operation that runs it must observe.

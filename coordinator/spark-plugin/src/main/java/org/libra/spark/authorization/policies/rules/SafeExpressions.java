@@ -51,8 +51,8 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.NumericType;
 import org.apache.spark.sql.types.VariantType;
-import org.libra.spark.authorization.policies.NullOnError;
 import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.grants.policies.NullOnError;
 import scala.jdk.javaapi.CollectionConverters;
 
 /** Knows which expressions cannot fail, whatever the values. Only those may see hidden rows. */

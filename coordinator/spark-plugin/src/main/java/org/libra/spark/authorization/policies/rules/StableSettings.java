@@ -11,10 +11,10 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connect.service.SessionHolder;
 import org.apache.spark.sql.execution.command.ResetCommand;
 import org.apache.spark.sql.execution.command.SetCommand;
-import org.libra.spark.authorization.RequestContext;
-import org.libra.spark.authorization.grants.Grants;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.request.RequestContext;
 import org.libra.spark.session.settings.PoolSettings;
 import org.sparkproject.connect.grpc.ServerCall;
 

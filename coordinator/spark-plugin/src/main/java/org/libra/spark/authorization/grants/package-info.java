@@ -1,2 +1,0 @@
-/** The grants and policies that Libra has sent, and requests to change them. */
-package org.libra.spark.authorization.grants;

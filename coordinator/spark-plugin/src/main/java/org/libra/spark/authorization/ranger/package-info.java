@@ -1,2 +1,0 @@
-/** Evaluates Apache Ranger's policies. */
-package org.libra.spark.authorization.ranger;

@@ -1,2 +1,0 @@
-/** The keys of the result cache, and the conditions for the coordinator cache. */
-package org.libra.spark.cache.results;

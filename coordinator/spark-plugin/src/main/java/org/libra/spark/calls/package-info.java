@@ -1,0 +1,2 @@
+/** The handlers of the coordinators' calls, with health checks and the report of guarantees. */
+package org.libra.spark.calls;

@@ -1,2 +1,0 @@
-/** Lists catalogs, tables, columns and functions for all ports, and fills the system tables. */
-package org.libra.spark.catalog.metadata;

@@ -1,0 +1,2 @@
+/** Evaluates Apache Ranger's policies. */
+package org.libra.spark.grants.ranger;

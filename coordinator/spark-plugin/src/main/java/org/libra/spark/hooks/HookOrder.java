@@ -1,0 +1,321 @@
+package org.libra.spark.hooks;
+
+import static org.libra.spark.common.Hook.adaptivePlan;
+import static org.libra.spark.common.Hook.afterAnalysis;
+import static org.libra.spark.common.Hook.afterOptimization;
+import static org.libra.spark.common.Hook.beforeAnalysis;
+import static org.libra.spark.common.Hook.beforeExecution;
+import static org.libra.spark.common.Hook.checkAnalysis;
+import static org.libra.spark.common.Hook.columnar;
+import static org.libra.spark.common.Hook.executedPlan;
+import static org.libra.spark.common.Hook.firstResolution;
+import static org.libra.spark.common.Hook.optimizer;
+import static org.libra.spark.common.Hook.parser;
+import static org.libra.spark.common.Hook.planner;
+import static org.libra.spark.common.Hook.resolution;
+import static org.libra.spark.common.PlanRule.observer;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.BiConsumer;
+import java.util.stream.Stream;
+import org.apache.spark.sql.catalyst.CurrentUserContext;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.ColumnarRule;
+import org.apache.spark.sql.execution.SparkPlan;
+import org.libra.spark.authorization.early.CheckSchemaEvolution;
+import org.libra.spark.authorization.early.CheckVariables;
+import org.libra.spark.authorization.early.EarlyCheck;
+import org.libra.spark.authorization.early.RequireLiveCaller;
+import org.libra.spark.authorization.owners.IcebergViews;
+import org.libra.spark.authorization.owners.KeepOwnerOnReplace;
+import org.libra.spark.authorization.owners.RecordOwners;
+import org.libra.spark.authorization.owners.RecordSchemaOwner;
+import org.libra.spark.authorization.owners.RecordUserInTableFormats;
+import org.libra.spark.authorization.policies.rules.ApplyPolicies;
+import org.libra.spark.authorization.policies.rules.OptimizeBarriers;
+import org.libra.spark.authorization.policies.rules.ReadUnderPolicies;
+import org.libra.spark.authorization.policies.rules.VerifyBarriers;
+import org.libra.spark.authorization.privileges.AnswerForExistingSchema;
+import org.libra.spark.authorization.privileges.CheckProcedurePrivileges;
+import org.libra.spark.authorization.privileges.CheckTableFormatPrivileges;
+import org.libra.spark.authorization.privileges.FilterTableLists;
+import org.libra.spark.authorization.privileges.PrivilegeCheck;
+import org.libra.spark.authorization.privileges.RecheckOwnership;
+import org.libra.spark.authorization.privileges.RefuseNestedCommands;
+import org.libra.spark.authorization.python.RestrictPython;
+import org.libra.spark.authorization.python.ViewBarrier;
+import org.libra.spark.authorization.statements.GrantStatements;
+import org.libra.spark.authorization.statements.PolicyStatements;
+import org.libra.spark.authorization.usercatalogs.CatalogGate;
+import org.libra.spark.authorization.usercatalogs.RefuseSharedPlans;
+import org.libra.spark.authorization.usercatalogs.ReloadKeptTables;
+import org.libra.spark.authorization.views.MetricViews;
+import org.libra.spark.cache.StatementLookups;
+import org.libra.spark.cache.iceberg.KeepIcebergMetadata;
+import org.libra.spark.cache.tables.InlineCurrentUser;
+import org.libra.spark.cache.tables.InvalidateCatalogFunctions;
+import org.libra.spark.cache.tables.InvalidateStaleTables;
+import org.libra.spark.cache.tables.ProtectCachesFromRefusals;
+import org.libra.spark.cache.tables.ReadsInAnalysis;
+import org.libra.spark.cache.tables.RefreshCachedSnapshots;
+import org.libra.spark.cache.tables.RefreshFileLists;
+import org.libra.spark.cache.tables.RefreshStaleCacheEntries;
+import org.libra.spark.calls.probes.ProbeGuard;
+import org.libra.spark.catalog.system.KeepSystemTablesFresh;
+import org.libra.spark.common.Hook;
+import org.libra.spark.common.PlanRule;
+import org.libra.spark.common.proof.SinglePassAnalyzer;
+import org.libra.spark.compat.SparkVersion;
+import org.libra.spark.launch.BatchListener;
+import org.libra.spark.metadata.JdbcMetadata;
+import org.libra.spark.metadata.ResolveSystemTables;
+import org.libra.spark.request.Caller;
+import org.libra.spark.resultcache.ResultCache;
+import org.libra.spark.scheduling.FindPreemptibleStages;
+import org.libra.spark.scheduling.ReturnCommandRowsFromDriver;
+import org.libra.spark.session.ClearOwnCache;
+import org.libra.spark.session.GlobalTempViewsByUser;
+import org.libra.spark.session.ListOwnUploads;
+import org.libra.spark.session.RecordCachedPlans;
+import org.libra.spark.session.settings.HideCatalogSettings;
+import org.libra.spark.session.settings.KeepLockedSettings;
+import org.libra.spark.smallqueries.DeltaLogs;
+import org.libra.spark.smallqueries.ReadSmallDeltaLogs;
+import org.libra.spark.smallqueries.SmallQueries;
+import org.libra.spark.storage.IgnoreCommitProtocolSetting;
+import org.libra.spark.usage.OperationTracker;
+import org.libra.spark.write.formats.IcebergCommits;
+import org.libra.spark.write.layout.RebalanceWrites;
+import org.libra.spark.write.layout.SizeVacuum;
+import org.libra.spark.write.load.FullOverwrite;
+import org.libra.spark.write.load.UploadedFiles;
+import org.libra.spark.write.locks.AddTableLocks;
+import org.libra.spark.write.reruns.RerunAfterConflict;
+import org.libra.spark.write.rules.GuardSchemaEvolution;
+import org.libra.spark.write.rules.GuardWrites;
+import org.libra.spark.write.rules.PassSaveModeToCommit;
+import org.libra.spark.write.rules.RecordTargetReads;
+import org.libra.spark.write.rules.RecordVisibleChanges;
+import org.libra.spark.write.rules.RefuseHiddenWrites;
+import org.libra.spark.write.rules.RefuseIncompleteCommits;
+import org.libra.spark.write.rules.RefuseRowChangesInFiles;
+import org.libra.spark.write.rules.RegisterCancellableWrites;
+import org.libra.spark.write.rules.VerifyExecutedWrites;
+import org.libra.spark.write.streams.ManagedCheckpoints;
+import org.libra.spark.write.streams.StreamLog;
+import org.libra.spark.write.streams.StreamWatcher;
+
+/** All hooks of the plug-in, in their order. {@code HookOrderTest} gives the reasons for it. */
+public final class HookOrder {
+  private HookOrder() {}
+
+  public static List<Hook> ofServer() {
+    List<Hook> hooks = new ArrayList<>();
+    hooks.add(planner("SmallQueries", new SmallQueries()::strategy));
+    hooks.addAll(forUsers());
+    if (SparkVersion.runtimeVersion().startsWith("4.1.")) {
+      hooks.add(afterOptimization("TimeTravel", PrivilegeCheck::checkTimeTravelSubquery));
+      hooks.add(afterOptimization("ReloadKeptTables", ReloadKeptTables::checkTimeTravelSubquery));
+    }
+    hooks.addAll(forLocks());
+    hooks.add(beforeExecution("RerunAfterConflict", RerunAfterConflict::new));
+    hooks.add(beforeExecution("RecheckOwnership", RecheckOwnership::new));
+    hooks.add(beforeExecution("RecordOwners", RecordOwners::new));
+    hooks.addAll(forSharedTables());
+    hooks.addAll(forFinalPlan());
+    hooks.addAll(forSchemaEvolution(CheckSchemaEvolution::check));
+    return hooks;
+  }
+
+  /** A batch program has only one user, but it shares its tables with other programs. */
+  public static List<Hook> ofBatch(String user) {
+    // Most threads inherit the user from BatchAgent, but those of Java's common pool do not.
+    PlanRule setUser = observer(plan -> CurrentUserContext.CURRENT_USER().set(user));
+    List<Hook> own =
+        List.of(
+            beforeAnalysis("SetUser", session -> setUser),
+            beforeAnalysis("StreamLog", it -> observer(plan -> StreamLog.beforeAnalysis(plan, it))),
+            beforeAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
+            beforeAnalysis("CatalogGate", CatalogGate::new),
+            beforeAnalysis("ManagedCheckpoints", it -> new ManagedCheckpoints(it, () -> user)),
+            beforeAnalysis("Lineage", session -> BatchLineage.rule(session, false)),
+            checkAnalysis(
+                "StreamWatcher",
+                StreamWatcher.observer(
+                    () -> user,
+                    (plan, session) -> BatchLineage.rule(session, true).apply(plan),
+                    (plan, session) -> before -> Optional.empty(),
+                    (operation, progress) -> BatchListener.recordStream(progress))),
+            beforeExecution("SetUser", session -> setUser),
+            beforeExecution("Lineage", session -> BatchLineage.rule(session, true)));
+    return Stream.of(own, forLocks(), forSharedTables(), forSchemaEvolution((plan, session) -> {}))
+        .flatMap(List::stream)
+        .toList();
+  }
+
+  private static List<Hook> forUsers() {
+    return List.of(
+        parser("GlobalTempViews", GlobalTempViewsByUser::installBefore),
+        parser("GrantStatements", GrantStatements::wrapParser),
+        parser("PolicyStatements", PolicyStatements::wrapParser),
+        parser("JdbcMetadata", JdbcMetadata::wrapParser),
+        parser("MetricViews", (parser, session) -> MetricViews.wrapParser(parser)),
+        parser("ProbeGuard", ProbeGuard::wrapParser),
+        parser("CheckVariables", CheckVariables::wrapParser),
+        parser("CatalogGate", CatalogGate::wrapParser),
+        beforeAnalysis("RequireLiveCaller", RequireLiveCaller::new),
+        beforeAnalysis("ProbeGuard", ProbeGuard::new),
+        beforeAnalysis(
+            "RerunAfterConflict", session -> observer(RerunAfterConflict::beforeAnalysis)),
+        beforeAnalysis("StreamLog", it -> observer(plan -> StreamLog.beforeAnalysis(plan, it))),
+        beforeAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
+        beforeAnalysis("CatalogGate", CatalogGate::new),
+        beforeAnalysis("StatementLookups", StatementLookups::beforeAnalysis),
+        beforeAnalysis("ResolveSystemTables", ResolveSystemTables::new),
+        beforeAnalysis("EarlyCheck", EarlyCheck::new),
+        beforeAnalysis("KeepIcebergMetadata", KeepIcebergMetadata::installer),
+        beforeAnalysis(
+            "ManagedCheckpoints", it -> new ManagedCheckpoints(it, () -> Caller.current().name())),
+        beforeAnalysis("CheckProcedurePrivileges", CheckProcedurePrivileges::new),
+        beforeAnalysis("CheckTableFormatPrivileges", CheckTableFormatPrivileges::new),
+        beforeAnalysis(
+            "RegisterCancellableWrites",
+            session -> observer(RegisterCancellableWrites::beforeAnalysis)),
+        firstResolution("IcebergViews", IcebergViews::new),
+        resolution("MetricViews", MetricViews::new),
+        resolution("ProbeGuard", ProbeGuard::new),
+        resolution("EarlyCheck", EarlyCheck::new),
+        afterAnalysis("KeepIcebergMetadata", KeepIcebergMetadata::installer),
+        afterAnalysis("AnswerForExistingSchema", AnswerForExistingSchema::new),
+        afterAnalysis("RecordSchemaOwner", session -> new RecordSchemaOwner()),
+        afterAnalysis("FilterTableLists", FilterTableLists::new),
+        checkAnalysis("ReloadKeptTables", ReloadKeptTables::noteLoads),
+        checkAnalysis("PrivilegeCheck", PrivilegeCheck::checkAnalyzedPlan),
+        checkAnalysis("ReadUnderPolicies", ReadUnderPolicies::noteRdd),
+        checkAnalysis(
+            "StreamWatcher",
+            StreamWatcher.observer(
+                () -> Caller.current().name(),
+                PrivilegeCheck::recordStream,
+                PrivilegeCheck::checkOfStream,
+                OperationTracker::recordStream)),
+        beforeExecution("RequireLiveCaller", RequireLiveCaller::new),
+        beforeExecution("SmallQueries", session -> observer(SmallQueries::beforeExecution)),
+        beforeExecution(
+            "BeforeChecks", session -> observer(plan -> StatementLookups.beforeChecks())),
+        beforeExecution("CatalogGate", CatalogGate::new),
+        beforeExecution("ReloadKeptTables", ReloadKeptTables::new),
+        beforeExecution("PrivilegeCheck", PrivilegeCheck::new),
+        beforeExecution("RefuseNestedCommands", session -> new RefuseNestedCommands()),
+        beforeExecution("FilterTableLists", FilterTableLists::beforeExecution),
+        beforeExecution("ApplyPolicies", ApplyPolicies::new),
+        beforeExecution("RefuseSharedPlans", RefuseSharedPlans::new),
+        beforeExecution("KeepSystemTablesFresh", session -> new KeepSystemTablesFresh()),
+        beforeExecution("RestrictPython", RestrictPython::new),
+        beforeExecution("AfterChecks", session -> observer(StatementLookups::afterChecks)),
+        beforeExecution(
+            "RegisterCancellableWrites",
+            session -> observer(RegisterCancellableWrites::beforeExecution)),
+        beforeExecution("GuardWrites", session -> new GuardWrites()),
+        optimizer("WatchOptimizer", VerifyBarriers.WatchOptimizer::new),
+        optimizer("OptimizeBarriers", () -> new OptimizeBarriers().forSpark()),
+        planner("PlanBarriers", session -> new VerifyBarriers.PlanBarriers()),
+        optimizer("ViewBarrier", () -> new ViewBarrier.PushConditions().forSpark()),
+        planner("ViewBarrier", session -> new ViewBarrier.Strategy()),
+        executedPlan("RestrictPython", RestrictPython::checkExecuted),
+        adaptivePlan("VerifyBarriers", (plan, session) -> VerifyBarriers.checkExecuted(plan)),
+        columnar("CoreScheduling", HookOrder::rulesForCores),
+        executedPlan("VerifyBarriers", (plan, session) -> VerifyBarriers.checkExecuted(plan)));
+  }
+
+  /** Later rules see a command only while it holds its table locks. */
+  private static List<Hook> forLocks() {
+    return List.of(
+        beforeExecution("RefuseHiddenWrites", RefuseHiddenWrites::new),
+        beforeExecution("AddTableLocks", AddTableLocks::new));
+  }
+
+  private static List<Hook> forSharedTables() {
+    return List.of(
+        beforeAnalysis(
+            "RecordVisibleChanges", session -> observer(RecordVisibleChanges::beforeAnalysis)),
+        beforeAnalysis("InvalidateCatalogFunctions", InvalidateCatalogFunctions::new),
+        beforeAnalysis("InvalidateStaleTables", InvalidateStaleTables::new),
+        beforeAnalysis("RefreshCachedSnapshots", it -> new RefreshCachedSnapshots(it, false)),
+        beforeAnalysis("ReadsInAnalysis", session -> observer(ReadsInAnalysis::note)),
+        afterAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
+        afterAnalysis("RefreshFileLists", RefreshFileLists::afterAnalysis),
+        afterAnalysis("RebalanceWrites", RebalanceWrites::afterAnalysis),
+        beforeExecution("RecordUserInTableFormats", RecordUserInTableFormats::new),
+        beforeExecution("KeepOwnerOnReplace", KeepOwnerOnReplace::new),
+        beforeExecution(
+            "GuardSchemaEvolution",
+            it -> observer(plan -> GuardSchemaEvolution.beforeExecution(plan, it))),
+        beforeExecution("RecordVisibleChanges", RecordVisibleChanges::new),
+        beforeExecution("PassSaveModeToCommit", PassSaveModeToCommit::new),
+        beforeExecution(
+            "IgnoreCommitProtocolSetting", session -> new IgnoreCommitProtocolSetting()),
+        beforeExecution("RefuseIncompleteCommits", session -> new RefuseIncompleteCommits()),
+        beforeExecution("RebalanceWrites", RebalanceWrites::beforeExecution),
+        beforeExecution("RefreshFileLists", RefreshFileLists::beforeExecution),
+        beforeExecution("InlineCurrentUser", InlineCurrentUser::new),
+        beforeExecution("RefreshCachedSnapshots", it -> new RefreshCachedSnapshots(it, true)),
+        beforeExecution("RecordTargetReads", RecordTargetReads::new),
+        beforeExecution("RefreshStaleCacheEntries", RefreshStaleCacheEntries::new),
+        beforeExecution("DeltaLogs", session -> plan -> DeltaLogs.choosePartitions(plan, session)),
+        afterOptimization("RecordTargetReads", RecordTargetReads::afterOptimization),
+        planner("IcebergCommits", session -> new IcebergCommits()),
+        planner("RefuseRowChangesInFiles", session -> new RefuseRowChangesInFiles()),
+        columnar("SizeVacuum", SizeVacuum::new),
+        executedPlan(
+            "RecordVisibleChanges", (plan, session) -> RecordVisibleChanges.afterPlanning()),
+        adaptivePlan("VerifyExecutedWrites", VerifyExecutedWrites::check),
+        executedPlan("VerifyExecutedWrites", VerifyExecutedWrites::check));
+  }
+
+  private static List<Hook> forFinalPlan() {
+    return List.of(
+        parser("ResultCache", ResultCache::wrapParser),
+        beforeAnalysis("ResultCache", session -> observer(ResultCache::beforeAnalysis)),
+        beforeAnalysis("UploadedFiles", UploadedFiles::new),
+        afterAnalysis("FullOverwrite", session -> FullOverwrite::afterAnalysis),
+        beforeExecution("ResultCache", session -> observer(ResultCache::beforeExecution)),
+        beforeExecution("UploadedFiles", session -> observer(UploadedFiles::refuseInStoredText)),
+        beforeExecution("HideCatalogSettings", HideCatalogSettings::new),
+        beforeExecution("KeepLockedSettings", KeepLockedSettings::new),
+        beforeExecution("ClearOwnCache", ClearOwnCache::new),
+        beforeExecution("ListOwnUploads", ListOwnUploads::new),
+        beforeExecution(
+            "ProtectCachesFromRefusals",
+            session -> observer(plan -> ProtectCachesFromRefusals.beforeExecution(plan, session))),
+        beforeExecution("ReadSmallDeltaLogs", ReadSmallDeltaLogs::new),
+        beforeExecution("RecordCachedPlans", RecordCachedPlans::new),
+        afterOptimization(
+            "ProtectCachesFromRefusals", ProtectCachesFromRefusals::afterOptimization),
+        afterOptimization("ResultCache", ResultCache::afterOptimization));
+  }
+
+  private static List<Hook> forSchemaEvolution(BiConsumer<LogicalPlan, SparkSession> check) {
+    return List.of(
+        beforeAnalysis("GuardSchemaEvolution", session -> GuardSchemaEvolution::holdSources),
+        resolution("GuardSchemaEvolution", session -> new GuardSchemaEvolution(session, check)));
+  }
+
+  private static ColumnarRule rulesForCores(SparkSession session) {
+    return new ColumnarRule() {
+      @Override
+      public Rule<SparkPlan> preColumnarTransitions() {
+        return new ReturnCommandRowsFromDriver();
+      }
+
+      @Override
+      public Rule<SparkPlan> postColumnarTransitions() {
+        return new FindPreemptibleStages(session);
+      }
+    };
+  }
+}

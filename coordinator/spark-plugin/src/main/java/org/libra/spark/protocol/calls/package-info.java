@@ -1,2 +1,0 @@
-/** The handlers of the coordinators' calls, with health checks and the report of guarantees. */
-package org.libra.spark.protocol.calls;

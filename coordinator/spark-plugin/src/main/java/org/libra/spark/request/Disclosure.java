@@ -1,0 +1,39 @@
+package org.libra.spark.request;
+
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+
+/**
+ * Whether the causes and log lines of a request could tell what its user may not read. The rules
+ * that see policies and views report here.
+ */
+public final class Disclosure {
+  /** Whether the owner of each view is known. An analysis can fail before that. */
+  private final Map<String, Boolean> views = new ConcurrentHashMap<>();
+
+  private volatile boolean isRestricted;
+
+  /** Hides the messages for good. */
+  public void restrict() {
+    isRestricted = true;
+  }
+
+  /** Notes that Spark resolves a view. It counts as another user's until {@link #checkView}. */
+  public void enterView(String name) {
+    views.putIfAbsent(name, false);
+  }
+
+  /** Notes with whose privileges a view is read. */
+  public void checkView(String name, boolean isOfOtherUser) {
+    if (isOfOtherUser) {
+      restrict();
+    }
+    views.put(name, true);
+  }
+
+  /** Returns whether only the classes of causes and log lines may be shown. */
+  public boolean isRestricted() {
+    // In this order, because checkView writes in the other one.
+    return views.containsValue(false) || isRestricted;
+  }
+}

@@ -1,2 +1,0 @@
-/** What operations consume, and their profiles. */
-package org.libra.spark.scheduling.usage;

@@ -1,0 +1,2 @@
+/** What operations consume, and their profiles. */
+package org.libra.spark.usage;

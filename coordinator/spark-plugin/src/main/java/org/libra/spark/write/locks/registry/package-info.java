@@ -1,2 +1,0 @@
-/** The client of Libra's registry, which has locks, commit grants and directory versions. */
-package org.libra.spark.write.locks.registry;
