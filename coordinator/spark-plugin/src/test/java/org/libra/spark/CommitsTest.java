@@ -18,11 +18,9 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
-import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BiFunction;
 import java.util.function.Supplier;
@@ -149,29 +147,6 @@ class CommitsTest {
   private static void meet(CountDownLatch barrier) {
     barrier.countDown();
     await(barrier);
-  }
-
-  /** Work in a thread of its own. */
-  private static final class Background extends FutureTask<String> {
-    final Thread thread = new Thread(this);
-
-    Background(Callable<String> work) {
-      super(work);
-      thread.setDaemon(true);
-      thread.start();
-    }
-
-    /** Returns true when the thread waits in this method, and false if it ends first. */
-    boolean waitsIn(String method) {
-      while (!isDone()) {
-        String frames = Arrays.toString(Arrays.copyOf(thread.getStackTrace(), 6));
-        if (frames.contains("Object.wait") && frames.contains("." + method + "(")) {
-          return true;
-        }
-        orThrow(() -> thread.join(5));
-      }
-      return false;
-    }
   }
 
   @ParameterizedTest

@@ -63,6 +63,13 @@ public final class ForwardingProxy {
         : object;
   }
 
+  /** Returns the handler of a proxy from {@link #create}; null for any other object. */
+  public static Handler handlerOf(Object object) {
+    return isProxy(object) && Proxy.getInvocationHandler(object) instanceof Forwarder forwarder
+        ? forwarder.handler()
+        : null;
+  }
+
   /** Returns whether the object is a JDK dynamic proxy, such as one created by {@link #create}. */
   public static boolean isProxy(Object object) {
     return Proxy.isProxyClass(object.getClass());

@@ -5,7 +5,6 @@ import java.lang.reflect.Method;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
-import java.util.WeakHashMap;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
@@ -26,6 +25,7 @@ import org.apache.spark.sql.catalyst.catalog.GlobalTempViewManager;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.catalog.VariableDefinition;
 import org.apache.spark.sql.catalyst.expressions.Literal;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
 import org.apache.spark.sql.connector.catalog.CatalogManager;
 import org.apache.spark.sql.execution.CacheManager;
@@ -41,6 +41,8 @@ import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
 import org.apache.spark.sql.internal.SharedState;
 import org.apache.spark.sql.types.DataType;
 import org.sparkproject.guava.cache.Cache;
+import org.sparkproject.guava.cache.CacheBuilder;
+import org.sparkproject.guava.cache.ForwardingCache.SimpleForwardingCache;
 import scala.Function0;
 import scala.Function1;
 import scala.Option;
@@ -53,9 +55,6 @@ import scala.jdk.javaapi.CollectionConverters;
  * exists.
  */
 public final class PrivateMembers {
-  /** The relation caches that are switched off. They are empty, so they keep no session alive. */
-  private static final Map<SessionCatalog, Cache<?, ?>> DISABLED_CACHES = new WeakHashMap<>();
-
   private PrivateMembers() {}
 
   /** Returns the catalog that USE has chosen, without loading it. */
@@ -146,26 +145,34 @@ public final class PrivateMembers {
     }
   }
 
+  /** Stands in for a relation cache that is switched off. By itself, it keeps nothing. */
+  public static class SubstituteCache
+      extends SimpleForwardingCache<QualifiedTableName, LogicalPlan> {
+    private Cache<?, ?> original;
+
+    public SubstituteCache() {
+      super(CacheBuilder.newBuilder().maximumSize(0).build());
+    }
+  }
+
   /**
    * Switches a session's relation cache. Spark's setting for its size cannot change at run time.
    *
    * @param substitute creates the cache that Spark uses while its own is off
    */
   public static synchronized void enableRelationCache(
-      SessionCatalog catalog, boolean isEnabled, Supplier<Cache<?, ?>> substitute) {
-    if (DISABLED_CACHES.containsKey(catalog) != isEnabled) {
-      return;
-    }
+      SessionCatalog catalog, boolean isEnabled, Supplier<SubstituteCache> substitute) {
     try {
       Cache<?, ?> present = (Cache<?, ?>) relationCache().get(catalog);
-      if (isEnabled) {
-        // A concurrent analysis may have filled it just after it was switched off.
-        DISABLED_CACHES.get(catalog).invalidateAll();
-        relationCache().set(catalog, DISABLED_CACHES.remove(catalog));
-      } else {
-        relationCache().set(catalog, substitute.get());
+      if (isEnabled && present instanceof SubstituteCache inUse) {
+        // A concurrent analysis may have filled Spark's cache just after it was switched off.
+        inUse.original.invalidateAll();
+        relationCache().set(catalog, inUse.original);
+      } else if (!isEnabled && !(present instanceof SubstituteCache)) {
+        SubstituteCache next = substitute.get();
+        next.original = present;
+        relationCache().set(catalog, next);
         present.invalidateAll();
-        DISABLED_CACHES.put(catalog, present);
       }
     } catch (ReflectiveOperationException error) {
       throw Reflection.unknownVersion(SessionCatalog.class, error);

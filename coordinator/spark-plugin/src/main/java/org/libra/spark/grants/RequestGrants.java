@@ -14,15 +14,17 @@ import org.libra.spark.request.RequestContext;
  * grants, or old grants with new policies, could show rows that both states hide.
  */
 public final class RequestGrants {
-  private static final Map<RequestContext, InUse> IN_USE =
-      Collections.synchronizedMap(new WeakHashMap<>());
+  /** The flows of a pipeline run statements side by side, so each thread keeps its own state. */
+  private static final class InUse {
+    final Map<Thread, Grants> byThread = Collections.synchronizedMap(new WeakHashMap<>());
 
-  /**
-   * The flows of a pipeline run statements side by side, so each thread keeps its own state.
-   *
-   * @param latest the state for threads that only help with a statement
-   */
-  private record InUse(Grants latest, Map<Thread, Grants> byThread) {}
+    /** The state for threads that only help with a statement. */
+    volatile Grants latest;
+
+    InUse(Grants first) {
+      latest = first;
+    }
+  }
 
   private RequestGrants() {}
 
@@ -36,14 +38,9 @@ public final class RequestGrants {
     if (grants.hidesDataFrom(request.caller())) {
       grants.ownGroupsOf(request.caller().name()).ifPresent(request::setOwnGroups);
     }
-    IN_USE.compute(
-        request,
-        (key, before) -> {
-          Map<Thread, Grants> byThread =
-              before == null ? Collections.synchronizedMap(new WeakHashMap<>()) : before.byThread();
-          byThread.put(Thread.currentThread(), grants);
-          return new InUse(grants, byThread);
-        });
+    InUse inUse = request.getOrAttach(InUse.class, () -> new InUse(grants));
+    inUse.byThread.put(Thread.currentThread(), grants);
+    inUse.latest = grants;
   }
 
   /** Returns a function that gives the present caller the groups of a state, on any thread. */
@@ -62,9 +59,9 @@ public final class RequestGrants {
 
   /** Returns the state by which the privileges of this thread's statement were last checked. */
   public static Grants lastChecked() {
-    InUse inUse = IN_USE.get(RequestContext.ofThread());
+    InUse inUse = RequestContext.attachmentOfThread(InUse.class);
     return inUse == null
         ? Grants.current()
-        : inUse.byThread().getOrDefault(Thread.currentThread(), inUse.latest());
+        : inUse.byThread.getOrDefault(Thread.currentThread(), inUse.latest);
   }
 }

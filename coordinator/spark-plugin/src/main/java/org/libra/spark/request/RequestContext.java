@@ -5,8 +5,10 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.WeakHashMap;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
 import java.util.stream.Stream;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.libra.spark.common.DriverContext;
@@ -26,7 +28,7 @@ import org.sparkproject.guava.cache.CacheBuilder;
  *   <li>A thread that the request owns: its gRPC handler, its execution thread, and the threads of
  *       the streaming queries that it has started.
  *   <li>A thread that is known to have the properties of its present task ({@link
- *       CallStack#hasPropertiesOfItsTask}), while one of the request's own threads is alive.
+ *       CallStack#hasPropertiesFromSpark}), while one of the request's own threads is alive.
  * </ul>
  *
  * <p>All other threads have no context.
@@ -53,6 +55,7 @@ public final class RequestContext {
       Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
   private final Map<Thread, Caller> callersByThread =
       Collections.synchronizedMap(new WeakHashMap<>());
+  private final Map<Class<?>, Object> attachments = new ConcurrentHashMap<>();
   private volatile Disclosure disclosure = new Disclosure();
   private volatile Caller caller;
   private volatile Ticket ticket;
@@ -129,6 +132,26 @@ public final class RequestContext {
   public static Disclosure disclosureOfThread() {
     RequestContext context = ofThread();
     return context == null ? new Disclosure() : context.disclosure;
+  }
+
+  /**
+   * Returns this request's value of a type, and first attaches a new one if there is none. The
+   * state of a statement belongs to its operation instead, because several requests can serve a
+   * statement.
+   */
+  public <T> T getOrAttach(Class<T> type, Supplier<T> create) {
+    return type.cast(attachments.computeIfAbsent(type, key -> create.get()));
+  }
+
+  /** Returns the value that this thread's request has of a type, or null. */
+  public static <T> T attachmentOfThread(Class<T> type) {
+    RequestContext context = ofThread();
+    return context == null ? null : type.cast(context.attachments.get(type));
+  }
+
+  /** Removes and returns this request's value of a type, or null. */
+  public <T> T detach(Class<T> type) {
+    return type.cast(attachments.remove(type));
   }
 
   /** Returns a local property of the request's jobs, or null. */

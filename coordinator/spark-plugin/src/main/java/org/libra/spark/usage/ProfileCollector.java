@@ -11,6 +11,7 @@ import java.util.Objects;
 import java.util.Properties;
 import java.util.Set;
 import java.util.TreeSet;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
 import org.apache.spark.SparkContext;
@@ -104,12 +105,15 @@ public final class ProfileCollector extends SparkListener {
 
   private static final Attachment<Executions> PLANS = Attachment.keptFor(MAX_KEPT);
 
-  /** The ids of the metrics that each stage has updated, by stage id. */
-  private static final Map<Integer, Supplier<Set<Long>>> METRICS =
-      BoundedMaps.withMaxSize(MAX_KEPT);
+  /** What Spark's own status store does not keep about a stage. */
+  private static final class StageDetails {
+    /** The ids of the metrics that the stage has updated. */
+    volatile Supplier<Set<Long>> changedMetrics = Set::of;
 
-  /** How long each stage has waited for a core, in milliseconds. */
-  private static final Map<Integer, Long> CORE_WAITS = BoundedMaps.withMaxSize(MAX_KEPT);
+    final AtomicLong coreWaitMs = new AtomicLong();
+  }
+
+  private static final Map<Integer, StageDetails> BY_STAGE = BoundedMaps.withMaxSize(MAX_KEPT);
 
   /** The time before the first stage of an operation, in milliseconds. */
   private static final Attachment<Long> PLANNING = Attachment.keptFor(MAX_KEPT);
@@ -156,7 +160,11 @@ public final class ProfileCollector extends SparkListener {
 
   /** Adds to the total time that a stage has waited for a core. */
   public static void recordCoreWait(int stageId, Duration time) {
-    CORE_WAITS.merge(stageId, time.toMillis(), Long::sum);
+    detailsOf(stageId).coreWaitMs.addAndGet(time.toMillis());
+  }
+
+  private static StageDetails detailsOf(int stageId) {
+    return BY_STAGE.computeIfAbsent(stageId, id -> new StageDetails());
   }
 
   /** Starts to collect profiles. Call this once for each SparkContext. */
@@ -196,7 +204,7 @@ public final class ProfileCollector extends SparkListener {
   @Override
   public void onStageSubmitted(SparkListenerStageSubmitted event) {
     StageInfo stage = event.stageInfo();
-    METRICS.put(stage.stageId(), () -> changedMetrics(stage));
+    detailsOf(stage.stageId()).changedMetrics = () -> changedMetrics(stage);
     recordPlanning(stage, event.properties());
   }
 
@@ -227,7 +235,7 @@ public final class ProfileCollector extends SparkListener {
   public void onStageCompleted(SparkListenerStageCompleted event) {
     // Keep only the ids of the stage's metrics, because the whole StageInfo takes a lot of memory.
     Set<Long> changed = changedMetrics(event.stageInfo());
-    METRICS.put(event.stageInfo().stageId(), () -> changed);
+    detailsOf(event.stageInfo().stageId()).changedMetrics = () -> changed;
   }
 
   @SuppressWarnings({"unchecked", "rawtypes"})
@@ -256,8 +264,8 @@ public final class ProfileCollector extends SparkListener {
         Map<Long, Set<Integer>> stagesOfMetrics = new HashMap<>();
         for (Object stage : CollectionConverters.asJava(plan.get().stages())) {
           stages.add((Integer) stage);
-          Supplier<Set<Long>> changed = METRICS.get((Integer) stage);
-          for (Long metric : changed == null ? Set.<Long>of() : changed.get()) {
+          StageDetails details = BY_STAGE.get((Integer) stage);
+          for (Long metric : details == null ? Set.<Long>of() : details.changedMetrics.get()) {
             stagesOfMetrics.computeIfAbsent(metric, key -> new TreeSet<>()).add((Integer) stage);
           }
         }
@@ -377,7 +385,8 @@ public final class ProfileCollector extends SparkListener {
     long begin = timeOf(stage.firstTaskLaunchedTime(), end);
     int begun = stage.numCompleteTasks() + stage.numActiveTasks();
     long submitted = timeOf(stage.submissionTime(), begin);
-    long waitMs = Math.max(begin - submitted, CORE_WAITS.getOrDefault(id, 0L));
+    StageDetails details = BY_STAGE.get(id);
+    long waitMs = Math.max(begin - submitted, details == null ? 0 : details.coreWaitMs.get());
     return new Stage(
         id,
         waitMs,

@@ -11,7 +11,6 @@ import org.apache.spark.sql.catalyst.catalog.InMemoryCatalog;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.OneRowRelation;
 import org.junit.jupiter.api.Test;
-import org.sparkproject.guava.cache.CacheBuilder;
 
 class PrivateMembersTest {
   @Test
@@ -20,8 +19,7 @@ class PrivateMembersTest {
     var name = new QualifiedTableName("spark_catalog", "default", "t");
     boolean wasCached = false;
     for (boolean isEnabled : List.of(true, false, false, true, true)) {
-      PrivateMembers.enableRelationCache(
-          catalog, isEnabled, () -> CacheBuilder.newBuilder().maximumSize(0).build());
+      PrivateMembers.enableRelationCache(catalog, isEnabled, PrivateMembers.SubstituteCache::new);
       assertEquals(wasCached && isEnabled, catalog.getCachedTable(name) != null);
       catalog.cacheTable(name, new OneRowRelation());
       wasCached = catalog.getCachedTable(name) != null;

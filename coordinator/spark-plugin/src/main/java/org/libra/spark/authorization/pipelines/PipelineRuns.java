@@ -1,9 +1,6 @@
 package org.libra.spark.authorization.pipelines;
 
 import java.io.IOException;
-import java.util.Collections;
-import java.util.Map;
-import java.util.WeakHashMap;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.PipelineCommand;
 import org.apache.spark.connect.proto.PipelineCommand.StartRun;
@@ -31,10 +28,6 @@ import scala.jdk.javaapi.CollectionConverters;
 public final class PipelineRuns {
   private static final Logger LOG = LoggerFactory.getLogger(PipelineRuns.class);
 
-  /** The command of each request that starts a run. */
-  private static final Map<RequestContext, StartRun> COMMANDS =
-      Collections.synchronizedMap(new WeakHashMap<>());
-
   private PipelineRuns() {}
 
   /** Call this before Spark gets a request. Does nothing unless the request starts a run. */
@@ -53,7 +46,7 @@ public final class PipelineRuns {
     Option<SessionHolder> holder =
         SparkConnectService$.MODULE$.sessionManager().getIsolatedSessionIfPresent(key);
     if (holder.isDefined()) {
-      COMMANDS.put(context, command.getStartRun());
+      context.getOrAttach(StartRun.class, command::getStartRun);
       Pipelines.graphs(holder.get().dataflowGraphRegistry())
           .computeIfPresent(
               command.getStartRun().getDataflowGraphId(),
@@ -81,7 +74,7 @@ public final class PipelineRuns {
     @Override
     public DataflowGraph toDataflowGraph() {
       RequestContext context = RequestContext.ofThread();
-      StartRun command = COMMANDS.remove(context);
+      StartRun command = context == null ? null : context.detach(StartRun.class);
       if (command == null) {
         throw Errors.permissionDenied("Libra cannot find the request that started this pipeline.");
       }

@@ -2,13 +2,14 @@ package org.libra.spark.cache.tables;
 
 import com.google.common.collect.MapMaker;
 import java.io.IOException;
+import java.lang.ref.WeakReference;
 import java.util.Arrays;
-import java.util.Collections;
 import java.util.HashSet;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.apache.hadoop.fs.Path;
@@ -55,28 +56,29 @@ import scala.Option;
  * {@link StatementFileIndex}.
  */
 public final class RefreshFileLists implements PlanRule {
-  /**
-   * Maps each file list to the table version or request id for which the list is valid. The keys
-   * are weak, and are compared by identity.
-   */
-  private static final Map<FileIndex, Validity> LISTED_FOR = new MapMaker().weakKeys().makeMap();
+  /** The keys are weak, and are compared by identity. */
+  private static final Map<FileIndex, ListState> STATES = new MapMaker().weakKeys().makeMap();
 
-  /**
-   * The version that the table had when each FileIndex was created. If the table still has that
-   * version, a plan that uses the FileIndex has the table's current columns.
-   */
-  private static final Map<FileIndex, String> FIRST_VERSION = new MapMaker().weakKeys().makeMap();
+  /** What this rule knows about one file list. */
+  private static final class ListState {
+    /** The table version or request id for which the list is valid; null for a new list. */
+    final AtomicReference<Validity> listedFor = new AtomicReference<>();
 
-  /** The file lists that have been refreshed since their plan was made. */
-  private static final Set<FileIndex> REFRESHED =
-      Collections.newSetFromMap(new MapMaker().weakKeys().makeMap());
+    /**
+     * The version that the table had when the list was created, or null. If the table still has
+     * that version, a plan that uses the list has the table's current columns.
+     */
+    volatile String firstVersion;
 
-  /**
-   * The index that has last replaced each of Spark's. With the result cache, Spark prepares one
-   * analyzed plan twice: for the key, and for the execution.
-   */
-  private static final Map<FileIndex, StatementFileIndex> REPLACED_BY =
-      new MapMaker().weakKeys().weakValues().makeMap();
+    /** Whether the list has been refreshed since its plan was made. */
+    volatile boolean isRefreshed;
+
+    /**
+     * The index that has last replaced this one of Spark's, or null. With the result cache, Spark
+     * prepares one analyzed plan twice: for the key, and for the execution.
+     */
+    volatile WeakReference<StatementFileIndex> replacedBy;
+  }
 
   private final SparkSession session;
   private final boolean afterAnalysis;
@@ -99,6 +101,10 @@ public final class RefreshFileLists implements PlanRule {
     return new RefreshFileLists(session, false);
   }
 
+  private static ListState stateOf(FileIndex list) {
+    return STATES.computeIfAbsent(list, key -> new ListState());
+  }
+
   /** Returns the FileIndex that a plan node reads; null if the node lists no files. */
   public static FileIndex listOf(LogicalPlan node) {
     if (node instanceof LogicalRelation table
@@ -119,7 +125,8 @@ public final class RefreshFileLists implements PlanRule {
    */
   static boolean isCurrent(LogicalRelation table, SparkSession session) {
     Version version = TableVersions.of(table, session);
-    return version != null && version.name().equals(FIRST_VERSION.get(listOf(table)));
+    FileIndex list = listOf(table);
+    return version != null && list != null && version.name().equals(stateOf(list).firstVersion);
   }
 
   @Override
@@ -145,8 +152,9 @@ public final class RefreshFileLists implements PlanRule {
     if (list == null) {
       return;
     }
-    REPLACED_BY.remove(list);
-    if (LISTED_FOR.containsKey(list)) {
+    ListState state = stateOf(list);
+    state.replacedBy = null;
+    if (state.listedFor.get() != null) {
       return;
     }
     Version version = TableVersions.of(node, session);
@@ -154,11 +162,11 @@ public final class RefreshFileLists implements PlanRule {
     // began. A newer version may come from a write that ended after Spark listed the files.
     boolean isOlder = version != null && InvalidateStaleTables.isOlderThanAnalysis(version);
     if (isOlder) {
-      FIRST_VERSION.put(list, version.name());
+      state.firstVersion = version.name();
     }
     Validity exact = ListingHook.validityOf(list);
-    LISTED_FOR.putIfAbsent(
-        list,
+    state.listedFor.compareAndSet(
+        null,
         exact != null
             ? exact
             : validity(isOlder ? version : null, TableVersions.ofRequestOr(Validity.unique())));
@@ -227,11 +235,12 @@ public final class RefreshFileLists implements PlanRule {
   private static StatementFileIndex indexFor(
       LogicalRelation table, Validity request, Validity wanted) {
     CatalogFileIndex old = (CatalogFileIndex) listOf(table);
-    StatementFileIndex index = REPLACED_BY.get(old);
+    WeakReference<StatementFileIndex> last = stateOf(old).replacedBy;
+    StatementFileIndex index = last == null ? null : last.get();
     if (index == null || !index.isFor(request, wanted)) {
       index =
           new StatementFileIndex(sessionOf(table), old.table(), old.sizeInBytes(), request, wanted);
-      REPLACED_BY.put(old, index);
+      stateOf(old).replacedBy = new WeakReference<>(index);
     }
     return index;
   }
@@ -241,19 +250,19 @@ public final class RefreshFileLists implements PlanRule {
     FileIndex list = listOf(node);
     // Lock the file list, because concurrent statements of the session may share it.
     synchronized (list) {
-      if (!wanted.equals(LISTED_FOR.get(list))) {
+      if (!wanted.equals(stateOf(list).listedFor.get())) {
         FileIndex replacement = node instanceof LogicalRelation table ? newList(table) : null;
         if (replacement != null) {
-          LISTED_FOR.put(replacement, wanted);
+          stateOf(replacement).listedFor.set(wanted);
           replacements.put(node, withList((LogicalRelation) node, replacement));
           checkPartitionColumns(replacements.get(node));
           return;
         }
         if (refresh(node, wanted, session)) {
-          LISTED_FOR.put(list, wanted);
+          stateOf(list).listedFor.set(wanted);
         }
       }
-      if (REFRESHED.contains(list)) {
+      if (stateOf(list).isRefreshed) {
         checkPartitionColumns(node);
       }
     }
@@ -368,8 +377,8 @@ public final class RefreshFileLists implements PlanRule {
     }
     synchronized (list) {
       ListingHook.refresh(list, validity, session);
-      REPLACED_BY.remove(list);
-      REFRESHED.add(list);
+      stateOf(list).replacedBy = null;
+      stateOf(list).isRefreshed = true;
     }
     return true;
   }
@@ -388,8 +397,7 @@ public final class RefreshFileLists implements PlanRule {
       return !directory.getFileSystem(session.sessionState().newHadoopConf()).exists(directory);
     } catch (IOException error) {
       // Assume that the directory exists, because this check may lack credentials that the
-      // FileIndex
-      // has. If the directory is really unreadable, the listing fails later.
+      // FileIndex has. If the directory is really unreadable, the listing fails later.
       return false;
     }
   }

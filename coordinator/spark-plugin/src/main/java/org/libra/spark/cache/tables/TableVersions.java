@@ -60,10 +60,15 @@ public final class TableVersions {
   /** Something that the catalog has said about a table's directory, while it had this version. */
   private record Fact(String version, boolean holds) {}
 
-  private static final Cache<Path, Fact> HAS_ITS_TABLE =
-      CacheBuilder.newBuilder().maximumSize(MAX_TABLES).build();
-  private static final Cache<Path, Fact> HAS_ALL_PARTITIONS =
-      CacheBuilder.newBuilder().maximumSize(MAX_TABLES).build();
+  private enum Condition {
+    HAS_ITS_TABLE,
+    HAS_ALL_PARTITIONS
+  }
+
+  private record Question(Path directory, Condition condition) {}
+
+  private static final Cache<Question, Fact> FACTS =
+      CacheBuilder.newBuilder().maximumSize(Condition.values().length * MAX_TABLES).build();
 
   /** A value that is removed comes back as a new one. */
   private static final Attachment<Validity> UNTIL_OWN_WRITE = Attachment.whileRunning();
@@ -96,7 +101,7 @@ public final class TableVersions {
     return onlyIf(
         ofDirectory(directory),
         directory,
-        HAS_ITS_TABLE,
+        Condition.HAS_ITS_TABLE,
         () -> directory.equals(new Path(catalog.getTableMetadata(nameOf(node)).location())));
   }
 
@@ -110,7 +115,7 @@ public final class TableVersions {
     return onlyIf(
         of(node, session),
         directory,
-        HAS_ALL_PARTITIONS,
+        Condition.HAS_ALL_PARTITIONS,
         () ->
             catalog.getTableMetadata(nameOf(node)).partitionColumnNames().isEmpty()
                 || catalog
@@ -125,17 +130,18 @@ public final class TableVersions {
 
   /** Returns the version if a condition holds. Tests the condition once for each version. */
   private static Version onlyIf(
-      Version version, Path directory, Cache<Path, Fact> facts, Callable<Boolean> condition) {
+      Version version, Path directory, Condition condition, Callable<Boolean> test) {
     if (version == null) {
       return null;
     }
     return orNull(
         directory,
         () -> {
-          Fact fact = facts.getIfPresent(directory);
+          Question question = new Question(directory, condition);
+          Fact fact = FACTS.getIfPresent(question);
           if (fact == null || !fact.version().equals(version.name())) {
-            fact = new Fact(version.name(), condition.call());
-            facts.put(directory, fact);
+            fact = new Fact(version.name(), test.call());
+            FACTS.put(question, fact);
           }
           return fact.holds() ? version : null;
         });

@@ -23,9 +23,9 @@ import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.common.ParallelCalls;
+import org.libra.spark.compat.PrivateMembers;
 import org.sparkproject.guava.cache.Cache;
 import org.sparkproject.guava.cache.CacheBuilder;
-import org.sparkproject.guava.cache.ForwardingCache;
 
 /**
  * Stands in for a session's relation cache while tables have no versions.
@@ -36,8 +36,7 @@ import org.sparkproject.guava.cache.ForwardingCache;
  * relation if all three are the same for the present analysis. It needs one file call for that, and
  * makes it while Spark waits for the catalog. It keeps no other relation.
  */
-final class UnchangedRelations
-    extends ForwardingCache.SimpleForwardingCache<QualifiedTableName, LogicalPlan> {
+final class UnchangedRelations extends PrivateMembers.SubstituteCache {
   private static final String STREAM_LOG = "_spark_metadata";
 
   private final SparkSession session;
@@ -74,7 +73,7 @@ final class UnchangedRelations
   }
 
   UnchangedRelations(SparkSession session) {
-    super(CacheBuilder.newBuilder().maximumSize(0).build());
+
     this.session = session;
     int size = session.sessionState().conf().tableRelationCacheSize();
     entries = CacheBuilder.newBuilder().maximumSize(size).softValues().build();

@@ -1,6 +1,5 @@
 package org.libra.spark.common.proof;
 
-import java.util.EnumSet;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
@@ -39,7 +38,7 @@ public final class HookProof {
    * query. It creates the others with the session's state, and would hide an error behind its own.
    */
   private static final Set<Point> CREATED_ON_DEMAND =
-      EnumSet.of(
+      Set.of(
           Point.BEFORE_ANALYSIS,
           Point.RESOLUTION,
           Point.AFTER_ANALYSIS,

@@ -35,24 +35,23 @@ record SandboxSettings(
 
   /** Spark's defaults on which the sandbox relies. */
   private static final Map<String, String> REQUIRED =
-      new TreeMap<>(
-          Map.of(
-              SANDBOX_KEY,
-              "true",
-              // An upload could replace a jar.
-              "spark.files.overwrite",
-              "false",
-              "spark.python.daemon.module",
-              "pyspark.daemon",
-              "spark.python.use.daemon",
-              "true",
-              // Spark 4.1 imports this module in the daemon.
-              "spark.python.worker.module",
-              "pyspark.worker",
-              "spark.sql.artifact.isolation.enabled",
-              "true",
-              "spark.sql.execution.pyspark.python",
-              ""));
+      Map.of(
+          SANDBOX_KEY,
+          "true",
+          // An upload could replace a jar.
+          "spark.files.overwrite",
+          "false",
+          "spark.python.daemon.module",
+          "pyspark.daemon",
+          "spark.python.use.daemon",
+          "true",
+          // Spark 4.1 imports this module in the daemon.
+          "spark.python.worker.module",
+          "pyspark.worker",
+          "spark.sql.artifact.isolation.enabled",
+          "true",
+          "spark.sql.execution.pyspark.python",
+          "");
 
   /** A misspelt value must not leave Python unconfined. */
   static boolean isOn(SparkConf conf) {
@@ -66,12 +65,14 @@ record SandboxSettings(
       }
     }
     try {
-      REQUIRED.forEach(
-          (key, value) -> {
-            if (!conf.get(key, value).strip().equalsIgnoreCase(value)) {
-              throw invalid(conf, key, value.isEmpty() ? "unset" : value);
-            }
-          });
+      // Sorted, so that the error always names the same key.
+      new TreeMap<>(REQUIRED)
+          .forEach(
+              (key, value) -> {
+                if (!conf.get(key, value).strip().equalsIgnoreCase(value)) {
+                  throw invalid(conf, key, value.isEmpty() ? "unset" : value);
+                }
+              });
       return new SandboxSettings(
           "",
           python,

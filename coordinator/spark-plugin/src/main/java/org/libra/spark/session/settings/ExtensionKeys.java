@@ -7,6 +7,7 @@ import java.util.Locale;
 import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 import org.apache.spark.SparkConf;
 import org.libra.spark.compat.ExtensionClasses;
@@ -53,11 +54,10 @@ final class ExtensionKeys {
   private static final int MAX_PARTS = 12;
 
   /** The keys of Spark SQL and all their prefixes. */
-  private static final Set<String> OF_SPARK_SQL = new HashSet<>();
-
-  static {
-    SettingRules.REVIEWED.forEach(key -> OF_SPARK_SQL.addAll(prefixes(key)));
-  }
+  private static final Set<String> OF_SPARK_SQL =
+      SettingRules.REVIEWED.stream()
+          .flatMap(key -> prefixes(key).stream())
+          .collect(Collectors.toUnmodifiableSet());
 
   /** Each covers a key and all keys below it, in lower case. */
   private final Set<String> namespaces = new HashSet<>();

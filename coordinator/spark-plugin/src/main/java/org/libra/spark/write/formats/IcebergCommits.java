@@ -1,6 +1,5 @@
 package org.libra.spark.write.formats;
 
-import java.util.Collections;
 import java.util.List;
 import java.util.Locale;
 import java.util.Set;
@@ -28,7 +27,6 @@ import org.libra.spark.write.conflicts.SnapshotRead;
 import org.libra.spark.write.locks.ClusterLock;
 import org.libra.spark.write.locks.LockedCommand;
 import org.libra.spark.write.locks.TableTurn;
-import org.sparkproject.guava.collect.MapMaker;
 import scala.Option;
 import scala.Some;
 import scala.collection.immutable.Seq;
@@ -51,13 +49,12 @@ public final class IcebergCommits extends SparkStrategy {
           "org.apache.iceberg.exceptions.NotAuthorizedException",
           "org.apache.iceberg.exceptions.ValidationException");
 
-  /** The writes that this strategy has wrapped. Weak keys are compared by identity. */
-  private static final Set<Object> WRAPPED =
-      Collections.newSetFromMap(new MapMaker().weakKeys().makeMap());
+  /** Marks the proxies of this strategy. */
+  private interface CommitHandler extends ForwardingProxy.Handler {}
 
   /** Returns whether this write waits for its grant before it commits. */
   public static boolean intercepts(Write write) {
-    return WRAPPED.contains(write);
+    return ForwardingProxy.handlerOf(write) instanceof CommitHandler;
   }
 
   @Override
@@ -75,7 +72,7 @@ public final class IcebergCommits extends SparkStrategy {
                 : null;
         Object wrapped =
             wrap(write.get(), new Commit(write.get(), relation, SnapshotRead.of(plan), replaced));
-        WRAPPED.add(wrapped);
+
         plans = List.of(planLater(CaseClass.copy(plan, "write", Option.apply(wrapped))));
       }
     }
@@ -86,12 +83,13 @@ public final class IcebergCommits extends SparkStrategy {
   private static Object wrap(Object target, Commit commit) {
     return ForwardingProxy.create(
         target,
-        (method, arguments, original) ->
-            switch (method.getName()) {
-              case "toBatch" -> wrap(original.run(), commit);
-              case "commit" -> commit.run(original);
-              default -> original.run();
-            });
+        (CommitHandler)
+            (method, arguments, original) ->
+                switch (method.getName()) {
+                  case "toBatch" -> wrap(original.run(), commit);
+                  case "commit" -> commit.run(original);
+                  default -> original.run();
+                });
   }
 
   /**

@@ -33,12 +33,11 @@ public record ReadUnderPolicies(
     List<Policy> policies, Predicate<String> settings, Set<String> directories) {
   private static final Pattern ML = Pattern.compile("org\\.apache\\.spark\\.ml\\.");
 
-  /** The scans that ML has planned in each request. */
-  private static final Map<RequestContext, Set<ReadUnderPolicies>> BY_REQUEST =
-      Collections.synchronizedMap(new WeakHashMap<>());
-
   private static final Map<RDD<?>, List<ReadUnderPolicies>> BY_RDD =
       Collections.synchronizedMap(new WeakHashMap<>());
+
+  /** The scans that ML has planned in one request. */
+  private record ScansOfMl(Set<ReadUnderPolicies> all) {}
 
   /** Checks the session's settings, and redacts the responses of this thread's operation. */
   void begin(SparkSession session) {
@@ -55,16 +54,19 @@ public record ReadUnderPolicies(
     RedactingServerCall.protect(directories);
     RequestContext request = RequestContext.ofThread();
     if (request != null && CallStack.isInPackages(ML)) {
-      BY_REQUEST.computeIfAbsent(request, it -> ConcurrentHashMap.newKeySet()).add(this);
+      request
+          .getOrAttach(ScansOfMl.class, () -> new ScansOfMl(ConcurrentHashMap.newKeySet()))
+          .all()
+          .add(this);
     }
   }
 
   /** If this is a new DataFrame on an RDD, notes that it may run the request's scans of ML. */
   public static void noteRdd(LogicalPlan plan, SparkSession session) {
     RDD<?> rdd = rddOf(plan instanceof SerializeFromObject it ? it.child() : plan);
-    Set<ReadUnderPolicies> reads = rdd == null ? null : BY_REQUEST.get(RequestContext.ofThread());
+    ScansOfMl reads = rdd == null ? null : RequestContext.attachmentOfThread(ScansOfMl.class);
     if (reads != null) {
-      BY_RDD.putIfAbsent(rdd, List.copyOf(reads));
+      BY_RDD.putIfAbsent(rdd, List.copyOf(reads.all()));
     }
   }
 
