@@ -3,8 +3,9 @@
 Reads the paths in the code outside tests, and follows `pub use` to the file that has the item. Imports from a module's
 own parents or children do not count.
 
-Also fails if the plug-in has too many top packages, a package that is too large or has no `package-info.java`, reflection
-outside of its package `compat`, or too many files that name the class of an INSERT.
+Also fails if a package of the plug-in imports against `LAYERS`, is too large or has no `package-info.java`. And if the plug-in
+has a file that is too long, too many static collections, reflection outside of its package `compat`, or too many files that name
+the class of an INSERT.
 """
 
 import collections
@@ -19,13 +20,54 @@ USE = re.compile(r"^\s*(?:pub(?:\([^)]*\))? )?use ([^;]*);", re.M)
 PATH = re.compile(r"\b(?:crate|super)(?:::\w+)+")
 TESTS = re.compile(r"\n#\[cfg\((?:all\()?test[^\n]*\]\n(?:#\[.*\n)*mod \w+ \{")
 PLUGIN = ROOT / "coordinator/spark-plugin/src/main/java/org/libra/spark"
+PLUGIN_README = ROOT / "coordinator/spark-plugin/README.md"
+# The top packages, from the bottom up. Each may import only those of lower layers. The root package is above all.
+LAYERS = [
+    ["compat"],
+    ["common"],
+    ["protocol"],
+    ["request", "registry"],
+    ["catalog"],
+    ["storage"],
+    ["grants"],
+    ["cache", "usage"],
+    ["write", "smallqueries", "launch"],
+    ["session", "scheduling"],
+    ["authorization", "resultcache"],
+    ["metadata"],
+    ["calls"],
+    ["hooks"],
+    ["server"],
+]
+# The root package has exactly the classes that Spark, the JVM, a coordinator or a script loads by name.
+ENTRY_POINTS = {
+    "BatchDriver",
+    "BatchExtensions",
+    "BatchPlugin",
+    "CheckStreamStart",
+    "JobDirectoryCommitProtocol",
+    "LibraInterceptor",
+    "LoopbackMetastore",
+    "RunAsUserPlugin",
+    "ServerDriver",
+    "StreamCommitProtocol",
+    "TokenIssuer",
+    "TrainingRun",
+}
 MAX_JAVA_FILES = 20
-MAX_TOP_PACKAGES = 11
+MAX_JAVA_LINES = 700
+# The plug-in has 49. Constant tables and thread-locals do not count.
+MAX_STATIC_COLLECTIONS = 50
 MAX_FILES_PER_INSERT = 4
 INSERT_CLASS = re.compile(r"\bInsertInto\w+")
 JAVA_COMMENT_OR_STRING = re.compile(r'""".*?"""|"(?:\\.|[^"\\\n])*"|\'(?:\\.|[^\'\\])\'|/\*.*?\*/|//[^\n]*', re.S)
 JAVA_CLASS = re.compile(r"\borg\.libra\.spark((?:\.[a-z]\w*)*)\.[A-Z]")
 REFLECTION = re.compile(r"\b(?:java\.lang\.reflect|Class\.forName|getMethod\(|getDeclared\w+)")
+STATIC_FIELD = re.compile(r"\bstatic\s[\w\s.<>,?\[\]]+?(\w+)\s*=\s*([^;]*);")
+NEW_COLLECTION = re.compile(
+    r"new \w*(?:Map|Set|List|Queue|Deque|MapMaker)\b|(?:BoundedMaps|CacheBuilder|ConcurrentHashMap|EnumSet)\b"
+    r"|Collections\s*\.(?:synchronized|newSetFromMap)"
+)
 # With a depth of 0, getThreadInfo reads no frame.
 LOOK_AT_STACK = re.compile(r"\b(?:StackWalker|get\w*Stack(?:Trace|Frame)\w*|getCallSite|getThreadInfo(?!\(\w+, 0\))|dumpAllThreads)")
 
@@ -138,10 +180,35 @@ def insert_faults():
             yield f"{name} is in {', '.join(names)}, but only {MAX_FILES_PER_INSERT} files may name it: use CommandTable"
 
 
+def layer_faults(code):
+    height = {package: level for level, layer in enumerate(LAYERS, 1) for package in layer}
+    if differing := set(height) ^ {path.parts[0] for path in code if len(path.parts) > 1}:
+        yield f"{PLUGIN}: LAYERS and the top packages differ in {', '.join(sorted(differing))}"
+        return
+    rows = re.findall(r"^\| (\d+) \| `(\w+)` \|", PLUGIN_README.read_text(encoding="utf-8"), re.M)
+    if {package: int(level) for level, package in rows} != height:
+        yield f"{PLUGIN_README}: the table of layers differs from LAYERS"
+    height["the root package"] = len(LAYERS) + 1
+    for pair, files in sorted(package_imports(code).items()):
+        one, other = (package[1] if package[1:] else "the root package" for package in pair)
+        if one != other and height[one] <= height[other]:
+            yield f"{one} imports {other}, which is not in a lower layer (in {', '.join(sorted(files))})"
+    if differing := (ENTRY_POINTS | {"package-info"}) ^ {path.stem for path in code if len(path.parts) == 1}:
+        yield f"{PLUGIN}: ENTRY_POINTS and the root package differ in {', '.join(sorted(differing))}"
+
+
+def static_collections(code):
+    for path, text in code.items():
+        yield from (f"{path.stem}.{name}" for name, value in STATIC_FIELD.findall(text) if NEW_COLLECTION.match(value))
+
+
 def plugin_faults(code):
+    for path in sorted((ROOT / "coordinator/spark-plugin/src").rglob("*.java")):
+        if (count := len(path.read_text(encoding="utf-8").splitlines())) > MAX_JAVA_LINES:
+            yield f"{path}: {count} lines, but a file may have {MAX_JAVA_LINES}"
+    if len(fields := list(static_collections(code))) > MAX_STATIC_COLLECTIONS:
+        yield f"{len(fields)} static collections, but only {MAX_STATIC_COLLECTIONS} may exist. Use an Attachment: {', '.join(fields)}"
     packages = {package for path in code for package in path.parents}
-    if (count := sum(len(package.parts) == 1 for package in packages)) > MAX_TOP_PACKAGES:
-        yield f"{PLUGIN}: {count} top packages, but it may have {MAX_TOP_PACKAGES}"
     for package in sorted(packages):
         if package / "package-info.java" not in code:
             yield f"{PLUGIN / package}: has no package-info.java"
@@ -188,7 +255,7 @@ def main():
         print(f"{crate}/src: a circle of imports:", *circle, sep="\n  ")
     if not bad:
         print("no circle of imports")
-    faults = [*plugin_faults(code), *insert_faults()]
+    faults = [*layer_faults(code), *plugin_faults(code), *insert_faults()]
     for fault in faults:
         print(fault)
     return 1 if bad or faults else 0

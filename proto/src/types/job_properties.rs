@@ -125,7 +125,7 @@ mod tests {
     fn the_spark_plugin_lists_the_same_job_properties() {
         let source = concat!(
             include_str!(
-                "../../../coordinator/spark-plugin/src/main/java/org/libra/spark/ConnectInterceptor.java"
+                "../../../coordinator/spark-plugin/src/main/java/org/libra/spark/server/ConnectInterceptor.java"
             ),
             include_str!(
                 "../../../coordinator/spark-plugin/src/main/java/org/libra/spark/common/DriverContext.java"

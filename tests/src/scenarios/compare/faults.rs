@@ -66,7 +66,7 @@ const FAULTS: [Fault; 4] = [
         found_by: Check::ResultCache,
         shown_with: "program.",
         edits: &[[
-            "cache/results/TableStates.java",
+            "resultcache/TableStates.java",
             "return files;",
             "return Set.of();",
         ]],

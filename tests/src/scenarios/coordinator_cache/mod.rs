@@ -44,7 +44,7 @@ const EDITS: [(Edit, u32); 4] = [
     ),
     (
         [
-            "cache/results/CoordinatorCacheCheck.java",
+            "resultcache/CoordinatorCacheCheck.java",
             "\"a partition lies outside of its table's directory\"",
             "\"\"",
         ],
@@ -52,7 +52,7 @@ const EDITS: [(Edit, u32); 4] = [
     ),
     (
         [
-            "cache/results/CoordinatorCacheCheck.java",
+            "resultcache/CoordinatorCacheCheck.java",
             "\"it may read a clock\"",
             "\"\"",
         ],
@@ -60,7 +60,7 @@ const EDITS: [(Edit, u32); 4] = [
     ),
     (
         [
-            "cache/results/CoordinatorCacheCheck.java",
+            "resultcache/CoordinatorCacheCheck.java",
             "\"it may use AS OF or IDENTIFIER\"",
             "\"\"",
         ],

@@ -228,8 +228,8 @@ public final class BatchDriver {
       download(file, work.resolve(file.name()));
     }
     Path conf = BatchProgram.writeSparkConfFile(directory, submit.conf());
-    for (String note : submit.initialLogLines()) {
-      BatchProgram.appendToLog(directory, note);
+    for (String line : submit.initialLogLines()) {
+      BatchProgram.appendToLog(directory, line);
     }
     Map<String, String> environment = new TreeMap<>(submit.environment());
     environment.put("SPARK_HOME", sparkHome());

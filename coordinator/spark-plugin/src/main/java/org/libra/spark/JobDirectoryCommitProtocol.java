@@ -131,7 +131,7 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
 
   /**
    * Spark calls this before {@code setupJob}, for each path that an OVERWRITE replaces. Directories
-   * are only noted here, and deleted at the commit.
+   * are only recorded here, and deleted at the commit.
    */
   @Override
   public boolean deleteWithJob(FileSystem fs, Path given, boolean recursive) {

@@ -98,7 +98,7 @@ class LibraInterceptorTest {
     return events;
   }
 
-  /** A call that notes why it is closed. */
+  /** A call that records why it is closed. */
   private static final class Call extends ServerCall<Object, Object> {
     private final List<String> events;
 

@@ -134,7 +134,7 @@ class PolicyGeneratorTest {
           new Change("spark.sql.adaptive.enabled", "true"),
           new Change("spark.sql.autoBroadcastJoinThreshold", "-1"));
 
-  private final Random dice = new Random(Long.parseUnsignedLong(variable("SEED", "1")));
+  private final Random random = new Random(Long.parseUnsignedLong(variable("SEED", "1")));
   private final Map<String, Session> sessions = new HashMap<>();
   private final Map<String, Integer> counts = new TreeMap<>();
   private final Set<String> views = new HashSet<>();
@@ -199,7 +199,7 @@ class PolicyGeneratorTest {
         .forEach(it -> allSettings.addAll(ReaderSettingsTest.changesOf(it)));
     allSettings.removeIf(
         it ->
-            SessionSettings.judge(it.key(), it.value(), sessions.get("bob").spark()).access()
+            SessionSettings.evaluate(it.key(), it.value(), sessions.get("bob").spark()).access()
                 != SettingRules.Access.ALLOWED);
   }
 
@@ -217,7 +217,7 @@ class PolicyGeneratorTest {
   }
 
   private <T> T draw(List<T> choices) {
-    return choices.get(dice.nextInt(choices.size()));
+    return choices.get(random.nextInt(choices.size()));
   }
 
   private Condition drawCondition() {
@@ -234,7 +234,7 @@ class PolicyGeneratorTest {
   }
 
   private List<String> drawUsers() {
-    return READERS.stream().filter(it -> dice.nextInt(3) > 0).toList();
+    return READERS.stream().filter(it -> random.nextInt(3) > 0).toList();
   }
 
   private void count(String what) {
@@ -244,7 +244,7 @@ class PolicyGeneratorTest {
   private final class Round {
     final Condition filter = drawCondition();
     final Mask mask = draw(MASKS);
-    final List<String> filtered = dice.nextInt(4) == 0 ? List.of() : drawUsers();
+    final List<String> filtered = random.nextInt(4) == 0 ? List.of() : drawUsers();
     final List<String> masked = drawUsers();
     boolean mayBeBroken;
     boolean hasOddSettings;
@@ -254,7 +254,7 @@ class PolicyGeneratorTest {
       createPolicy("f", "ROW FILTER (" + filter.sql + ")", filtered);
       createPolicy("m", "COLUMN MASK ssn USING (" + mask.sql + ")", masked);
       Ddl ddl = draw(DDL);
-      int beforeDdl = dice.nextInt(2 * CASES_IN_ROUND);
+      int beforeDdl = random.nextInt(2 * CASES_IN_ROUND);
       for (int i = 0; i < CASES_IN_ROUND; i++) {
         if (i == beforeDdl) {
           create(ddl.table, COLUMNS.get(ddl.table).replace(ddl.from, ddl.to));
@@ -289,7 +289,7 @@ class PolicyGeneratorTest {
       String whom =
           others.isEmpty()
               ? ""
-              : users.isEmpty() || dice.nextBoolean()
+              : users.isEmpty() || random.nextBoolean()
                   ? "EXCEPT " + String.join(", ", others)
                   : "TO " + String.join(", ", users);
       run("alice", "CREATE OR REPLACE POLICY %s ON pay %s %s".formatted(name, body, whom));
@@ -300,9 +300,9 @@ class PolicyGeneratorTest {
       String first = draw(List.of("alice", "bob", "bob"));
       List<String> chain = new ArrayList<>(READERS);
       chain.remove(first);
-      Collections.shuffle(chain, dice);
+      Collections.shuffle(chain, random);
       chain.add(0, first);
-      return chain.subList(0, Math.max(1 + dice.nextInt(3), first.equals("alice") ? 2 : 1));
+      return chain.subList(0, Math.max(1 + random.nextInt(3), first.equals("alice") ? 2 : 1));
     }
 
     /** Returns what the last user reads. A view stays for later cases. */
@@ -320,9 +320,9 @@ class PolicyGeneratorTest {
     }
 
     void changeSettings(Session reader) {
-      hasOddSettings = dice.nextInt(3) == 0;
+      hasOddSettings = random.nextInt(3) == 0;
       List<Change> changes = new ArrayList<>(USUAL_SETTINGS);
-      changes.removeIf(it -> dice.nextInt(4) > 0);
+      changes.removeIf(it -> random.nextInt(4) > 0);
       for (int i = 0; hasOddSettings && i < 120; i++) {
         changes.add(draw(allSettings));
       }
@@ -346,7 +346,7 @@ class PolicyGeneratorTest {
         }
       }
       String sql = "SELECT id, ssn FROM " + source;
-      if (!rows.toString().contains("SECRET") && dice.nextBoolean()) {
+      if (!rows.toString().contains("SECRET") && random.nextBoolean()) {
         // This fails on each hidden value.
         sql += " WHERE ssn IS NOT NULL AND CAST(ssn AS INT) >= 0";
         rows.values().removeIf(Objects::isNull);

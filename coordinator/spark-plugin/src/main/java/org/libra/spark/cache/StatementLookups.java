@@ -169,7 +169,7 @@ public final class StatementLookups {
     }
   }
 
-  /** Notes that a plan has passed its checks, and is going to run. */
+  /** Records that a plan has passed its checks, and is going to run. */
   public static void afterChecks(LogicalPlan plan) {
     // A check may have taken the cancellation for a failure of the catalog.
     stopIfCancelled();

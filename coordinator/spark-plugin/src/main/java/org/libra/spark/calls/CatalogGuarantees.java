@@ -43,18 +43,18 @@ public final class CatalogGuarantees {
               "",
               ""));
     }
-    String cure = "look at the table if a write ends with LIBRA_OUTCOME_UNKNOWN" + PAGE;
+    String remedy = "look at the table if a write ends with LIBRA_OUTCOME_UNKNOWN" + PAGE;
     if (adapter.commits == CatalogAdapter.Commits.UNGUARDED) {
       limit(
           catalog + " commits without Libra, so a failed write may have changed a part of the rows",
-          cure,
+          remedy,
           Guarantees.WRITERS,
           Guarantees.OVERWRITE,
           Guarantees.CANCEL,
           Guarantees.SURVIVES,
           Guarantees.WHOLE);
     } else if (adapter.commits == CatalogAdapter.Commits.ATOMIC) {
-      limit("a commit that " + catalog + " manages has no receipt", cure, Guarantees.SURVIVES);
+      limit("a commit that " + catalog + " manages has no receipt", remedy, Guarantees.SURVIVES);
     }
     String unique = "spark.sql.catalog." + name + ".unique-table-location";
     // A Hadoop catalog cannot rename tables.
@@ -87,7 +87,7 @@ public final class CatalogGuarantees {
     String key = CatalogAdapter.adapterKey(name);
     String adapters =
         CatalogAdapter.declarable().map(CatalogAdapter::label).collect(Collectors.joining(", "));
-    String cure =
+    String remedy =
         "if the catalog behaves like a known one, set %s to one of %s%s"
             .formatted(key, adapters, PAGE);
     limit(
@@ -96,7 +96,7 @@ public final class CatalogGuarantees {
                 server.contains(key)
                     ? key + " is '" + server.get(key) + "'"
                     : "Libra does not know its class"),
-        cure,
+        remedy,
         "The catalog " + name + " has an adapter");
     Grants grants = Grants.current();
     if (grants.mode != Grants.Mode.OFF) {
@@ -113,7 +113,7 @@ public final class CatalogGuarantees {
           ("the catalog %s has no owners, and only grants on the whole catalog count. Grants"
                + " without effect: %d. Policies whose users are refused in the whole catalog: %d")
               .formatted(name, ignored, policies),
-          cure,
+          remedy,
           Guarantees.PRIVILEGES);
     }
   }
@@ -132,9 +132,9 @@ public final class CatalogGuarantees {
     }
   }
 
-  private void limit(String reason, String cure, String... guarantees) {
+  private void limit(String reason, String remedy, String... guarantees) {
     for (String guarantee : guarantees) {
-      reports.add(new GuaranteeReport(guarantee, "limited", reason, cure));
+      reports.add(new GuaranteeReport(guarantee, "limited", reason, remedy));
     }
   }
 }

@@ -390,9 +390,9 @@ final class Guarantees {
         WHOLE);
   }
 
-  private void add(String state, String reason, String cure, String... guarantees) {
+  private void add(String state, String reason, String remedy, String... guarantees) {
     for (String guarantee : guarantees) {
-      reports.add(new GuaranteeReport(guarantee, state, reason, cure));
+      reports.add(new GuaranteeReport(guarantee, state, reason, remedy));
     }
   }
 }

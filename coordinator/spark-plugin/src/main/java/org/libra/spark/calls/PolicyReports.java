@@ -34,7 +34,7 @@ final class PolicyReports {
 
   private PolicyReports() {}
 
-  /** Returns the reports, or a note that they are not ready. The next call then gets them. */
+  /** Returns the reports, or a report that they are not ready. The next call then gets them. */
   static synchronized List<GuaranteeReport> get() {
     if (Grants.current().allPolicies.isEmpty()) {
       pending = null;

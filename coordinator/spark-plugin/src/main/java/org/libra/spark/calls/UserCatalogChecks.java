@@ -59,7 +59,8 @@ public final class UserCatalogChecks {
               .map(
                   it ->
                       List.of(
-                          new Problem("Libra does not use it, because " + it.reason(), it.cure())))
+                          new Problem(
+                              "Libra does not use it, because " + it.reason(), it.remedy())))
               .orElseGet(() -> limits(settings, all, storageLogins(server, environment)));
       problems.forEach(
           it ->
@@ -68,7 +69,7 @@ public final class UserCatalogChecks {
                       guarantee,
                       refusal.isPresent() ? "off" : "limited",
                       it.reason(),
-                      it.cure() + PAGE)));
+                      it.remedy() + PAGE)));
       if (problems.isEmpty()) {
         reports.add(new GuaranteeReport(guarantee, "holds", "", ""));
       }
@@ -168,7 +169,7 @@ public final class UserCatalogChecks {
       return "Libra does not use it, because "
           + refusal.get().reason()
           + "; "
-          + refusal.get().cure();
+          + refusal.get().remedy();
     }
     String uri = settings.options().getOrDefault("uri", "");
     // Only Iceberg's own client knows these ways, and which certificates it trusts.

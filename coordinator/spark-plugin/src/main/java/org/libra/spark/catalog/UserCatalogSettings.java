@@ -37,7 +37,7 @@ public record UserCatalogSettings(String name, String className, Map<String, Str
   }
 
   /** Why a catalog is not served. Neither part has a value of a setting, which may be secret. */
-  public record Problem(String reason, String cure) {}
+  public record Problem(String reason, String remedy) {}
 
   /** Returns the first problem of these settings. */
   public Optional<Problem> problem() {
@@ -101,7 +101,7 @@ public record UserCatalogSettings(String name, String className, Map<String, Str
     return options.containsKey(option) && !is(option, value);
   }
 
-  private static Optional<Problem> problem(String reason, String cure) {
-    return Optional.of(new Problem(reason, cure));
+  private static Optional<Problem> problem(String reason, String remedy) {
+    return Optional.of(new Problem(reason, remedy));
   }
 }

@@ -27,7 +27,7 @@ import scala.runtime.BoxedUnit;
 
 /**
  * A piece of the plug-in's code at one point of Spark's planning. Each session creates its own
- * rules. The hooks of one point run in the order of their installation, unless noted otherwise.
+ * rules. The hooks of one point run in the order of their installation, unless stated otherwise.
  *
  * <p>Each hook also has a <i>stand-in</i>, which Spark calls in the same place and which only
  * reports the call. {@code HookProof} gives the stand-ins to its own session.

@@ -9,7 +9,7 @@ import org.apache.spark.sql.execution.SparkPlan;
  *
  * <p>If Spark renamed such a class, the plug-in would still compile, but would silently skip a
  * check or a lock. So a test checks that each name exists in Spark's jars. These are simple class
- * names, unless noted otherwise.
+ * names, unless stated otherwise.
  */
 public final class SparkClasses {
 

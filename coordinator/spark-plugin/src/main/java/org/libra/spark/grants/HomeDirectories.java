@@ -206,8 +206,8 @@ public record HomeDirectories(String root, String problem) {
   /** Returns what keeps the home directories from working, or from being private. */
   public List<GuaranteeReport> guaranteeReports(Grants grants) {
     if (!problem.isEmpty()) {
-      String cure = "choose a directory of its own (deploy/docs/home-directories.md)";
-      return List.of(new GuaranteeReport(GUARANTEE, "off", problem, cure));
+      String remedy = "choose a directory of its own (deploy/docs/home-directories.md)";
+      return List.of(new GuaranteeReport(GUARANTEE, "off", problem, remedy));
     }
     if (root.isEmpty() || grants.mode != Grants.Mode.ON) {
       return List.of();

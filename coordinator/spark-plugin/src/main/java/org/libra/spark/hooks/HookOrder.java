@@ -193,9 +193,9 @@ public final class HookOrder {
         afterAnalysis("AnswerForExistingSchema", AnswerForExistingSchema::new),
         afterAnalysis("RecordSchemaOwner", session -> new RecordSchemaOwner()),
         afterAnalysis("FilterTableLists", FilterTableLists::new),
-        checkAnalysis("ReloadKeptTables", ReloadKeptTables::noteLoads),
+        checkAnalysis("ReloadKeptTables", ReloadKeptTables::recordLoads),
         checkAnalysis("PrivilegeCheck", PrivilegeCheck::checkAnalyzedPlan),
-        checkAnalysis("ReadUnderPolicies", ReadUnderPolicies::noteRdd),
+        checkAnalysis("ReadUnderPolicies", ReadUnderPolicies::recordRdd),
         checkAnalysis(
             "StreamWatcher",
             StreamWatcher.observer(
@@ -246,7 +246,7 @@ public final class HookOrder {
         beforeAnalysis("InvalidateCatalogFunctions", InvalidateCatalogFunctions::new),
         beforeAnalysis("InvalidateStaleTables", InvalidateStaleTables::new),
         beforeAnalysis("RefreshCachedSnapshots", it -> new RefreshCachedSnapshots(it, false)),
-        beforeAnalysis("ReadsInAnalysis", session -> observer(ReadsInAnalysis::note)),
+        beforeAnalysis("ReadsInAnalysis", session -> observer(ReadsInAnalysis::record)),
         afterAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
         afterAnalysis("RefreshFileLists", RefreshFileLists::afterAnalysis),
         afterAnalysis("RebalanceWrites", RebalanceWrites::afterAnalysis),

@@ -219,7 +219,7 @@ public final class BatchFiles {
         Files.move(file, work.resolve(entry.name()));
       } catch (Exception error) {
         System.err.println(
-            BatchLog.NOTE + entry.name() + " is not in the working directory: " + error);
+            BatchLog.LIBRA_PREFIX + entry.name() + " is not in the working directory: " + error);
         exitCode = 1;
       }
     }

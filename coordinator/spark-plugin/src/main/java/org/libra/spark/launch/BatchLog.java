@@ -21,7 +21,7 @@ import org.slf4j.LoggerFactory;
  */
 public final class BatchLog {
   /** The prefix of the lines that Libra itself writes into a log. */
-  static final String NOTE = "[Libra] ";
+  static final String LIBRA_PREFIX = "[Libra] ";
 
   private static final Logger LOG = LoggerFactory.getLogger(BatchLog.class);
   private static final int MAX_CHUNK = 1 << 20;

@@ -208,7 +208,7 @@ public final class BatchProgram {
 
   /** Appends a message to the batch's log, with the prefix {@code [Libra]}. */
   public static void appendToLog(Path directory, String line) throws IOException {
-    Files.writeString(logFile(directory), BatchLog.NOTE + line + "\n", CREATE, APPEND);
+    Files.writeString(logFile(directory), BatchLog.LIBRA_PREFIX + line + "\n", CREATE, APPEND);
   }
 
   /**

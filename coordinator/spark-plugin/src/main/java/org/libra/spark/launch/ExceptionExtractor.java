@@ -59,7 +59,7 @@ public final class ExceptionExtractor {
 
   private static boolean isLog(String line) {
     return line.startsWith(ExecutorOutputForwarder.PREFIX)
-        || line.startsWith(BatchLog.NOTE)
+        || line.startsWith(BatchLog.LIBRA_PREFIX)
         || LOG_LINE.matcher(line).matches();
   }
 }

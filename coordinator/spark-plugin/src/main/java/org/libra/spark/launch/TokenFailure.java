@@ -12,18 +12,20 @@ import org.apache.commons.lang3.exception.ExceptionUtils;
  * @param isRefusal the failure concerns this user, and a retry would not help
  */
 public record TokenFailure(
-    String problem, String cure, @JsonProperty("isRefusal") boolean isRefusal) {
+    String problem,
+    @JsonProperty("cure") String remedy,
+    @JsonProperty("isRefusal") boolean isRefusal) {
   public static final String NO_KERBEROS = "hadoop.security.authentication is not kerberos";
   public static final String NO_USER_NAME = "has @ or /, so it is not a valid Hadoop user name";
 
   private static final int MAX_CHARS = 500;
 
   /** Java and Hadoop have no classes for these errors, so their messages are matched. */
-  private record Cause(String messages, boolean isRefusal, String cure) {}
+  private record Cause(String messages, boolean isRefusal, String remedy) {}
 
   /**
-   * The first match counts. In a cure, {@code %1$s} is the principal, {@code %2$s} the keytab, and
-   * {@code %3$s} the principal's short name.
+   * The first match counts. In a remedy, {@code %1$s} is the principal, {@code %2$s} the keytab,
+   * and {@code %3$s} the principal's short name.
    */
   private static final List<Cause> CAUSES =
       List.of(
@@ -90,7 +92,7 @@ public record TokenFailure(
         error.getMessage() == null ? ExceptionUtils.getRootCauseMessage(error) : error.getMessage();
     return new TokenFailure(
         StringUtils.abbreviate(message.lines().findFirst().orElse(""), MAX_CHARS),
-        cause.cure().formatted(principal, keytab, principal.split("[/@]")[0]),
+        cause.remedy().formatted(principal, keytab, principal.split("[/@]")[0]),
         cause.isRefusal());
   }
 }

@@ -18,12 +18,12 @@ public final class Disclosure {
     isRestricted = true;
   }
 
-  /** Notes that Spark resolves a view. It counts as another user's until {@link #checkView}. */
+  /** Records that Spark resolves a view. It counts as another user's until {@link #checkView}. */
   public void enterView(String name) {
     views.putIfAbsent(name, false);
   }
 
-  /** Notes with whose privileges a view is read. */
+  /** Records with whose privileges a view is read. */
   public void checkView(String name, boolean isOfOtherUser) {
     if (isOfOtherUser) {
       restrict();

@@ -17,7 +17,7 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 final class KeySettings {
   /**
-   * The settings that differ between equal servers, Delta's note of a session's last commit, and
+   * The settings that differ between equal servers, Delta's record of a session's last commit, and
    * the switch for the result cache itself.
    */
   private static final Pattern IGNORED_SETTINGS =

@@ -112,7 +112,7 @@ final class CoreGuarantee {
     return reports.isEmpty() ? List.of(new GuaranteeReport(GUARANTEE, "holds", "", "")) : reports;
   }
 
-  private static GuaranteeReport report(String state, String reason, String cure) {
-    return new GuaranteeReport(GUARANTEE, state, reason, cure + DOCUMENT);
+  private static GuaranteeReport report(String state, String reason, String remedy) {
+    return new GuaranteeReport(GUARANTEE, state, reason, remedy + DOCUMENT);
   }
 }

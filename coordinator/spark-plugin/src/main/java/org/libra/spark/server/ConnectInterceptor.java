@@ -167,9 +167,9 @@ public final class ConnectInterceptor implements ServerInterceptor {
     CauseRecordingCall<Q, A> recordingCall = new CauseRecordingCall<>(redactingCall);
     RefusalReportingCall<Q, A> refusalCall = new RefusalReportingCall<>(recordingCall);
     ConflictReportingCall<Q, A> conflictCall = new ConflictReportingCall<>(refusalCall);
-    IgnoreCommitProtocolSetting.WarningServerCall<Q, A> notingCall =
+    IgnoreCommitProtocolSetting.WarningServerCall<Q, A> warningCall =
         new IgnoreCommitProtocolSetting.WarningServerCall<>(conflictCall);
-    return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
+    return new SimpleForwardingServerCallListener<Q>(next.startCall(warningCall, headers)) {
       private Q received;
       private ExecutePlanRequest execution;
       private ConfigRequest config;
@@ -202,7 +202,7 @@ public final class ConnectInterceptor implements ServerInterceptor {
           isRefused = true;
           return;
         }
-        message = notingCall.withoutIgnoredSettings(message);
+        message = warningCall.withoutIgnoredSettings(message);
         if (message instanceof ExecutePlanRequest request) {
           execution = request;
         } else if (message instanceof ConfigRequest request) {

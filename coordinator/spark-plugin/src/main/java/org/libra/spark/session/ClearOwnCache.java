@@ -27,7 +27,7 @@ public record ClearOwnCache(SparkSession session) implements PlanRule {
   private static final Map<Integer, Set<String>> USERS = BoundedMaps.withMaxSize(10_000);
 
   /** Records that the caller asks Spark to cache this normalized plan. */
-  static void note(LogicalPlan plan, SparkSession session) {
+  static void record(LogicalPlan plan, SparkSession session) {
     int hash = plan.semanticHash();
     boolean isCached =
         PrivateMembers.cachedData(session.sharedState().cacheManager()).stream()

@@ -18,8 +18,8 @@ public record RecordCachedPlans(SparkSession session) implements PlanRule {
     if (CallStack.isComputingCacheKey()
         && !RefreshStaleCacheEntries.isRebuilding()
         && !CallStack.isInRefreshTable()) {
-      ClearOwnCache.note(plan, session);
-      SessionStates.stateOf(session).ifPresent(state -> state.caches().note(plan));
+      ClearOwnCache.record(plan, session);
+      SessionStates.stateOf(session).ifPresent(state -> state.caches().record(plan));
     }
     return plan;
   }

@@ -17,7 +17,7 @@ final class SessionCaches {
   private final Map<LogicalPlan, Boolean> wanted = BoundedMaps.withMaxSize(MAX_PLANS);
 
   /** Records a normalized plan that Spark is about to cache, or has cached already. */
-  void note(LogicalPlan plan) {
+  void record(LogicalPlan plan) {
     wanted.put(plan.canonicalized(), false);
   }
 

@@ -44,10 +44,10 @@ import scala.Option;
  * the requests.
  */
 final class SessionCalls {
-  private static final int MAX_NOTED = 1_000;
+  private static final int MAX_PENDING = 1_000;
 
   /** How long to keep a recorded request while waiting for its view or function to appear. */
-  private static final Duration NOTED_FOR = Duration.ofMinutes(10);
+  private static final Duration PENDING_FOR = Duration.ofMinutes(10);
 
   private static final Pattern CREATE = word("CREATE");
   private static final Pattern TEMPORARY = word("TEMP|TEMPORARY");
@@ -66,10 +66,10 @@ final class SessionCalls {
    * The recorded requests, by the kind and name of the object that they create. If a request fails,
    * its entry expires unused.
    */
-  private final Map<String, RecordedCall> noted =
+  private final Map<String, RecordedCall> pending =
       CacheBuilder.newBuilder()
-          .maximumSize(MAX_NOTED)
-          .expireAfterWrite(NOTED_FOR)
+          .maximumSize(MAX_PENDING)
+          .expireAfterWrite(PENDING_FOR)
           .<String, RecordedCall>build()
           .asMap();
 
@@ -121,7 +121,7 @@ final class SessionCalls {
 
   /**
    * Returns whether the plan may create a session object, such as a temporary view. If not, callers
-   * can skip the slower {@link #note}.
+   * can skip the slower {@link #record}.
    */
   static boolean mayCreate(Plan plan) {
     return !plan.hasRoot() || isWorthParsing(plan.getRoot().getSql().getQuery());
@@ -137,7 +137,7 @@ final class SessionCalls {
   }
 
   @SuppressWarnings("deprecation") // Spark 3.5 clients send the text in the old field.
-  void note(Plan sent) {
+  void record(Plan sent) {
     Plan plan;
     try {
       plan = ConnectPlans.decompress(sent);
@@ -147,7 +147,7 @@ final class SessionCalls {
       return;
     }
     if (plan.hasRoot()) {
-      noteSql(plan.getRoot().getSql().getQuery());
+      recordSql(plan.getRoot().getSql().getQuery());
       return;
     }
     Command command = plan.getCommand();
@@ -155,26 +155,26 @@ final class SessionCalls {
       case CREATE_DATAFRAME_VIEW -> {
         CreateDataFrameViewCommand view = command.getCreateDataframeView();
         if (!view.getIsGlobal()) {
-          note("view", unquoted(view.getName()), of(command));
+          record("view", unquoted(view.getName()), of(command));
         }
       }
       case REGISTER_FUNCTION ->
-          note("function", command.getRegisterFunction().getFunctionName(), of(command));
+          record("function", command.getRegisterFunction().getFunctionName(), of(command));
       case REGISTER_TABLE_FUNCTION ->
-          note("function", command.getRegisterTableFunction().getFunctionName(), of(command));
+          record("function", command.getRegisterTableFunction().getFunctionName(), of(command));
       case SQL_COMMAND -> {
         SqlCommand sql = command.getSqlCommand();
-        noteSql(sql.getInput().hasSql() ? sql.getInput().getSql().getQuery() : sql.getSql());
+        recordSql(sql.getInput().hasSql() ? sql.getInput().getSql().getQuery() : sql.getSql());
       }
       case REGISTER_DATA_SOURCE ->
           lost.put(
               "data source " + command.getRegisterDataSource().getName(),
               "Spark cannot move it to another server");
       case CHECKPOINT_COMMAND -> lost.put("checkpoints", "their rows are on the server");
-      case STREAMING_QUERY_LISTENER_BUS_COMMAND -> noteListeners();
+      case STREAMING_QUERY_LISTENER_BUS_COMMAND -> recordListeners();
       case STREAMING_QUERY_MANAGER_COMMAND -> {
         if (command.getStreamingQueryManagerCommand().hasAddListener()) {
-          noteListeners();
+          recordListeners();
         }
       }
       case CREATE_RESOURCE_PROFILE_COMMAND ->
@@ -209,29 +209,29 @@ final class SessionCalls {
    * Records SQL that creates a temporary view or a class-based temporary function. Global views and
    * added files are recorded as not restorable.
    */
-  private void noteSql(String sql) {
+  private void recordSql(String sql) {
     if (!isWorthParsing(sql)) {
       return;
     }
     try {
       LogicalPlan plan = holder.session().sessionState().sqlParser().parsePlan(sql);
       if (plan instanceof CreateTempViewUsing view && !view.global()) {
-        note("view", view.tableIdent().table(), of(sql));
+        record("view", view.tableIdent().table(), of(sql));
       } else if (plan instanceof CreateViewCommand view
           && view.viewType() != GlobalTempView$.MODULE$) {
         // Record the SQL, because Spark discards the view's text if
         // spark.sql.legacy.storeAnalyzedPlanForView is on.
-        note("view", view.name().table(), of(sql));
+        record("view", view.name().table(), of(sql));
       } else if (plan instanceof CreateFunctionCommand function && function.isTemp()) {
-        note("function", function.identifier().funcName(), of(sql));
+        record("function", function.identifier().funcName(), of(sql));
       } else if (plan instanceof AddJarsCommand
           || plan instanceof AddFilesCommand
           || plan instanceof AddArchivesCommand) {
-        noteAddedFiles();
+        recordAddedFiles();
       } else if (SparkClasses.isScriptOrExecuteImmediate(plan.nodeName())) {
         String text = new SqlTokens(sql).withoutComments();
         if (ADDS_FILES.matcher(text).find()) {
-          noteAddedFiles();
+          recordAddedFiles();
         }
       }
     } catch (Exception unreadable) {
@@ -240,18 +240,18 @@ final class SessionCalls {
     }
   }
 
-  private void noteListeners() {
+  private void recordListeners() {
     lost.put("listeners of streaming queries", "they exist only on the original server");
   }
 
-  private void noteAddedFiles() {
+  private void recordAddedFiles() {
     lost.put(
         "files of ADD JAR, ADD FILE and ADD ARCHIVE",
         "they exist only on the original server;" + " add them again");
   }
 
-  private void note(String kind, String name, RecordedCall call) {
-    noted.put(kind + " " + name.toLowerCase(Locale.ROOT), call);
+  private void record(String kind, String name, RecordedCall call) {
+    pending.put(kind + " " + name.toLowerCase(Locale.ROOT), call);
   }
 
   /**
@@ -259,7 +259,7 @@ final class SessionCalls {
    * recorded.
    */
   RecordedCall take(String kind, String name) {
-    return noted.remove(kind + " " + name.toLowerCase(Locale.ROOT));
+    return pending.remove(kind + " " + name.toLowerCase(Locale.ROOT));
   }
 
   /** Records in the session log which objects cannot be restored. */

@@ -122,12 +122,12 @@ public final class SessionStates {
       }
       state = state(request.getUserContext().getUserId(), request.getSessionId());
       if (state != null) {
-        state.calls().note(request.getPlan());
+        state.calls().record(request.getPlan());
       }
     } else if (message instanceof AddArtifactsRequest request) {
       state = state(request.getUserContext().getUserId(), request.getSessionId());
       if (state != null) {
-        state.uploads().note(request);
+        state.uploads().record(request);
       }
     } else if (message instanceof ConfigRequest request) {
       state = state(request.getUserContext().getUserId(), request.getSessionId());

@@ -70,24 +70,24 @@ final class SessionUploads {
   private final SharedDirectory directory;
 
   /** The names of the uploads that have not been stored yet. */
-  private final Set<String> noted = ConcurrentHashMap.newKeySet();
+  private final Set<String> pending = ConcurrentHashMap.newKeySet();
 
   SessionUploads(SessionHolder holder) {
     this.holder = holder;
     directory = new SharedDirectory(holder);
   }
 
-  void note(AddArtifactsRequest request) {
-    request.getBatch().getArtifactsList().forEach(artifact -> noted.add(artifact.getName()));
+  void record(AddArtifactsRequest request) {
+    request.getBatch().getArtifactsList().forEach(artifact -> pending.add(artifact.getName()));
     if (request.hasBeginChunk()) {
-      noted.add(request.getBeginChunk().getName());
+      pending.add(request.getBeginChunk().getName());
     }
   }
 
   /** Stores the files that were uploaded since the last call, and adds them to the log. */
   void save(SessionLog log) {
-    for (String name : Set.copyOf(noted)) {
-      noted.remove(name);
+    for (String name : Set.copyOf(pending)) {
+      pending.remove(name);
       try (InputStream data = open(name)) {
         checkRoom(log, data.available());
         log.add(KIND, name, save(data), null);
@@ -95,7 +95,7 @@ final class SessionUploads {
       } catch (NoSuchFileException missing) {
         // Libra can ask for changes during an upload. The loss keeps the session here until its
         // end.
-        noted.add(name);
+        pending.add(name);
         log.setLoss(KIND + " " + name, "its upload to Spark is incomplete");
       } catch (IOException | GeneralSecurityException | RuntimeException error) {
         LOG.warn("cannot keep {}", name, error);

@@ -314,11 +314,11 @@ public final class WriteAttempt {
   }
 
   /** Records that more statements can follow the present one, and can fail with any error. */
-  public synchronized void noteScript() {
+  public synchronized void markScript() {
     isScript = true;
   }
 
-  synchronized void noteUserCode() {
+  synchronized void markUserCode() {
     runsUserCode = true;
   }
 
@@ -392,7 +392,7 @@ public final class WriteAttempt {
   }
 
   /** Call this for each command that changes something, before its changes are recorded. */
-  public synchronized void noteCommand(boolean changesOnlyUserCatalog) {
+  public synchronized void recordCommand(boolean changesOnlyUserCatalog) {
     changesOnlyUserCatalogs =
         changesOnlyUserCatalog && (hasCommand ? changesOnlyUserCatalogs : !hasEffects());
     hasCommand = true;
@@ -428,7 +428,7 @@ public final class WriteAttempt {
   }
 
   /** Records that the whole operation is one procedure with a single commit. */
-  public synchronized void noteAtomicProcedure() {
+  public synchronized void markAtomicProcedure() {
     isAtomicProcedure = true;
   }
 

@@ -26,7 +26,7 @@ import org.slf4j.LoggerFactory;
  * Finds the {@link WriteAttempt} of a thread, and makes it wait for its commit grant. With a grant,
  * its locks no longer time out.
  *
- * <p>A write that is a whole operation is <i>guarded</i>: the registry notes its grant on its
+ * <p>A write that is a whole operation is <i>guarded</i>: the registry records its grant on its
  * statement, and refuses it if the statement has moved on.
  *
  * <p><b>Invariant:</b> a guarded write makes no visible change without a grant. So each change
@@ -50,7 +50,7 @@ public final class WriteAttempts {
       // Like a script, an analysis can run several commands, and is never repeated.
       operation
           .getOrAttach(ATTEMPT, () -> new WriteAttempt(Plan.getDefaultInstance()))
-          .noteScript();
+          .markScript();
     }
   }
 
@@ -203,8 +203,8 @@ public final class WriteAttempts {
   }
 
   /** Call this before code of a user runs that may have effects, such as a UDF. */
-  public static void noteUserCode() {
-    granted().noteUserCode();
+  public static void markUserCode() {
+    granted().markUserCode();
   }
 
   /** Call this before work that may change anything, at any time. */

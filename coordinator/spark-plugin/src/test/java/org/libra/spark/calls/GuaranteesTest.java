@@ -40,7 +40,7 @@ class GuaranteesTest {
   void whatLibrasImageSetsIsRecommendedToOtherServers() {
     SparkConf conf = new SparkConf(false).set("spark.task.maxFailures", "16");
     assertTrue(Guarantees.checkHeartbeats(conf).get(0).reason().endsWith("every 10 s"));
-    String remedy = Guarantees.checkRetries(conf).get(0).cure();
+    String remedy = Guarantees.checkRetries(conf).get(0).remedy();
     assertTrue(remedy.startsWith("set spark.stage.maxConsecutiveAttempts to 16"), remedy);
 
     conf.set("spark.executor.heartbeatInterval", "2s");

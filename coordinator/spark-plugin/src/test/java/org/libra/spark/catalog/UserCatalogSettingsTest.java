@@ -48,11 +48,11 @@ class UserCatalogSettingsTest {
     "lake.Cache-Enabled, true, lake.cache-enabled",
     "lake.io-impl, org.apache.iceberg.hadoop.HadoopFileIO, lake.io-impl"
   })
-  void aSettingThatDoesNotFitIsNamedInTheCure(String key, String value, String expected) {
+  void aSettingThatDoesNotFitIsNamedInTheRemedy(String key, String value, String expected) {
     Map<String, String> settings = new HashMap<>(REST);
     settings.put(key, value);
-    String cure = UserCatalogSettings.of("lake", settings).problem().orElseThrow().cure();
-    assertTrue(cure.contains(expected), cure);
+    String remedy = UserCatalogSettings.of("lake", settings).problem().orElseThrow().remedy();
+    assertTrue(remedy.contains(expected), remedy);
   }
 
   @Test

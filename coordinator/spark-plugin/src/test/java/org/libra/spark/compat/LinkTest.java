@@ -108,7 +108,7 @@ class LinkTest {
 
   /**
    * Reads a class from its file. Reflection would not do: it fails if any member has a type that is
-   * not on the class path. Returns null, and notes a problem, if there is no such class.
+   * not on the class path. Returns null, and records a problem, if there is no such class.
    */
   private Declared load(String name) {
     // Arrays have the members of Object.

@@ -134,8 +134,8 @@ class WriteAttemptTest {
   private void run(String step) {
     switch (step) {
       case "nothing" -> {}
-      case "script" -> attempt.noteScript();
-      case "code" -> attempt.noteUserCode();
+      case "script" -> attempt.markScript();
+      case "code" -> attempt.markUserCode();
       case "change" -> attempt.beginChange();
       case "ddl" -> attempt.beginUnseenCommand();
       case "catalog" -> attempt.beginCatalogCommand();

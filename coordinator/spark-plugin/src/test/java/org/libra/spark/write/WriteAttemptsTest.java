@@ -111,7 +111,7 @@ class WriteAttemptsTest {
 
   static List<Runnable> firstChanges() {
     return List.of(
-        WriteAttempts::noteUserCode,
+        WriteAttempts::markUserCode,
         WriteAttempts::beginChange,
         WriteAttempts::beginUnseenCommand,
         WriteAttempts::beginCatalogCall,

@@ -64,7 +64,7 @@ public final class CheckVariables {
     }
   }
 
-  /** Runs Spark's own substitution, with providers that note what it asks for. */
+  /** Runs Spark's own substitution, with providers that record what it asks for. */
   private static List<RequiredPrivilege> missing(String text, Caller caller) {
     List<RequiredPrivilege> missing = new ArrayList<>();
     ConfigProvider settings =

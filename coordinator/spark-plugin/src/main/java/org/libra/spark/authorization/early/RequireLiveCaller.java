@@ -34,7 +34,7 @@ public record RequireLiveCaller(SparkSession session) implements PlanRule {
       throw Errors.raise("OPERATION_CANCELED", "HY008", "The statement has ended.");
     } else {
       context.applyUser();
-      RunningStreams.notePlan(context, session);
+      RunningStreams.recordPlan(context, session);
     }
     return plan;
   }

@@ -82,7 +82,7 @@ public final class PipelineRuns {
       new PipelinePrivileges(holder.session()).check(graph, command);
       if (!command.getDry()) {
         graph = NewTableOwners.addTo(graph, holder.session());
-        WriteAttempts.current().noteScript();
+        WriteAttempts.current().markScript();
         WriteAttempts.beginChange();
         stopWithThisThread(context, holder, command.getDataflowGraphId(), graph);
       }

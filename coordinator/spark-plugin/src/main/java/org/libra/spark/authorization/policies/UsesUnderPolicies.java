@@ -43,7 +43,7 @@ public final class UsesUnderPolicies {
 
   private UsesUnderPolicies() {}
 
-  /** Judges what a command does with its target. */
+  /** Checks what a command does with its target. */
   public static String refusalOfCommand(LogicalPlan command, String name, SparkSession session) {
     if (command instanceof AppendData append && isMerge(append)) {
       return "with MERGE";
@@ -106,7 +106,7 @@ public final class UsesUnderPolicies {
         .exists(column -> !table.exists(it -> it.name().equalsIgnoreCase(column.name())));
   }
 
-  /** Judges a relation that reads this table. Policies fit only its plain, present rows. */
+  /** Checks a relation that reads this table. Policies fit only its plain, present rows. */
   public static String refusalOfRelation(LogicalPlan relation, Securable table) {
     if (relation.isStreaming()) {
       return "in a stream";

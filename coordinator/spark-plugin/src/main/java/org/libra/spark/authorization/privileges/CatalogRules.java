@@ -134,7 +134,7 @@ public final class CatalogRules {
         caller);
   }
 
-  /** Notes the new name of a table or view of the metastore. It stays in its schema. */
+  /** Records the new name of a table or view of the metastore. It stays in its schema. */
   void addNewName(AlterTableRenameCommand rename, Caller caller) {
     SessionCatalog metastore = session.sessionState().catalog();
     if (!metastore.isTempView(rename.oldName())) {
@@ -144,7 +144,7 @@ public final class CatalogRules {
     }
   }
 
-  /** Notes the name of a new object. {@code old} is its name before a RENAME, or null. */
+  /** Records the name of a new object. {@code old} is its name before a RENAME, or null. */
   void addNewName(Securable object, Securable old, Caller caller) {
     if (caller.isAdmin() || grants.mode == Grants.Mode.OFF || object.name().size() < 2) {
       return;

@@ -86,7 +86,7 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
       if (Caller.current().retriedAfterServerLoss()) {
         throw Errors.raise("LIBRA_OUTCOME_UNKNOWN", "08007", NOT_REPEATED);
       }
-      WriteAttempts.noteUserCode();
+      WriteAttempts.markUserCode();
     }
     return plan;
   }
@@ -326,7 +326,7 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
   /** Returns what a caller lacks to change a setting: nothing, unless the setting is locked. */
   private static List<RequiredPrivilege> needsToSet(
       String key, String value, Caller caller, SparkSession session) {
-    SettingRules.Verdict verdict = SessionSettings.judgeChange(key, value, session);
+    SettingRules.Verdict verdict = SessionSettings.evaluateChange(key, value, session);
     if (verdict.access() != SettingRules.Access.LOCKED || caller.isAdmin()) {
       return Environment.isReadBySetting(key, value, session)
           ? Environment.missingToRead("the setting " + key, caller)

@@ -28,8 +28,8 @@ import org.libra.spark.grants.policies.Policy;
 import org.libra.spark.request.Caller;
 
 /**
- * Records how a plan uses tables and schemas, and judges that by the policies of Libra and Ranger.
- * Grants need only the privilege and the object. Policies also need the kind of use.
+ * Records how a plan uses tables and schemas, and checks those uses against the policies of Libra
+ * and Ranger. Grants need only the privilege and the object. Policies also need the kind of use.
  */
 public final class TableUses {
   /**

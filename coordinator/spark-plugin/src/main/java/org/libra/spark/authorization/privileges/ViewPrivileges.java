@@ -155,7 +155,8 @@ final class ViewPrivileges {
     CollectionConverters.asJava(view.desc().viewSQLConfigs())
         .forEach(
             (key, value) -> {
-              if (SessionSettings.judge(key, value, session).access() == SettingRules.Access.LOCKED
+              if (SessionSettings.evaluate(key, value, session).access()
+                      == SettingRules.Access.LOCKED
                   && Plans.allNodes(view.child()).stream()
                       .anyMatch(
                           node ->

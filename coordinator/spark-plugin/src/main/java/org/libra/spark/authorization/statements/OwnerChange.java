@@ -89,7 +89,7 @@ final class OwnerChange {
     checkNewOwner();
     OwnedObjects owned = new OwnedObjects(oldOwner, session);
     owned.problems.forEach(problem -> rows.add(FAILURE + problem));
-    // Judge all views first, while the old owner still has their tables.
+    // Check all views first, while the old owner still has their tables.
     List<CatalogEntry> entries = new ArrayList<>();
     for (Securable object : owned.objects) {
       attempt(object, () -> entries.add(loadIfReadable(object)));
@@ -124,12 +124,12 @@ final class OwnerChange {
     return entry;
   }
 
-  private void reassignLocked(CatalogEntry judged, String oldOwner) {
-    CatalogEntry entry = CatalogEntry.load(judged.object(), session);
+  private void reassignLocked(CatalogEntry checked, String oldOwner) {
+    CatalogEntry entry = CatalogEntry.load(checked.object(), session);
     if (entry.inMetastore() == null
-        ? !Objects.equals(entry.recordId(), judged.recordId())
+        ? !Objects.equals(entry.recordId(), checked.recordId())
         : !PresentOwners.query(entry.inMetastore())
-            .equals(PresentOwners.query(judged.inMetastore()))) {
+            .equals(PresentOwners.query(checked.inMetastore()))) {
       throw new IllegalStateException("Its query has just been changed. Repeat the reassignment.");
     }
     if (entry.owner().equals(oldOwner)) {

@@ -96,15 +96,15 @@ public record CatalogGate(SparkSession session) implements PlanRule {
         .problem()
         .ifPresent(
             it -> {
-              throw refuse(name, it.reason(), it.cure());
+              throw refuse(name, it.reason(), it.remedy());
             });
   }
 
-  private static RuntimeException refuse(String catalog, String reason, String cure) {
+  private static RuntimeException refuse(String catalog, String reason, String remedy) {
     return Errors.unchecked(
         "LIBRA_CATALOG_MISCONFIGURED",
         "42000",
         "Libra does not use the catalog %s, because %s. To fix this, %s."
-            .formatted(catalog, reason, cure));
+            .formatted(catalog, reason, remedy));
   }
 }

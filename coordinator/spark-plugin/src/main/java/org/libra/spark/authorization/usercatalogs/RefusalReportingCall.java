@@ -49,8 +49,8 @@ public final class RefusalReportingCall<Q, A> extends SimpleForwardingServerCall
     super(call);
   }
 
-  /** Notes that this thread's operation uses the storage keys of a catalog. */
-  static void noteFilesOf(String catalog) {
+  /** Records that this thread's operation uses the storage keys of a catalog. */
+  static void recordFilesOf(String catalog) {
     Operations.ofThread().attach(CATALOG, catalog);
   }
 

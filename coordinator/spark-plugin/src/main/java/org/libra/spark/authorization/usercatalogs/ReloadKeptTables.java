@@ -37,8 +37,8 @@ public record ReloadKeptTables(SparkSession session) implements PlanRule {
       new MapMaker().weakKeys().makeMap();
 
   /** Call this after each analysis. */
-  public static void noteLoads(LogicalPlan plan, SparkSession session) {
-    LoadedObject.allIn(plan, session).forEach(it -> noteLoad(it.answer()));
+  public static void recordLoads(LogicalPlan plan, SparkSession session) {
+    LoadedObject.allIn(plan, session).forEach(it -> recordLoad(it.answer()));
   }
 
   /** Spark 4.1 runs the subquery of a TIMESTAMP AS OF without the rules before an execution. */
@@ -49,7 +49,7 @@ public record ReloadKeptTables(SparkSession session) implements PlanRule {
     }
   }
 
-  private static void noteLoad(Object answer) {
+  private static void recordLoad(Object answer) {
     LOADED_BY.computeIfAbsent(answer, it -> new WeakReference<>(RequestContext.ofThread()));
   }
 
@@ -87,7 +87,7 @@ public record ReloadKeptTables(SparkSession session) implements PlanRule {
 
   private void use(LoadedObject object) {
     new CatalogGate(session).admit(object.catalog().name(), object.catalog());
-    RefusalReportingCall.noteFilesOf(object.catalog().name());
+    RefusalReportingCall.recordFilesOf(object.catalog().name());
   }
 
   private static boolean isKept(LoadedObject object) {
@@ -110,7 +110,7 @@ public record ReloadKeptTables(SparkSession session) implements PlanRule {
           "51024",
           object + " was replaced or altered. Create the DataFrame or temporary view again.");
     }
-    noteLoad(present);
+    recordLoad(present);
     return isEqual ? present : kept;
   }
 

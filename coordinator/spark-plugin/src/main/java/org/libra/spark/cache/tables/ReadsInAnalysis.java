@@ -48,7 +48,7 @@ public final class ReadsInAnalysis {
   private ReadsInAnalysis() {}
 
   /** Call this before the analysis of each plan, view and subquery. */
-  public static void note(LogicalPlan plan) {
+  public static void record(LogicalPlan plan) {
     if (QueryPlanningTracker.get().isDefined()) {
       var analysis =
           ALL.computeIfAbsent(QueryPlanningTracker.get().get(), it -> new ReadsInAnalysis());

@@ -132,7 +132,7 @@ public final class RefreshFileLists implements PlanRule {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
     if (afterAnalysis) {
-      Plans.allNodes(plan).forEach(this::noteIfNew);
+      Plans.allNodes(plan).forEach(this::trackIfNew);
       return plan;
     }
     try {
@@ -147,7 +147,7 @@ public final class RefreshFileLists implements PlanRule {
     }
   }
 
-  private void noteIfNew(LogicalPlan node) {
+  private void trackIfNew(LogicalPlan node) {
     FileIndex list = listOf(node);
     if (list == null) {
       return;

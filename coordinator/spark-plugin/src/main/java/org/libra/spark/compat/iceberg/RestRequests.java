@@ -50,14 +50,14 @@ public final class RestRequests {
       return;
     }
     sendChangesOnce(client);
-    Observer noting =
+    Observer recording =
         (isChange, request) -> {
           IS_CHANGE.set(isChange);
           return observer.send(isChange, request);
         };
     TableFileIo files =
         new TableFileIo(catalog.name(), Reflection.callGetterChain(rest, "properties"));
-    Reflection.write(rest, "client", observed(client, noting, files));
+    Reflection.write(rest, "client", observed(client, recording, files));
   }
 
   /**

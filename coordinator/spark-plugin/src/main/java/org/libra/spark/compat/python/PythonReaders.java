@@ -59,7 +59,7 @@ public final class PythonReaders extends Stack<Object> {
       if (!(present instanceof PythonReaders)) {
         PythonReaders listeners = new PythonReaders(filter);
         listeners.addAll(present);
-        present.forEach(listeners::noteQueue);
+        present.forEach(listeners::recordQueue);
         Reflection.write(task, LISTENERS, listeners);
       }
     }
@@ -75,11 +75,11 @@ public final class PythonReaders extends Stack<Object> {
       InputStream filtered = filter.apply(Reflection.read(reader, STREAM), maxRows);
       Reflection.write(reader, STREAM, new DataInputStream(filtered));
     }
-    noteQueue(listener);
+    recordQueue(listener);
     return listener;
   }
 
-  private void noteQueue(Object listener) {
+  private void recordQueue(Object listener) {
     HybridRowQueue found = captured(listener, HybridRowQueue.class);
     if (found != null) {
       queues.push(found);

@@ -25,8 +25,8 @@ public final class OperatorSession {
 
   private OperatorSession() {}
 
-  /** Notes the catalogs among the defaults that a coordinator sets in a session. */
-  static synchronized void noteDefaults(List<KeyValue> defaults) {
+  /** Records the catalogs among the defaults that a coordinator sets in a session. */
+  static synchronized void recordDefaults(List<KeyValue> defaults) {
     Map<String, String> latest = new HashMap<>();
     for (KeyValue pair : defaults) {
       String key = pair.getKey();

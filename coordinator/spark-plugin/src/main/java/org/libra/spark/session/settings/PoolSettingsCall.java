@@ -108,7 +108,7 @@ public record PoolSettingsCall(ServerCall<?, ?> call, Metadata headers) {
     if (headers.containsKey(Protocol.DEFAULT_SETTINGS_HEADER)) {
       // A coordinator may open a session twice. The defaults belong below the pool's values.
       layers.use(PoolSettings.NONE);
-      pairs.forEach(it -> layers.noteDefault(it.getKey(), it.getValue()));
+      pairs.forEach(it -> layers.recordDefault(it.getKey(), it.getValue()));
       return false;
     }
     for (KeyValue pair : pairs) {

@@ -77,12 +77,12 @@ final class ServerRules {
         .filter(it -> !it.isEmpty());
   }
 
-  Verdict judge(String key) {
+  Verdict evaluate(String key) {
     boolean isRegistered = SQLConf$.MODULE$.containsConfigKey(key);
-    return verdicts.computeIfAbsent(List.of(key, isRegistered), it -> judge(key, isRegistered));
+    return verdicts.computeIfAbsent(List.of(key, isRegistered), it -> evaluate(key, isRegistered));
   }
 
-  private Verdict judge(String key, boolean isRegistered) {
+  private Verdict evaluate(String key, boolean isRegistered) {
     Verdict ofLibra = SettingRules.ofSetting(key, server.hadoopConfiguration());
     boolean hasRule = SettingRules.byRule(key) != null;
     String name = SettingRules.withoutHadoopPrefix(key);
@@ -114,9 +114,10 @@ final class ServerRules {
     return keysOfLaunch()
         .filter(
             key ->
-                judge(key) == BY_OPERATOR
-                    || judge(key) == OF_EXTENSION
-                    || (judge(key) == SettingRules.NOT_REVIEWED && !SQLConf.isStaticConfigKey(key)))
+                evaluate(key) == BY_OPERATOR
+                    || evaluate(key) == OF_EXTENSION
+                    || (evaluate(key) == SettingRules.NOT_REVIEWED
+                        && !SQLConf.isStaticConfigKey(key)))
         .toList();
   }
 }

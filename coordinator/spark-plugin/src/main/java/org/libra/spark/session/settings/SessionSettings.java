@@ -39,11 +39,11 @@ public final class SessionSettings {
 
   private SessionSettings() {}
 
-  /** Call this for each Spark Connect request. It notes the defaults that a coordinator sets. */
+  /** Call this for each Spark Connect request. It records the defaults that a coordinator sets. */
   public static void onRequest(Object message, Metadata headers) {
     if (message instanceof ConfigRequest request
         && headers.containsKey(Protocol.DEFAULT_SETTINGS_HEADER)) {
-      OperatorSession.noteDefaults(request.getOperation().getSet().getPairsList());
+      OperatorSession.recordDefaults(request.getOperation().getSet().getPairsList());
       for (KeyValue pair : request.getOperation().getSet().getPairsList()) {
         DEFAULTS.add(List.of(pair.getKey(), pair.getValue()));
       }
@@ -51,11 +51,11 @@ public final class SessionSettings {
   }
 
   /**
-   * Judges a value for a key. The operator's own value is always allowed. So is a key that no
+   * Evaluates a value for a key. The operator's own value is always allowed. So is a key that no
    * session can change, because Spark has its own answer for that.
    */
-  public static Verdict judge(String key, String value, SparkSession session) {
-    Verdict verdict = ServerRules.of(session.sparkContext()).judge(key);
+  public static Verdict evaluate(String key, String value, SparkSession session) {
+    Verdict verdict = ServerRules.of(session.sparkContext()).evaluate(key);
     return verdict.access() != Access.ALLOWED
             && (isOfServer(key) || isConfigured(key, value, session))
         ? new Verdict(Access.ALLOWED, "")
@@ -68,14 +68,14 @@ public final class SessionSettings {
   }
 
   /**
-   * Judges a request to change a setting. A locked key may only get the value that a new session
+   * Evaluates a request to change a setting. A locked key may only get the value that a new session
    * has.
    *
    * @param value null to unset the key
    */
-  public static Verdict judgeChange(String written, String value, SparkSession session) {
+  public static Verdict evaluateChange(String written, String value, SparkSession session) {
     String key = keyOfSet(written);
-    Verdict verdict = ServerRules.of(session.sparkContext()).judge(key);
+    Verdict verdict = ServerRules.of(session.sparkContext()).evaluate(key);
     if (verdict.access() != Access.LOCKED || isOfServer(key)) {
       return SettingRules.ALLOWED;
     }
@@ -101,7 +101,7 @@ public final class SessionSettings {
 
   static boolean isLockedDefault(String key, String value, SparkSession session) {
     return DEFAULTS.contains(List.of(key, value))
-        && ServerRules.of(session.sparkContext()).judge(key).access() == Access.LOCKED;
+        && ServerRules.of(session.sparkContext()).evaluate(key).access() == Access.LOCKED;
   }
 
   /**
@@ -118,7 +118,7 @@ public final class SessionSettings {
     synchronized (settings) {
       settings.forEach(
           (key, value) -> {
-            Verdict verdict = judge(key, value, session);
+            Verdict verdict = evaluate(key, value, session);
             if (verdict.access() != Access.ALLOWED
                 && !OF_ICEBERG.matcher(key + "=" + value).matches()) {
               restricted.put(key, verdict);

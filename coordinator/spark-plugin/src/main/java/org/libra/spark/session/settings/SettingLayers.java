@@ -128,7 +128,7 @@ public final class SettingLayers {
     }
   }
 
-  void noteDefault(String key, String value) {
+  void recordDefault(String key, String value) {
     synchronized (settings) {
       ofOperator.put(key, value);
     }

@@ -27,7 +27,7 @@ public final class SettingRules {
   }
 
   /**
-   * The judgement of one setting.
+   * The verdict of one setting.
    *
    * @param reason completes the phrase "the setting, which …"; empty if it is allowed
    */
@@ -52,7 +52,7 @@ public final class SettingRules {
   private SettingRules() {}
 
   /**
-   * Judges a key of a session's settings.
+   * Evaluates a key of a session's settings.
    *
    * @param hadoop the server's configuration. A key that it has is not a user's own variable
    */
@@ -71,7 +71,7 @@ public final class SettingRules {
         : ALLOWED;
   }
 
-  /** Judges an option of a reader, a writer or a table. Spark passes options to Hadoop too. */
+  /** Evaluates an option of a reader, a writer or a table. Spark passes options to Hadoop too. */
   public static Verdict ofOption(String key) {
     Verdict verdict = byRule(key);
     return verdict == null ? ALLOWED : verdict;

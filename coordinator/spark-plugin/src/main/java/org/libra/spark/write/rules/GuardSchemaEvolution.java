@@ -62,7 +62,7 @@ public record GuardSchemaEvolution(
     if (!evolving.isEmpty()) {
       check.accept(released, session);
       refuseIfOnlyInspected();
-      evolving.forEach(write -> WriteAttempts.current().noteCommand(isInUserCatalog(write)));
+      evolving.forEach(write -> WriteAttempts.current().recordCommand(isInUserCatalog(write)));
       WriteAttempts.beginChangeBeforeCommit();
     }
     return released;

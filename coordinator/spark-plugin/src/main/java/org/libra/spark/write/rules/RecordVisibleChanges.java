@@ -82,15 +82,15 @@ public record RecordVisibleChanges(SparkSession session) implements PlanRule {
     }
     // Check this now, because Spark 4.1 hides the script from the text of an EXECUTE IMMEDIATE.
     if (SqlScriptingContextManager$.MODULE$.get().isDefined()) {
-      WriteAttempts.current().noteScript();
+      WriteAttempts.current().markScript();
     }
     if (plan.exists(node -> node instanceof Call call && call.execute())) {
       if (isAtomicProcedure(plan)
           && RegisterCancellableWrites.isWholeOperation()
           && WriteAttempts.current().isRepeatable(CallStack::isInClientsRelation)) {
-        WriteAttempts.current().noteAtomicProcedure();
+        WriteAttempts.current().markAtomicProcedure();
       }
-      WriteAttempts.current().noteScript();
+      WriteAttempts.current().markScript();
       WriteAttempts.beginChange();
     }
   }
@@ -111,7 +111,7 @@ public record RecordVisibleChanges(SparkSession session) implements PlanRule {
         watch(session.sharedState().externalCatalog());
         CatalogPlugin catalog = Catalogs.ofTarget(command);
         WriteAttempts.current()
-            .noteCommand(catalog != null && UserCatalogs.isUserCatalog(catalog.name()));
+            .recordCommand(catalog != null && UserCatalogs.isUserCatalog(catalog.name()));
         record(command);
       }
     }

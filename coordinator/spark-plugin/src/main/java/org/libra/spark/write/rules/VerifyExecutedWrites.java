@@ -37,7 +37,7 @@ import scala.jdk.javaapi.CollectionConverters;
 /**
  * Checks that the physical plan of a write still commits through the plug-in.
  *
- * <p>{@link GuardWrites} and {@link RecordVisibleChanges} judge the logical plan. Afterwards, any
+ * <p>{@link GuardWrites} and {@link RecordVisibleChanges} check the logical plan. Afterwards, any
  * rule of another extension can replace the operator that commits. Such a write takes its commit
  * grant before it runs, without a receipt. So it is never repeated, and never reported as not
  * written.
@@ -59,7 +59,7 @@ public final class VerifyExecutedWrites {
         || !CallStack.isPreparingRootOfExecution()) {
       return;
     }
-    // The plug-in's rules have judged the normalized plan, if that is still a command.
+    // The plug-in's rules have checked the normalized plan, if that is still a command.
     List<LogicalPlan> commands = Plans.commands(execution.normalized());
     if (commands.isEmpty()) {
       commands = Plans.commands(execution.logical());

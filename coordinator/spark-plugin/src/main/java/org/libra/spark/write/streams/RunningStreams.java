@@ -37,7 +37,7 @@ public final class RunningStreams {
   private RunningStreams() {}
 
   /** Call this for each plan. Does nothing unless this thread runs a streaming query. */
-  public static void notePlan(RequestContext context, SparkSession session) {
+  public static void recordPlan(RequestContext context, SparkSession session) {
     Thread thread = Thread.currentThread();
     if (SparkThreads.isOfStream(thread)) {
       String group = DriverContext.localProperty(DriverContext.JOB_GROUP_PROPERTY);

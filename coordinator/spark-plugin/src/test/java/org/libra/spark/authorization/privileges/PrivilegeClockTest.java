@@ -37,7 +37,7 @@ class PrivilegeClockTest {
   private static final int WARM_UP = 5_000;
 
   /** A busy machine must not fail CI. There, the checks only have to run and allow the query. */
-  private static final boolean JUDGES_TIME = "long".equals(System.getenv("LIBRA_TEST_TIER"));
+  private static final boolean CHECKS_TIME = "long".equals(System.getenv("LIBRA_TEST_TIER"));
 
   /** The limit for the time with all grants, divided by the time with only the needed ones. */
   private static final double LIMIT_RATIO = 1.25;
@@ -79,7 +79,7 @@ class PrivilegeClockTest {
       PoolsAndPrivilegesUpdate.Privileges many = grants(GRANTS);
       Grants.update(many);
       Caller.setCurrent(Caller.of("bob", CallerInfo.PLAIN_USER));
-      if (JUDGES_TIME) {
+      if (CHECKS_TIME) {
         warmUp(session);
       }
       checks = 0;
@@ -100,7 +100,7 @@ class PrivilegeClockTest {
               GRANTS, checksMs, ratio, NEEDED_GRANTS, planningMs);
       System.out.println(result);
       assertTrue(checks >= 3 * 2 * STATEMENTS, checks + " checks");
-      if (JUDGES_TIME) {
+      if (CHECKS_TIME) {
         assertTrue(ratio <= LIMIT_RATIO, result);
         assertTrue(checksMs <= planningMs * LIMIT_SHARE, result);
       }

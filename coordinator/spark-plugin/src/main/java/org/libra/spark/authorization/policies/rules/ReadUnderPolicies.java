@@ -61,8 +61,8 @@ public record ReadUnderPolicies(
     }
   }
 
-  /** If this is a new DataFrame on an RDD, notes that it may run the request's scans of ML. */
-  public static void noteRdd(LogicalPlan plan, SparkSession session) {
+  /** If this is a new DataFrame on an RDD, records that it may run the request's scans of ML. */
+  public static void recordRdd(LogicalPlan plan, SparkSession session) {
     RDD<?> rdd = rddOf(plan instanceof SerializeFromObject it ? it.child() : plan);
     ScansOfMl reads = rdd == null ? null : RequestContext.attachmentOfThread(ScansOfMl.class);
     if (reads != null) {

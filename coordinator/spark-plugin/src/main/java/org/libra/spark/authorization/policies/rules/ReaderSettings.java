@@ -145,7 +145,7 @@ final class ReaderSettings {
   }
 
   private static boolean isHarmless(String key, List<Expression> parts) {
-    return switch (BY_KEY.computeIfAbsent(key, ReaderSettings::judge)) {
+    return switch (BY_KEY.computeIfAbsent(key, ReaderSettings::evaluate)) {
       case UNLISTED -> !isOfSparkOrDelta(key);
       case NEVER -> false;
       case WITHOUT_TIMES ->
@@ -171,7 +171,7 @@ final class ReaderSettings {
         .anyMatch(test);
   }
 
-  private static Harmless judge(String key) {
+  private static Harmless evaluate(String key) {
     return RULES.entrySet().stream()
         .filter(it -> it.getKey().matcher(key).matches())
         .map(Map.Entry::getValue)

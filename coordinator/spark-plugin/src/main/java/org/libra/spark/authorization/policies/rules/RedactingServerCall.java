@@ -48,7 +48,7 @@ public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<
     super(call);
   }
 
-  /** Notes that the current thread's operation reads these directories under a policy. */
+  /** Records that the current thread's operation reads these directories under a policy. */
   static void protect(Set<String> directories) {
     RequestContext.disclosureOfThread().restrict();
     Operations.ofThread()
