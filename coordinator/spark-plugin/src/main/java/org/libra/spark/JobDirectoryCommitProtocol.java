@@ -33,13 +33,13 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.common.ParallelCalls;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.storage.Directories;
+import org.libra.spark.storage.TableSettings;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.conflicts.FilesRead;
 import org.libra.spark.write.files.Committers;
-import org.libra.spark.write.files.Directories;
 import org.libra.spark.write.files.JobDirectory;
 import org.libra.spark.write.files.StagedFiles;
-import org.libra.spark.write.files.TableSettings;
 import org.libra.spark.write.files.UndoableFiles;
 import org.libra.spark.write.files.WrittenPartitions;
 import org.libra.spark.write.locks.ClusterLock;
@@ -131,7 +131,7 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
 
   /**
    * Spark calls this before {@code setupJob}, for each path that an OVERWRITE replaces. Directories
-   * are only noted here, and deleted at the commit.
+   * are only recorded here, and deleted at the commit.
    */
   @Override
   public boolean deleteWithJob(FileSystem fs, Path given, boolean recursive) {

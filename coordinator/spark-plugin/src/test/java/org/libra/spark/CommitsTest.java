@@ -18,11 +18,9 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
-import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BiFunction;
 import java.util.function.Supplier;
@@ -38,15 +36,15 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.libra.spark.RemoteWarehouse.Calls;
-import org.libra.spark.authorization.Caller;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.ParallelCalls;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.QueuedLock;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
-import org.libra.spark.write.locks.registry.LockRegistries;
-import org.libra.spark.write.locks.registry.LockRegistryClient;
+import org.libra.spark.registry.LockRegistries;
+import org.libra.spark.registry.LockRegistryClient;
+import org.libra.spark.request.Caller;
 
 /**
  * Commits of plain files: their results and calls beside plain Spark, their failures, and their
@@ -149,29 +147,6 @@ class CommitsTest {
   private static void meet(CountDownLatch barrier) {
     barrier.countDown();
     await(barrier);
-  }
-
-  /** Work in a thread of its own. */
-  private static final class Background extends FutureTask<String> {
-    final Thread thread = new Thread(this);
-
-    Background(Callable<String> work) {
-      super(work);
-      thread.setDaemon(true);
-      thread.start();
-    }
-
-    /** Returns true when the thread waits in this method, and false if it ends first. */
-    boolean waitsIn(String method) {
-      while (!isDone()) {
-        String frames = Arrays.toString(Arrays.copyOf(thread.getStackTrace(), 6));
-        if (frames.contains("Object.wait") && frames.contains("." + method + "(")) {
-          return true;
-        }
-        orThrow(() -> thread.join(5));
-      }
-      return false;
-    }
   }
 
   @ParameterizedTest

@@ -15,7 +15,7 @@ import java.util.function.Consumer;
 import java.util.function.Supplier;
 import org.apache.spark.connect.proto.Plan;
 import org.libra.spark.protocol.CommitMessages.CancelledWriteStatus;
-import org.libra.spark.write.locks.registry.LockWaits;
+import org.libra.spark.registry.LockWaits;
 
 /**
  * One attempt to run an operation that may write. {@link WriteAttempts} finds that of a thread.
@@ -314,11 +314,11 @@ public final class WriteAttempt {
   }
 
   /** Records that more statements can follow the present one, and can fail with any error. */
-  public synchronized void noteScript() {
+  public synchronized void markScript() {
     isScript = true;
   }
 
-  synchronized void noteUserCode() {
+  synchronized void markUserCode() {
     runsUserCode = true;
   }
 
@@ -392,7 +392,7 @@ public final class WriteAttempt {
   }
 
   /** Call this for each command that changes something, before its changes are recorded. */
-  public synchronized void noteCommand(boolean changesOnlyUserCatalog) {
+  public synchronized void recordCommand(boolean changesOnlyUserCatalog) {
     changesOnlyUserCatalogs =
         changesOnlyUserCatalog && (hasCommand ? changesOnlyUserCatalogs : !hasEffects());
     hasCommand = true;
@@ -428,7 +428,7 @@ public final class WriteAttempt {
   }
 
   /** Records that the whole operation is one procedure with a single commit. */
-  public synchronized void noteAtomicProcedure() {
+  public synchronized void markAtomicProcedure() {
     isAtomicProcedure = true;
   }
 

@@ -8,12 +8,12 @@ import org.apache.spark.internal.config.ConfigReader;
 import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.internal.SQLConf;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.ForwardingProxy;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.request.Caller;
 import org.libra.spark.session.settings.Environment;
 import org.libra.spark.session.settings.HideCatalogSettings;
 import scala.Option;
@@ -64,7 +64,7 @@ public final class CheckVariables {
     }
   }
 
-  /** Runs Spark's own substitution, with providers that note what it asks for. */
+  /** Runs Spark's own substitution, with providers that record what it asks for. */
   private static List<RequiredPrivilege> missing(String text, Caller caller) {
     List<RequiredPrivilege> missing = new ArrayList<>();
     ConfigProvider settings =

@@ -1,9 +1,6 @@
 package org.libra.spark.authorization.pipelines;
 
 import java.io.IOException;
-import java.util.Collections;
-import java.util.Map;
-import java.util.WeakHashMap;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.PipelineCommand;
 import org.apache.spark.connect.proto.PipelineCommand.StartRun;
@@ -16,11 +13,11 @@ import org.apache.spark.sql.pipelines.graph.GraphRegistrationContext;
 import org.apache.spark.sql.pipelines.graph.PipelineUpdateContext;
 import org.apache.spark.sql.pipelines.graph.StreamingFlowExecution;
 import org.apache.spark.sql.pipelines.graph.TriggeredGraphExecution;
-import org.libra.spark.authorization.RequestContext;
-import org.libra.spark.authorization.early.ConnectPlanInspector;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.Pipelines;
+import org.libra.spark.request.ConnectPlans;
+import org.libra.spark.request.RequestContext;
 import org.libra.spark.write.WriteAttempts;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -31,17 +28,13 @@ import scala.jdk.javaapi.CollectionConverters;
 public final class PipelineRuns {
   private static final Logger LOG = LoggerFactory.getLogger(PipelineRuns.class);
 
-  /** The command of each request that starts a run. */
-  private static final Map<RequestContext, StartRun> COMMANDS =
-      Collections.synchronizedMap(new WeakHashMap<>());
-
   private PipelineRuns() {}
 
   /** Call this before Spark gets a request. Does nothing unless the request starts a run. */
   public static void onRequest(ExecutePlanRequest request, RequestContext context) {
     PipelineCommand command;
     try {
-      command = ConnectPlanInspector.commandOf(request.getPlan()).getPipelineCommand();
+      command = ConnectPlans.commandOf(request.getPlan()).getPipelineCommand();
     } catch (IOException unreadable) {
       // Such a plan needs the privilege CODE, and Spark cannot read it either.
       return;
@@ -53,7 +46,7 @@ public final class PipelineRuns {
     Option<SessionHolder> holder =
         SparkConnectService$.MODULE$.sessionManager().getIsolatedSessionIfPresent(key);
     if (holder.isDefined()) {
-      COMMANDS.put(context, command.getStartRun());
+      context.getOrAttach(StartRun.class, command::getStartRun);
       Pipelines.graphs(holder.get().dataflowGraphRegistry())
           .computeIfPresent(
               command.getStartRun().getDataflowGraphId(),
@@ -81,7 +74,7 @@ public final class PipelineRuns {
     @Override
     public DataflowGraph toDataflowGraph() {
       RequestContext context = RequestContext.ofThread();
-      StartRun command = COMMANDS.remove(context);
+      StartRun command = context == null ? null : context.detach(StartRun.class);
       if (command == null) {
         throw Errors.permissionDenied("Libra cannot find the request that started this pipeline.");
       }
@@ -89,7 +82,7 @@ public final class PipelineRuns {
       new PipelinePrivileges(holder.session()).check(graph, command);
       if (!command.getDry()) {
         graph = NewTableOwners.addTo(graph, holder.session());
-        WriteAttempts.current().noteScript();
+        WriteAttempts.current().markScript();
         WriteAttempts.beginChange();
         stopWithThisThread(context, holder, command.getDataflowGraphId(), graph);
       }

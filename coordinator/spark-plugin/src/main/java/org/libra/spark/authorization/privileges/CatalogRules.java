@@ -28,22 +28,22 @@ import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.ViewCatalog;
 import org.apache.spark.sql.execution.command.AlterTableRenameCommand;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Privilege;
-import org.libra.spark.authorization.Securable;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
-import org.libra.spark.authorization.owners.ObjectNames;
 import org.libra.spark.authorization.owners.TableObjects;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.NameRules;
 import org.libra.spark.catalog.TableEntries;
+import org.libra.spark.catalog.objects.ObjectNames;
+import org.libra.spark.catalog.objects.Privilege;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.catalog.sources.Source;
 import org.libra.spark.catalog.sources.SourceAdapter;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.NodeField;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.request.Caller;
 import scala.Product;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -134,7 +134,7 @@ public final class CatalogRules {
         caller);
   }
 
-  /** Notes the new name of a table or view of the metastore. It stays in its schema. */
+  /** Records the new name of a table or view of the metastore. It stays in its schema. */
   void addNewName(AlterTableRenameCommand rename, Caller caller) {
     SessionCatalog metastore = session.sessionState().catalog();
     if (!metastore.isTempView(rename.oldName())) {
@@ -144,7 +144,7 @@ public final class CatalogRules {
     }
   }
 
-  /** Notes the name of a new object. {@code old} is its name before a RENAME, or null. */
+  /** Records the name of a new object. {@code old} is its name before a RENAME, or null. */
   void addNewName(Securable object, Securable old, Caller caller) {
     if (caller.isAdmin() || grants.mode == Grants.Mode.OFF || object.name().size() < 2) {
       return;

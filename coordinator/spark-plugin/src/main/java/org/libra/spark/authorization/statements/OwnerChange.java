@@ -6,22 +6,22 @@ import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
 import org.apache.spark.sql.classic.SparkSession;
-import org.libra.spark.authorization.Caller;
-import org.libra.spark.authorization.Securable;
-import org.libra.spark.authorization.grants.Grants;
-import org.libra.spark.authorization.grants.RequiredPrivilege;
 import org.libra.spark.authorization.owners.CatalogEntry;
 import org.libra.spark.authorization.owners.OwnedObjects;
 import org.libra.spark.authorization.owners.PresentOwners;
-import org.libra.spark.authorization.owners.StatementLookups;
-import org.libra.spark.authorization.policies.Policy;
 import org.libra.spark.authorization.policies.rules.PolicyChecks;
 import org.libra.spark.authorization.privileges.PrivilegeCheck;
 import org.libra.spark.authorization.privileges.RequiredPrivileges;
+import org.libra.spark.cache.StatementLookups;
+import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.common.Errors;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredPrivilege;
+import org.libra.spark.grants.policies.Policy;
 import org.libra.spark.protocol.OperationsReport.LifecycleChange;
-import org.libra.spark.scheduling.usage.OperationTracker;
-import org.libra.spark.scheduling.usage.UsedTables;
+import org.libra.spark.request.Caller;
+import org.libra.spark.usage.OperationTracker;
+import org.libra.spark.usage.UsedTables;
 import org.libra.spark.write.locks.AddTableLocks;
 
 /**
@@ -89,7 +89,7 @@ final class OwnerChange {
     checkNewOwner();
     OwnedObjects owned = new OwnedObjects(oldOwner, session);
     owned.problems.forEach(problem -> rows.add(FAILURE + problem));
-    // Judge all views first, while the old owner still has their tables.
+    // Check all views first, while the old owner still has their tables.
     List<CatalogEntry> entries = new ArrayList<>();
     for (Securable object : owned.objects) {
       attempt(object, () -> entries.add(loadIfReadable(object)));
@@ -124,12 +124,12 @@ final class OwnerChange {
     return entry;
   }
 
-  private void reassignLocked(CatalogEntry judged, String oldOwner) {
-    CatalogEntry entry = CatalogEntry.load(judged.object(), session);
+  private void reassignLocked(CatalogEntry checked, String oldOwner) {
+    CatalogEntry entry = CatalogEntry.load(checked.object(), session);
     if (entry.inMetastore() == null
-        ? !Objects.equals(entry.recordId(), judged.recordId())
+        ? !Objects.equals(entry.recordId(), checked.recordId())
         : !PresentOwners.query(entry.inMetastore())
-            .equals(PresentOwners.query(judged.inMetastore()))) {
+            .equals(PresentOwners.query(checked.inMetastore()))) {
       throw new IllegalStateException("Its query has just been changed. Repeat the reassignment.");
     }
     if (entry.owner().equals(oldOwner)) {

@@ -42,9 +42,9 @@ import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.delta.DeltaLogStore;
+import org.libra.spark.storage.TableSettings;
 import org.libra.spark.write.WriteAttempt.State;
 import org.libra.spark.write.WriteAttempts;
-import org.libra.spark.write.files.TableSettings;
 import org.libra.spark.write.locks.AddTableLocks;
 import org.libra.spark.write.reruns.RepeatableWrite;
 import scala.Option;
@@ -82,15 +82,15 @@ public record RecordVisibleChanges(SparkSession session) implements PlanRule {
     }
     // Check this now, because Spark 4.1 hides the script from the text of an EXECUTE IMMEDIATE.
     if (SqlScriptingContextManager$.MODULE$.get().isDefined()) {
-      WriteAttempts.current().noteScript();
+      WriteAttempts.current().markScript();
     }
     if (plan.exists(node -> node instanceof Call call && call.execute())) {
       if (isAtomicProcedure(plan)
           && RegisterCancellableWrites.isWholeOperation()
           && WriteAttempts.current().isRepeatable(CallStack::isInClientsRelation)) {
-        WriteAttempts.current().noteAtomicProcedure();
+        WriteAttempts.current().markAtomicProcedure();
       }
-      WriteAttempts.current().noteScript();
+      WriteAttempts.current().markScript();
       WriteAttempts.beginChange();
     }
   }
@@ -111,7 +111,7 @@ public record RecordVisibleChanges(SparkSession session) implements PlanRule {
         watch(session.sharedState().externalCatalog());
         CatalogPlugin catalog = Catalogs.ofTarget(command);
         WriteAttempts.current()
-            .noteCommand(catalog != null && UserCatalogs.isUserCatalog(catalog.name()));
+            .recordCommand(catalog != null && UserCatalogs.isUserCatalog(catalog.name()));
         record(command);
       }
     }

@@ -11,12 +11,12 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
-import org.libra.spark.authorization.RequestContext;
 import org.libra.spark.common.Plans;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
 import org.libra.spark.compat.TableFormats;
+import org.libra.spark.request.RequestContext;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.sparkproject.connect.grpc.ForwardingServerCall.SimpleForwardingServerCall;
@@ -48,7 +48,7 @@ public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<
     super(call);
   }
 
-  /** Notes that the current thread's operation reads these directories under a policy. */
+  /** Records that the current thread's operation reads these directories under a policy. */
   static void protect(Set<String> directories) {
     RequestContext.disclosureOfThread().restrict();
     Operations.ofThread()
