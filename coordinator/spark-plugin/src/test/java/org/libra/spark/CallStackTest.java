@@ -56,7 +56,7 @@ import scala.Option;
  */
 class CallStackTest {
   /** Lower this limit when a question goes. For a new need, use a tag or a local property. */
-  private static final int MAX_QUESTIONS = 26;
+  private static final int MAX_QUESTIONS = 25;
 
   private static final String INSERT = "InsertIntoHadoopFsRelationCommand";
 
@@ -83,7 +83,7 @@ class CallStackTest {
                   NOT_EXEMPT
                       + " isPlanningTopLevelStatement isPastAnalysis !isPrintingPlan !isInExplain"
                       + " !isCollectingFilesOrStatistics !isInCacheManager !isInRefreshTable"
-                      + " !isResolvingQueryOnFiles !isInPackages !hasPropertiesFromSpark")),
+                      + " !isResolvingQueryOnFiles !isInPackages !hasPropertiesOfItsOperation")),
           new Case(
               "a write with a subquery",
               () -> command("INSERT INTO sink SELECT (SELECT max(id) FROM t)"),
@@ -92,7 +92,10 @@ class CallStackTest {
                   INSERT,
                   NOT_EXEMPT + " isPlanningTopLevelStatement isRepeatable !isInClientsRelation"),
               at(PREPARATION, "Execute|AdaptiveSparkPlan", "isPreparingRootOfExecution"),
-              at(PREPARATION, "Exchange", "!isPreparingRootOfExecution hasPropertiesFromSpark")),
+              at(
+                  PREPARATION,
+                  "Exchange",
+                  "!isPreparingRootOfExecution hasPropertiesOfItsOperation")),
           new Case(
               "a write inside a relation",
               () ->
@@ -254,8 +257,11 @@ class CallStackTest {
           new Case(
               "the threads of pools",
               () -> Errors.orThrow(CallStackTest::visitPools),
-              at(ACTION, "parmap", "hasPropertiesFromSpark !isOnThreadOfIcebergAction"),
-              at(ACTION, "unknown pool", "!hasPropertiesFromSpark !isPlanningTopLevelStatement"),
+              at(ACTION, "parmap", "hasPropertiesOfItsOperation"),
+              at(
+                  ACTION,
+                  "unknown pool",
+                  "!hasPropertiesOfItsOperation !isPlanningTopLevelStatement"),
               at(ACTION, "Thread.*busy", "!isIdleInPool"),
               at(ACTION, "Thread.*idle", "isIdleInPool")));
 

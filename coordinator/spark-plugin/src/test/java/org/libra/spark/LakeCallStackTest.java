@@ -59,18 +59,18 @@ class LakeCallStackTest {
                   admin.run(
                       "CALL ice.system.rewrite_data_files(table => 'db.t', options =>"
                           + " map('rewrite-all', 'true'))"),
-              at(NORMALIZATION, "AppendData", "isOnThreadOfIcebergAction isInDeltaOrIceberg")),
+              at(NORMALIZATION, "AppendData", "hasPropertiesOfItsOperation isInDeltaOrIceberg")),
           new Case(
               "a procedure of Iceberg",
               () -> admin.run("CALL ice.system.create_changelog_view('db.t')"),
               at(
                   NORMALIZATION,
                   "CreateViewCommand",
-                  "isInCommandProcedureOrRefresh isInDeltaOrIceberg !isOnThreadOfIcebergAction")),
+                  "isInCommandProcedureOrRefresh isInDeltaOrIceberg !hasPropertiesOfItsOperation")),
           new Case(
               "a write to Iceberg",
               () -> admin.run("INSERT INTO ice.db.t VALUES (2)"),
-              at(NORMALIZATION, "AppendData", "!isOnThreadOfIcebergAction !isInDeltaOrIceberg")));
+              at(NORMALIZATION, "AppendData", "!hasPropertiesOfItsOperation !isInDeltaOrIceberg")));
 
   @BeforeAll
   static void start(@TempDir Path root) {

@@ -27,12 +27,12 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.libra.spark.ServerWithAuthorization.Session;
-import org.libra.spark.metadata.CoordinatorTable;
-import org.libra.spark.metadata.RowsMessages.Answer;
-import org.libra.spark.metadata.RowsMessages.Request;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
+import org.libra.spark.metadata.CoordinatorTable;
+import org.libra.spark.metadata.RowsMessages.Answer;
+import org.libra.spark.metadata.RowsMessages.Request;
 import org.libra.spark.protocol.Json;
 
 /** Ann owns {@code hr.pay}. A policy binds Bob there, and Eve has no grant. */

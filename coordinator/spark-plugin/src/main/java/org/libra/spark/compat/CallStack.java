@@ -196,27 +196,24 @@ public final class CallStack {
   }
 
   /**
-   * Returns whether Spark has given this thread the local properties of the operation that it works
-   * for now. A thread of an unknown pool may have those of an earlier operation. A passed value
-   * would be just as stale.
+   * Returns whether this thread has the local properties of the operation that it works for now.
+   * Spark has passed them, or an action of Iceberg, such as a compaction, has started the thread
+   * for itself. A thread of an unknown pool may have the properties of an earlier operation. A
+   * passed value would be just as stale.
    */
-  public static boolean hasPropertiesFromSpark() {
+  public static boolean hasPropertiesOfItsOperation() {
+    // The pools of Iceberg that all users share have names with "iceberg-".
+    boolean mayBeOfAction =
+        !Thread.currentThread().getName().startsWith("iceberg-") && TaskContext.get() == null;
     return has(
-        type -> type.equals(SQL_EXECUTION) || PASSES_PROPERTIES.matcher(type).lookingAt(),
+        type ->
+            type.equals(SQL_EXECUTION)
+                || PASSES_PROPERTIES.matcher(type).lookingAt()
+                || (mayBeOfAction && type.startsWith(TableFormats.ICEBERG + "spark.actions.")),
         (type, method) ->
             type.equals(SQL_EXECUTION)
                 ? method.startsWith("$anonfun$withThreadLocalCaptured")
                 : !type.endsWith(".ThreadUtils$") || method.startsWith("$anonfun$parmap"));
-  }
-
-  /**
-   * Returns whether an action of Iceberg, such as a compaction, has started this thread for itself.
-   * The pools that all users share have names with {@code iceberg-}.
-   */
-  public static boolean isOnThreadOfIcebergAction() {
-    return !Thread.currentThread().getName().startsWith("iceberg-")
-        && TaskContext.get() == null
-        && has(type -> type.startsWith(TableFormats.ICEBERG + "spark.actions."));
   }
 
   /** Returns whether an error has ended the analysis or the normalization. No hook sees that. */

@@ -28,7 +28,7 @@ import org.sparkproject.guava.cache.CacheBuilder;
  *   <li>A thread that the request owns: its gRPC handler, its execution thread, and the threads of
  *       the streaming queries that it has started.
  *   <li>A thread that is known to have the properties of its present task ({@link
- *       CallStack#hasPropertiesFromSpark}), while one of the request's own threads is alive.
+ *       CallStack#hasPropertiesOfItsOperation}), while one of the request's own threads is alive.
  * </ul>
  *
  * <p>All other threads have no context.
@@ -191,7 +191,7 @@ public final class RequestContext {
       return context;
     }
     boolean isCurrent = context.isStopped || context.hasLiveThread();
-    return isCurrent && (CallStack.hasPropertiesFromSpark() || CallStack.isInDeltaOrIceberg())
+    return isCurrent && (CallStack.hasPropertiesOfItsOperation() || CallStack.isInDeltaOrIceberg())
         ? context
         : null;
   }

@@ -43,8 +43,7 @@ public record Ticket(String user, List<String> groups, boolean hasAllGroups, Str
       return own;
     }
     // RequestContext trusts each thread that runs Iceberg's code, and here all threads do.
-    boolean isTrusted = CallStack.hasPropertiesFromSpark() || CallStack.isOnThreadOfIcebergAction();
-    return isTrusted ? of(RequestContext.ofThread()) : null;
+    return CallStack.hasPropertiesOfItsOperation() ? of(RequestContext.ofThread()) : null;
   }
 
   /** Like {@link #current}, but null on the threads of all pools. */

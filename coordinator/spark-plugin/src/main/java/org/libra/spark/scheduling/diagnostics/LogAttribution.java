@@ -37,7 +37,7 @@ record LogAttribution(SparkContext spark) {
     boolean isCurrent =
         spark.getLocalProperty(DriverContext.STATEMENT_PROPERTY) != null
             && (SparkThreads.isOfOneOperation(Thread.currentThread())
-                || CallStack.hasPropertiesFromSpark());
+                || CallStack.hasPropertiesOfItsOperation());
     return isCurrent ? ofProperties(spark::getLocalProperty) : null;
   }
 
