@@ -65,6 +65,10 @@ class SystemTablesTest {
     ann = server.session("ann");
     bob = server.session("bob");
     eve = server.session("eve");
+    // The first session that reads the definitions must not decide their types.
+    server
+        .session("admin")
+        .run("SET spark.sql.timestampType = TIMESTAMP_NTZ", "DESCRIBE " + STATEMENTS);
     admin.run("CREATE SCHEMA hr", "GRANT CREATE ON SCHEMA hr TO ann");
     ann.run(
         "CREATE TABLE hr.pay (id INT COMMENT 'the key', who VARCHAR(9) DEFAULT 'marked',"
@@ -371,6 +375,33 @@ class SystemTablesTest {
     assertFails("only a statement", bob.attempt("TABLE hr.work"));
   }
 
+  @Test
+  void aLazyCheckpointNeverKeepsTheRowsOfAnotherReader() {
+    Session own = server.session("eve");
+    String sql = "SELECT table_name FROM information_schema.tables WHERE table_schema = 'hr'";
+    own.as(
+        () ->
+            runAndReturn(
+                () ->
+                    own.spark()
+                        .sql(sql)
+                        .localCheckpoint(false)
+                        .createOrReplaceGlobalTempView("bait")));
+    try {
+      assertFails(ServerWithAuthorization.DENIED, run(admin, "TABLE global_temp.bait"));
+      assertEquals("[all_tables]", run(own, "TABLE global_temp.bait"));
+    } finally {
+      own.run("DROP VIEW global_temp.bait");
+    }
+  }
+
+  @Test
+  void aPolicyIsRefusedBecauseItWouldHaveNoEffect() {
+    assertFails(
+        "is a system table",
+        admin.attempt("CREATE POLICY p ON information_schema.tables ROW FILTER (false) TO bob"));
+  }
+
   /** The leader's rows do not meet the conditions. So rows remain only if Spark relies on it. */
   @ParameterizedTest
   @CsvSource(
@@ -422,6 +453,7 @@ class SystemTablesTest {
 
   @Test
   void valuesKeepTheirTypesAndOnlyNeededColumnsAreFetched() {
+    assertTrue(eve.run("DESCRIBE " + STATEMENTS).contains("start_time,timestamp,"));
     assertEquals(
         "[86400,a-b,true,null]",
         run(

@@ -53,7 +53,9 @@ public record Definition(String schema, String name, String comment, StructType 
   private static StructType withColumnsOf(String line, StructType before) {
     if (!line.startsWith("+ ")) {
       String[] parts = line.split(" +", 3);
-      return before.add(parts[0], parts[1], true, parts[2]);
+      // Spark would read `timestamp` as the first session's spark.sql.timestampType says.
+      String type = parts[1].equals("timestamp") ? "timestamp_ltz" : parts[1];
+      return before.add(parts[0], type, true, parts[2]);
     }
     StructType columns = before;
     for (String column : line.substring(2).split(" ")) {

@@ -24,6 +24,7 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.common.operations.StoredRows;
+import org.libra.spark.request.Caller;
 import org.sparkproject.guava.collect.Iterators;
 import scala.reflect.ClassTag;
 
@@ -42,6 +43,9 @@ final class FetchedRows extends RDD<InternalRow> {
   private final transient StructType columns;
   private final transient Supplier<Iterator<List<Object>>> source;
   private final transient Integer limit;
+
+  /** The caller who has planned the scan. */
+  private final transient Caller planner = Caller.current();
 
   /** The first rows. Null until they are fetched. */
   private transient List<InternalRow> first;
@@ -97,8 +101,21 @@ final class FetchedRows extends RDD<InternalRow> {
     return all;
   }
 
+  /** A lazy checkpoint keeps the rows of its first reader, and its creator can read them then. */
+  private void requirePlanner() {
+    Caller reader = Caller.current();
+    if (!reader.name().equals(planner.name())
+        || reader.isAdmin() != planner.isAdmin()
+        || reader.hasReadOnlyToken() != planner.hasReadOnlyToken()) {
+      throw Errors.permissionDenied(
+          "A lazy checkpoint of a system table must first be read by its creator, with the same"
+              + " role.");
+    }
+  }
+
   private synchronized <T> T fetch(Callable<T> step) {
     if (all == null) {
+      requirePlanner();
       JobGate.requireStatement();
     }
     if (failure == null) {

@@ -17,6 +17,7 @@ import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.objects.ObjectNames;
 import org.libra.spark.catalog.objects.Securable;
+import org.libra.spark.catalog.system.SystemTable;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.Plans;
@@ -187,6 +188,9 @@ public final class PolicyChecks {
     if (!VisibleRows.isRelation(relation)) {
       throw new IllegalArgumentException(
           policy.table() + " is not a table. For a view, put the policy on its underlying tables");
+    }
+    if (SystemTable.isIn(relation)) {
+      throw new IllegalArgumentException(policy.table() + " is a system table");
     }
     return PolicyExpressions.inCleanSession(
         PolicyExpressions.ADMINISTRATOR,
