@@ -26,7 +26,7 @@ const REFLECTED: &str = "libra/admin/v1/admin.proto";
 /// The file whose messages get their JSON from the tables in `src/fields/`.
 const WITH_TABLES: &str = "libra/registry/v1/fields.proto";
 
-/// The events and the operator's messages can be written as JSON, except requests and these, which contain a `oneof`.
+/// Messages that get no JSON form, because they contain a `oneof`. Requests get none either.
 const WITHOUT_JSON: &[&str] = &[
     "BackupFrame",
     "BackupResponse",
@@ -59,7 +59,7 @@ const IN_REST: &[(&str, &str)] = &[
     ("UserWork", "UserWork"),
 ];
 
-/// The texts and times of these messages that can be without a value.
+/// The text and time fields of the messages in `IN_REST` that the OpenAPI document marks as optional.
 const OPTIONAL_IN_REST: &[&str] = &[
     "ExternalMember.seen_at_ms",
     "Grant.by",

@@ -127,8 +127,8 @@ pub trait RegistryPort: Send + Sync + 'static {
         None
     }
 
-    /// The waiting statements of a session that its actor runs, and that have no verdict of a probe. Those that wait for
-    /// earlier statements are left out.
+    /// The session's waiting statements that no probe has classified yet. Leaves out those that the session actor does
+    /// not run itself, and those that wait for earlier statements.
     fn unprobed_statements(&self, _id: &SessionId) -> Vec<Arc<StatementRecord>> {
         Vec::new()
     }
@@ -364,7 +364,7 @@ pub struct ReplicationOptions {
     /// Whether a client reads the result while it is written. If so, rows beyond the size limit go only to this
     /// client.
     pub passes_rest: bool,
-    /// A limit of this result, beside that of the cluster.
+    /// A row limit for this result, in addition to the cluster's limit.
     pub max_rows: Option<u64>,
     /// Trace context of the statement, if it is traced.
     pub trace: Option<TraceContext>,

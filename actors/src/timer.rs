@@ -1,4 +1,4 @@
-//! When a background task works: [`every`] for a task of each node, [`LeaderRounds`] for a task of the leader.
+//! Timers for background tasks: [`every`] for a task on each node, [`LeaderRounds`] for a task on the leader.
 
 use std::future::pending;
 use std::pin::pin;

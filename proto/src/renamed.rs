@@ -40,7 +40,7 @@ pub const SPARK_KEYS: [(&str, &str); 4] = [
 /// The old name of the header `x-libra-cache`.
 pub const OLD_CACHE_HEADER: &str = "x-libra-reuse";
 
-/// What an error gives as allowed for an old name.
+/// The text for the "allowed values" of an error about an old name.
 pub fn use_instead(new: &str) -> String {
     format!("none; this name was replaced by {new}")
 }
@@ -51,7 +51,7 @@ pub fn new_spark_key(key: &str) -> Option<&'static str> {
 }
 
 impl Command {
-    /// A copy with the new names; `None` if the command cannot have an old one.
+    /// A copy with old names replaced by new ones; `None` if the command cannot contain an old name.
     pub fn with_new_names(&self) -> Option<Self> {
         let has_settings = match self.kind.as_ref()? {
             Kind::Submit(it) => it
@@ -129,7 +129,8 @@ fn rename_in_session(session: &mut CreateSession) {
     }
 }
 
-/// Drops a declaration about writers: one server or batch cannot make it for the cluster, and without it reads are safe.
+/// Renames old keys. The old key of `TABLE_WRITERS` is dropped instead: one server or batch cannot declare the writers
+/// for the whole cluster, and reads are safe without the declaration.
 fn rename_in_conf(conf: &mut BTreeMap<String, String>) {
     for (old, new) in SPARK_KEYS {
         if let Some(value) = conf.remove(old).filter(|_| new != TABLE_WRITERS) {

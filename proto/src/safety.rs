@@ -47,17 +47,18 @@ pub enum Safety {
     SlotCheck,
     /// Only the current attempt of a write gets a commit grant, which is recorded. Off: all get one, and none is recorded.
     WriteGate,
-    /// A missing commit is blocked before its write runs again. Off: the death of its server is enough.
+    /// A commit that is not in the table's log is blocked before its write runs again. Off: the write runs again as
+    /// soon as its server has died.
     CommitBarrier,
-    /// The end of a write invalidates the coordinator cache entries of its table. Off: its commit grant does.
+    /// The end of a write invalidates its table's entries in the coordinator cache. Off: its commit grant does so.
     RevisionAtEnd,
     /// A batch suspends and invalidates the coordinator cache. Off: it does neither.
     BatchIsWriter,
     /// A reassignment of ownership suspends and invalidates the coordinator cache. Off: it does neither.
     ReassignOwnedIsWriter,
-    /// A session with an unreported change misses the coordinator cache. Off: its last known state counts.
+    /// A session with an unreported change misses the coordinator cache. Off: its last known state is used.
     SessionReport,
-    /// Snapshots have the revisions that invalidate the coordinator cache. Off: a node that reads one counts anew.
+    /// Snapshots contain the revisions that invalidate the coordinator cache. Off: loading a snapshot resets them.
     ReplicatedRevision,
     /// A session that is not open yet leaves a Spark server that is down. Off: it waits for that server.
     UnopenedMove,

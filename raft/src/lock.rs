@@ -44,7 +44,7 @@ impl DirLock {
         })
     }
 
-    /// Keeps nodes out of a data directory, without writing to it.
+    /// Takes a shared lock, so that no node can start on the data directory. Writes nothing to the directory.
     pub(crate) fn for_reading(data_dir: &Path) -> Result<Self, StartError> {
         let path = data_dir.join(FILE);
         let mut file = File::open(&path).map_err(|e| StartError::io("open", &path, e))?;

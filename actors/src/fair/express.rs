@@ -3,7 +3,7 @@
 
 use libra_proto::types::{ExpressClaim, ExpressDemand, JobId};
 
-/// A turn in this round is later than any real time.
+/// The time recorded for a user or session that is served in this round. It is later than any real time.
 const NOW: u64 = u64::MAX;
 
 /// Returns the candidates that get an express slot, in the order in which they get it.
@@ -19,7 +19,7 @@ pub fn assignments(mut demand: ExpressDemand) -> Vec<JobId> {
                 }
             }
         }
-        // A suspended statement has a claim already.
+        // A suspended statement already has a claim, which the new one replaces.
         demand.claims.retain(|it| it.job != next.job);
         assigned.push(next.job);
         demand.claims.push(next);

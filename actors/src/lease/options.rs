@@ -11,12 +11,14 @@ use super::clocks::LeaseTiming;
 const MAX_RENEWAL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Timing of leases. Must be the same on all nodes of a cluster.
+///
+/// A real node overrides the defaults of `length` and `margin`: see `coordinator/src/run/options.rs`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Options {
-    /// The length of a lease. Default 1.2 s.
+    /// The length of a lease. Default 1.2 s. A real node uses the setting `cluster.lease-ms`.
     pub length: Duration,
-    /// Extra time that the leader waits after a lease has expired. Default 200 ms, which is enough if the rates
-    /// of the clocks differ by less than a seventh.
+    /// Extra time that the leader waits after a lease has expired. A sixth of `length` is enough if the rates of the
+    /// clocks differ by less than a seventh. A real node uses that sixth. Default 200 ms.
     pub margin: Duration,
     /// Interval between two checks of all leases by the leader. Default 50 ms.
     pub tick: Duration,

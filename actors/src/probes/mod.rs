@@ -26,8 +26,8 @@ use turns::Turns;
 
 /// The pauses between the tries of a probe that ends without a verdict.
 const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(2)];
-/// The first and the longest pause while a probe could not help. That can end without a change of the statement, for
-/// example when its pool is resumed.
+/// The first and the longest pause between two polls during [`ProbeNeed::Later`]. Polling is needed because that state
+/// can end while the statement is unchanged, for example when its pool is resumed.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
@@ -52,7 +52,7 @@ impl Drop for Turn {
         while let Some(next) = prober.end_turn(&key) {
             match next.send(Turn(Some((prober.clone(), key.clone())))) {
                 Ok(()) => return,
-                // That statement no longer waits. Its turn ends in this loop, because a recursion could be very deep.
+                // The receiver no longer waits. This loop ends its turn, because a recursive drop could be very deep.
                 Err(mut unused) => unused.0 = None,
             }
         }
@@ -135,7 +135,7 @@ impl Prober {
         self.commit(job, &spark_session_id, is_small).await;
     }
 
-    /// Waits until a probe can help the statement, and has its turn. `None` if the statement needs no probe any more.
+    /// Waits until a probe can help the statement and may be sent. `None` if the statement no longer needs a probe.
     async fn turn_when_needed(
         &self,
         job: JobId,

@@ -2,11 +2,11 @@
 //!
 //! PURE: no runtime, no clock, no network.
 //!
-//! **Invariant:** a backlog never takes the last place, so a probe that arrives behind a backlog starts at once.
+//! **Invariant:** probes that had to wait never fill all [`PLACES`], so a new probe can start despite a backlog.
 
 use std::collections::VecDeque;
 
-/// The number of probes that the plug-in runs for one user.
+/// Maximum number of probes that run at the same time for one user.
 const PLACES: usize = 4;
 
 /// The running probes, and the waiting ones as values of `T`.
@@ -29,7 +29,7 @@ impl<T> Default for Turns<T> {
 }
 
 impl<T> Turns<T> {
-    /// Returns a new probe if it may start now. Otherwise the probe waits.
+    /// Adds a probe. Returns it if it may start now, and otherwise queues it.
     pub(super) fn add(&mut self, probe: T) -> Option<T> {
         if self.running < PLACES {
             self.running += 1;
@@ -41,7 +41,8 @@ impl<T> Turns<T> {
 
     /// Records the end of a running probe, and returns the probe that starts in its place.
     ///
-    /// The newest and the oldest probe alternate. So a query does not wait for a whole backlog, and none starves.
+    /// The newest and the oldest waiting probe alternate, so that a new query does not wait for a whole backlog, and no
+    /// probe starves.
     pub(super) fn end(&mut self) -> Option<T> {
         if self.running == PLACES || self.waiting.is_empty() {
             self.running = self.running.saturating_sub(1);

@@ -75,7 +75,7 @@ const REAPER_ENABLED: &str = "spark.task.reaper.enabled";
 const REAPER_TIMEOUT: &str = "spark.task.reaper.killTimeout";
 
 impl DefaultConf {
-    /// A hash of the settings. They come from this node's file, so they can differ between sessions.
+    /// A hash of the default settings. They come from this node's configuration, so they can differ between nodes.
     pub(super) fn fingerprint(&self) -> u64 {
         BuildHasherDefault::<DefaultHasher>::default().hash_one(&self.wanted)
     }
@@ -196,7 +196,7 @@ impl DefaultConf {
             .collect()
     }
 
-    /// Leaves this default setting out from now on. Sessions that open together all meet the refusal, but only the first warns.
+    /// Leaves this default setting out from now on. Warns only once, even if Spark refuses it for several sessions.
     fn leave_out(&self, key: &str, error: &SparkError) {
         if !self.refused.lock().insert(key.to_owned()) {
             return;

@@ -136,7 +136,8 @@ pub(super) fn open(state: &mut State, to: &ActorRef<Message>, conf: Conf) {
                 &conf.settings_pool,
             );
             let restored = restored.await?;
-            // After a loss, the registry can list objects that the session lacks.
+            // An incomplete restore leaves `environment` empty, which disables the coordinator cache: the registry may
+            // then list objects that the Spark session lacks.
             if let Some(whole) = restored
                 .as_ref()
                 .filter(|it| it.losses.is_empty() && !it.environment.is_empty())

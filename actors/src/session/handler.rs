@@ -221,7 +221,7 @@ fn run_statements(me: &Me, state: &mut State, view: &SessionView) {
 /// Gives each queued statement without a verdict a task that probes it.
 fn probe_statements(state: &mut State) {
     let unprobed = state.ports.registry.unprobed_statements(&state.id);
-    // The remaining tasks belong to statements that no longer wait, and end when they are dropped.
+    // Tasks that remain in `earlier` belong to statements that no longer wait. Dropping them aborts them.
     let mut earlier = std::mem::take(&mut state.probes);
     for statement in unprobed {
         let job = JobId(statement.job);
@@ -350,7 +350,7 @@ fn open_failed(me: &Me, state: &mut State, spark_session_id: &str, error: SparkE
         SparkErrorKind::Conf { .. } | SparkErrorKind::Statement => {
             fail(me, state, *error.error);
         }
-        // An operator can mend a shared server, and its sessions wait for that. An exclusive server stays as it was launched.
+        // An operator can fix a shared server's plug-in, so its sessions retry. An exclusive server cannot be fixed.
         _ if error.unfit_plugin().is_some()
             && ours(me, state).is_some_and(|view| !view.session.exclusive_server_id.is_empty()) =>
         {
@@ -445,7 +445,8 @@ fn proposed(me: &Me, state: &mut State, what: Proposal, result: Proposed) {
 fn runner_ended(me: &Me, state: &mut State, job: JobId, spark_session_id: &str, outcome: Outcome) {
     state.runners.remove(&job);
     match outcome {
-        // The registry reports the end as a change. Only a session that is closing also waits for its last runner.
+        // The change feed will trigger a reconcile. Only the last runner's end needs another one, because a closing
+        // session waits for it.
         Outcome::Ended if !state.runners.is_empty() => {}
         Outcome::Ended | Outcome::NotOurs => reconcile(me, state),
         Outcome::Skipped => {

@@ -62,7 +62,7 @@ impl SparkSession {
             .await
     }
 
-    /// Like [`Self::catalog`], for the plug-in's `SHOW JDBC METADATA`. That is no command, but needs no Spark job either.
+    /// Like [`Self::catalog`], for the plug-in's `SHOW JDBC METADATA`, which is a query that needs no Spark job.
     /// Returns only the first batch of rows.
     ///
     /// # Errors

@@ -66,7 +66,7 @@ impl Client {
     /// May be dropped and called again.
     pub async fn why_unusable(&self, limit: Duration) -> Result<Option<Unusable>, SparkError> {
         let analysis = self.analyze_range(limit).await?;
-        // Other engines need not support this analysis. So only the request for the version decides.
+        // Other engines may not support this analysis. So after a failure, a request for the version decides.
         if !analysis.is_ok_and(|it| !it.server_side_session_id.is_empty()) {
             let version = self.fetch_version(PROBE_SESSION, limit).await;
             if let Some(unusable) = unusable_server(&version) {
@@ -74,7 +74,7 @@ impl Client {
             }
             version.map_err(|status| SparkError::of(&self.at_server("AnalyzePlan"), &status))?;
         }
-        // A plug-in for another Spark may fail only when it opens a session.
+        // A plug-in built for another Spark release may not fail until it opens a session.
         let open = Open::empty(self.address().user_id(), PROBE_SESSION);
         let opened = match self.push_catalog_identity(limit).await {
             Err(error) if error.kind == SparkErrorKind::Unimplemented => {
@@ -109,9 +109,9 @@ impl Client {
         }))
     }
 
-    /// What a failed call says against the server's TLS; `None` if it has failed for another reason.
+    /// The TLS problem that a failed call reveals; `None` if the call failed for another reason.
     pub fn tls_problem(&self, error: &SparkError) -> Option<Unusable> {
-        // tonic keeps only the text of an error of rustls.
+        // tonic keeps only the message of a rustls error, not its type.
         let message = &error.error.message;
         if !self.address().use_ssl() || error.is_from_spark() {
             None
@@ -167,7 +167,7 @@ impl Client {
     }
 }
 
-/// What the answer to a request for Spark's version says against the server; `None` if nothing.
+/// Why the server is unusable, according to its answer to a version request; `None` if that shows no problem.
 fn unusable_server(answer: &Result<AnalyzePlanResponse, Status>) -> Option<Unusable> {
     let (problem, remedy) = match answer {
         Ok(answer) if answer.server_side_session_id.is_empty() => {

@@ -1,7 +1,7 @@
 //! Asks Libra's plug-in why a statement has failed, and what the driver has logged for it.
 //!
-//! **Invariant:** on a server with the plug-in, a statement's cause has a message only if the plug-in has sent it. Only the
-//! plug-in knows whether a policy or a view hides it.
+//! **Invariant:** on a server with the plug-in, an error's cause has a message only if the plug-in has sent that
+//! message. Only the plug-in knows whether a policy or a view requires hiding it.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ const CALL_LIMIT: Duration = Duration::from_secs(3);
 #[serde(rename_all = "camelCase")]
 pub struct DriverLog {
     pub lines: Vec<DriverLogLine>,
-    /// The number of earlier lines.
+    /// The number of earlier lines that were dropped.
     pub dropped_lines: u64,
     /// Why the server collects no logs. `None` if it does.
     pub problem: Option<String>,
@@ -42,7 +42,7 @@ pub struct DriverLogLine {
 }
 
 impl Client {
-    /// The log of a statement, with its secrets. `None` if Spark does not know the statement, or has no plug-in.
+    /// The log of a statement, not yet redacted. `None` if Spark does not know the statement, or has no plug-in.
     ///
     /// # Errors
     /// When Spark gives no answer in time, or its plug-in is too old.
@@ -59,8 +59,9 @@ impl Client {
 }
 
 impl SparkSession {
-    /// The causes that the user of a failed statement may see. `fetched` are those of `FetchErrorDetails`. That call
-    /// tells at most four, and only once, so Libra cannot make it for a client of Spark Connect.
+    /// The error causes that the user of a failed statement may see. `fetched`, from `FetchErrorDetails`, is only the
+    /// fallback: that call returns at most four causes, and works only once, so Libra must leave it to a Spark Connect
+    /// client.
     pub async fn visible_causes(
         &self,
         user: &str,

@@ -11,9 +11,9 @@ use tonic::{Code, Status};
 
 use super::details::{self, bounded};
 
-/// Stands before the reason if the plug-in refuses all calls: it was built for another Spark, or speaks another protocol.
+/// Error prefix of a plug-in that refuses all calls, because it was built for another Spark or another protocol.
 const PLUGIN_MISMATCH: &str = "LIBRA_PLUGIN_MISMATCH: ";
-/// Stands before the reason if the plug-in refuses all statements, because Spark would not call its hooks (I32).
+/// Error prefix of a plug-in that refuses all statements, because Spark would not call its hooks (I32).
 pub(super) const HOOKS_UNPROVEN: &str = "LIBRA_HOOKS_UNPROVEN: ";
 /// The beginning of the plug-in's answer if Spark lacks a class or method that one call needs.
 const UNFIT_PLUGIN: &str = "Libra's plug-in was built for another release";
@@ -130,7 +130,7 @@ impl SparkError {
         )
     }
 
-    /// What Libra's plug-in says if it does not fit this Spark or this Libra. `None` for all other errors.
+    /// The plug-in's explanation of why it is incompatible with this Spark or this Libra. `None` for all other errors.
     pub fn unfit_plugin(&self) -> Option<&str> {
         let message = &self.error.message;
         let prefixes = [PLUGIN_MISMATCH, HOOKS_UNPROVEN];

@@ -153,7 +153,7 @@ impl SparkSession {
             Err(error) if error.kind == SparkErrorKind::OperationAlreadyExists => {
                 return Ok(Poisoned::Arrived);
             }
-            // Spark has taken the id, and then loaded a default catalog that needs a user.
+            // The poison failed on a default catalog that needs a user's token, but Spark had already taken the id.
             Err(error) if error.is_of_statement() && error.error.message.contains(NO_TOKEN) => {}
             Err(error) => return Err(error),
         }

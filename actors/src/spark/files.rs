@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What an operation waits for.
+/// The part of an uploaded file that an operation waits for.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct WantedPart {
     pub(crate) name: String,
@@ -16,9 +16,9 @@ pub(crate) struct FilePart {
     pub(crate) offset: u64,
     /// In Base64.
     pub(crate) data: String,
-    /// Of the whole file.
+    /// The length of the whole file.
     pub(crate) length: u64,
-    /// Of the whole file, in Base64. Empty if the statement has no such file.
+    /// The hash of the whole file, in Base64. Empty if the statement has no such file.
     pub(crate) sha256: String,
 }
 

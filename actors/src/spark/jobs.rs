@@ -71,7 +71,7 @@ pub(super) async fn of_operation(
     }
 }
 
-/// Spark Connect gives each job a tag with the id of its operation.
+/// The operation's last job. Spark Connect tags each job with the id of its operation.
 fn last_job<'a>(jobs: &'a [Value], operation_id: &str) -> Option<&'a Value> {
     let tag = format!("_Operation_{operation_id}");
     let has_tag = |job: &&Value| {

@@ -40,7 +40,7 @@ impl NameQuery {
         Some(format!("{SHOW_METADATA}{listing}"))
     }
 
-    /// Like [`Self::to_sql`], for the views among the names. `None` unless they are those of a schema.
+    /// Like [`Self::to_sql`], but lists only views. `None` unless this is [`Self::In`] with the path of a schema.
     pub fn views_sql(&self) -> Option<(String, [usize; 2])> {
         match self {
             Self::In(path) if path.len() == 2 => {

@@ -21,7 +21,8 @@ const APP_ID: &str = "spark.app.id";
 /// Setting: how long Spark remembers the ids of ended operations. A Spark without this setting does not
 /// remember them.
 const OPERATION_MEMORY: &str = "spark.connect.session.inactiveOperations.cacheExpiration";
-/// A shorter memory counts as none. Libra sends an operation again for 4 minutes, and the request can arrive late.
+/// If Spark remembers ids for less time than this, Libra treats it as not remembering them. Libra may resend an
+/// operation for 4 minutes, and the request can arrive late.
 const MIN_OPERATION_MEMORY_MS: u64 = 5 * 60_000;
 /// Setting: how long Spark keeps a session without calls.
 const SESSION_TIMEOUT: &str = "spark.connect.session.manager.defaultSessionTimeout";
@@ -61,7 +62,8 @@ impl Client {
         known_uis: &KnownUis,
     ) -> Result<Incarnation, SparkError> {
         let limit = self.options().open_timeout;
-        // A new session copies the settings of the catalogs. On the previous plug-in, its statements fail with the reason.
+        // A new session copies the catalogs' settings, so push them first. A plug-in of the previous protocol cannot
+        // take them: then the session opens, and its statements fail with that reason.
         if let Err(error) = self.push_catalog_identity(limit).await
             && error.kind != SparkErrorKind::Unimplemented
         {

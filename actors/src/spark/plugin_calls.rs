@@ -43,17 +43,18 @@ pub(super) const CACHE_HEADER: &str = "libra-cache-bin";
 
 /// How long one call to the plug-in may take, retries included.
 const CALL_LIMIT: Duration = Duration::from_secs(3);
-/// A state with Ranger's copy can have many megabytes, from which the plug-in builds Ranger's engine.
+/// Timeout for pushing a state with Ranger's policies: it can be many megabytes, and the plug-in builds an engine from
+/// it.
 const RANGER_PUSH_LIMIT: Duration = Duration::from_secs(20);
-/// The check of a policy loads its tables, and may be the first use of their catalog.
+/// Timeout for checking a policy. The check loads its tables, and may be the first use of their catalog.
 const BIND_LIMIT: Duration = Duration::from_secs(60);
-/// For a result key, the plug-in may have to list all partitions of a large table.
+/// Timeout for a result key, for which the plug-in may have to list all partitions of a large table.
 const CACHE_REPORT_LIMIT: Duration = Duration::from_secs(30);
-/// To find what a user owns, the plug-in reads all tables of all catalogs.
+/// Timeout for finding what a user owns, for which the plug-in reads all tables of all catalogs.
 const OWNED_LIMIT: Duration = Duration::from_secs(25);
-/// A part of a file has more than a megabyte.
+/// Timeout for sending a part of a file, which can exceed a megabyte.
 const FILE_PART_LIMIT: Duration = Duration::from_secs(30);
-/// A page of a system table can have many megabytes of statement texts.
+/// Timeout for sending a page of a system table, which can contain many megabytes of statement texts.
 const PAGE_LIMIT: Duration = Duration::from_secs(30);
 /// Maximum number of times that a statement is sent, if the plug-in refuses it each time.
 const MAX_ATTEMPTS: usize = 4;
@@ -88,12 +89,12 @@ pub struct SparkOperation {
     pub failed_tasks: u64,
     /// How long all its tasks have waited for cores, in ms.
     pub core_wait_ms: u64,
-    /// Tasks that were killed for another pool, and their time. They count in no other field.
+    /// Number and core time of the tasks that were killed for another pool. No other field includes them.
     pub preempted_tasks: u64,
     pub preempted_core_ms: u64,
     /// Set while all its tasks wait for cores.
     pub core_wait: Option<CoreWait>,
-    /// Set while the operation waits for work that other operations have begun. It has the ids of those operations.
+    /// While the operation waits for work that other operations have begun: the ids of those operations.
     pub shared_work: Option<Vec<String>>,
     /// Whether the operation's query took the small path.
     pub small_query: bool,
@@ -102,9 +103,9 @@ pub struct SparkOperation {
     /// Names of the tables and views that the operation has read and changed.
     pub reads: Vec<String>,
     pub writes: Vec<String>,
-    /// For some of `writes`.
+    /// Changes such as `CREATE` or `DROP` of objects in `writes`.
     pub lifecycle_changes: Vec<LifecycleChange>,
-    /// The policies that applied. With any, only administrators may learn the bytes and the numbers of tasks.
+    /// The policies that applied. If there are any, only administrators may see the byte and task counts.
     pub policies: Vec<String>,
     /// The streaming queries that the operation has started.
     pub streams: Vec<StreamProgress>,
@@ -198,7 +199,7 @@ pub struct GuaranteeReport {
 #[serde(rename_all = "camelCase")]
 pub struct StoppedWrite {
     pub changes: VisibleChanges,
-    /// The plug-in holds interrupts back, and the write will end by itself.
+    /// Whether the plug-in defers interrupts, because the write will end by itself.
     pub is_ending: bool,
 }
 
@@ -206,9 +207,9 @@ pub struct StoppedWrite {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum VisibleChanges {
-    /// Nothing, and the plug-in will refuse each change.
+    /// Nothing, and the plug-in will refuse any later change.
     None,
-    /// Nothing yet. If the operation still runs, the plug-in cannot refuse its next change of the catalog.
+    /// Nothing yet. But if the operation still runs, the plug-in cannot stop it from changing the catalog.
     NoneSoFar,
     /// One DDL command has begun whose changes the plug-in cannot see. Nothing else has changed.
     InCommand,
@@ -221,14 +222,14 @@ pub enum VisibleChanges {
 /// What Spark says about a policy. Both texts are empty if one of its tables is missing.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PolicyBinding {
-    /// What the policy's names mean, if it is valid.
+    /// What the names in the policy resolve to, if the policy is valid.
     pub bindings: String,
     /// Why it is not valid.
     pub problem: String,
 }
 
 impl Client {
-    /// A text that is equal for servers with the same tables. It is empty if the server has a catalog of its own.
+    /// An id that is equal for servers that share their tables. It is empty if the server has a catalog of its own.
     /// `None` without a plug-in.
     ///
     /// # Errors
@@ -282,7 +283,7 @@ impl Client {
         self.call_plugin(Call::Cores, CALL_LIMIT).await
     }
 
-    /// Gives the plug-in the answer to its last report, and waits up to 2 s for its next one. `None` without a plug-in.
+    /// Answers the plug-in's last lock report, and waits up to 2 s for its next report. `None` without a plug-in.
     ///
     /// # Errors
     /// When Spark gives no answer in time.
@@ -326,7 +327,7 @@ impl Client {
         lookup.ok_or_else(|| SparkError::rejected("Spark has no plug-in of Libra"))
     }
 
-    /// Makes sure that the commit of a lost server cannot land from now on. False if that is not possible yet.
+    /// Makes sure that a lost server's commit can no longer take effect. False if that is not possible yet.
     ///
     /// # Errors
     /// When Spark gives no answer in time, or cannot commit a barrier.
@@ -345,8 +346,8 @@ impl Client {
         self.call_plugin(Call::Guarantees, CALL_LIMIT).await
     }
 
-    /// What the plug-in knows about an operation that has failed or was interrupted; `None` if nothing. Afterwards the
-    /// plug-in refuses the operation's first commit.
+    /// What the plug-in knows about an operation that has failed or was interrupted; `None` if nothing. After this
+    /// call, the plug-in does not let the operation begin a commit.
     pub(crate) async fn stopped_write(
         &self,
         session: &str,
@@ -356,7 +357,7 @@ impl Client {
         Ok(self.call_plugin(call, CALL_LIMIT).await?.flatten())
     }
 
-    /// Lets these operations do more than the work of a small query. Returns the operations that still wait for that.
+    /// Lets these operations do more work than a small query. Returns those that still wait for this permission.
     ///
     /// # Errors
     /// When Spark gives no answer in time.
@@ -453,7 +454,7 @@ impl Client {
             .await
     }
 
-    /// The privileges that requests have lacked since the last call. `None` if Spark has no plug-in that tells them in time.
+    /// The privileges that requests have lacked since the last call. `None` without a plug-in, or if the call fails.
     pub async fn take_missing_privileges(&self) -> Option<Vec<GrantMessage>> {
         self.call_plugin(Call::TakeMissingPrivileges, CALL_LIMIT)
             .await
@@ -511,16 +512,17 @@ impl Client {
         self.ensure_state(state, CALL_LIMIT).await.map(drop)
     }
 
-    /// False if Spark has no plug-in. `limit` applies to each of up to two calls.
+    /// Pushes `state` unless the plug-in is up to date. Returns false if Spark has no plug-in. `limit` applies to each
+    /// of up to two calls.
     pub(super) async fn ensure_state(
         &self,
         state: &PushedState,
         limit: Duration,
     ) -> Result<bool, SparkError> {
-        // The answer to a push is the plug-in's revision. The previous plug-in has no other call that tells it.
+        // Push a placeholder to learn the plug-in's revision. The previous protocol has no other call that returns it.
         let placeholder = state.placeholder();
         if placeholder.revision == state.revision {
-            // A plug-in that had kept the placeholder would never take this state.
+            // If the plug-in kept the placeholder, it would ignore this state, which has the same revision.
             return self.push_to_plugin(state, limit).await;
         }
         let answer = self
@@ -564,8 +566,8 @@ impl Client {
             .await
     }
 
-    /// Returns the header that gives a request's session the settings of its pool. The settings are pushed each time, because
-    /// only that call shows that the server does not ignore the header.
+    /// Returns the header that applies a pool's settings to the session of a request. The settings are pushed each
+    /// time, because only a successful push proves that the server will obey the header.
     ///
     /// # Errors
     /// When the server cannot enforce the settings, or gives no answer in time.
@@ -600,7 +602,7 @@ impl Client {
         )]))
     }
 
-    /// Fails if the sender's privileges or identity count, but Spark has no plug-in that enforces them.
+    /// Fails if the sender's privileges or identity must be enforced, but Spark has no plug-in.
     async fn require_plugin(&self, access: &StatementAccess) -> Result<(), Status> {
         let Some(state) = self.state().filter(|state| state.needs_plugin(access)) else {
             return Ok(());
@@ -663,7 +665,7 @@ impl Client {
         self.require_plugin(sender.access).await?;
         let settings = Box::pin(self.settings_header(sender.access)).await?;
         let begun = Instant::now();
-        // All attempts require the same revision. The latest one could be ahead of the plug-in each time.
+        // All attempts require the same revision. If each required the latest one, the plug-in might never catch up.
         let mut required = state_headers(self.state().as_deref());
         required.extend(settings);
         required.extend(self.sender_headers(sender));
@@ -708,7 +710,7 @@ fn not_pushed(error: SparkError) -> Status {
         SparkErrorKind::Rejected | SparkErrorKind::Unimplemented => {
             Status::failed_precondition(error.error.message)
         }
-        // The caller must learn that the server is down, and has not got the statement.
+        // The caller must learn that the server is down, and so has not received the statement.
         SparkErrorKind::Refused => {
             let mut status = Status::unavailable(error.to_string());
             status.set_source(Arc::new(io::Error::from(io::ErrorKind::ConnectionRefused)));

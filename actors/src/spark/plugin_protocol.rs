@@ -32,7 +32,8 @@ pub(super) const PROBE_SESSION: &str = "6c696272-6100-4000-8000-70726f626500";
 /// needs. A plug-in refuses a version that it does not know, so it never ignores a feature.
 pub(super) const CALL_HEADER: &str = "libra-call";
 pub(super) const CALL_KEY: &str = "libra.call";
-/// Spark itself answers with the requested key. So neither the default value nor a setting can pass for a result.
+/// The key under which the plug-in returns its result. It differs from [`CALL_KEY`], which Spark itself would return,
+/// so neither the default value nor a setting can be mistaken for a result.
 pub(super) const RESULT_KEY: &str = "libra.result";
 
 /// A request to the plug-in. The plug-in's class `CoordinatorCalls` has a row for each variant.
@@ -122,24 +123,24 @@ pub struct OperationName {
     pub operation: String,
 }
 
-/// Names a statement. Clients of Spark Connect choose their ids, so an id alone could be that of another user.
+/// Identifies a statement. The user is needed because Spark Connect clients choose their own operation ids.
 #[derive(Clone, Copy, Serialize)]
 pub(super) struct StatementKey<'a> {
     pub(super) user: &'a str,
     pub(super) operation: &'a str,
 }
 
-/// The end of a GRANT or REVOKE statement.
+/// The outcome of a GRANT or REVOKE statement.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GrantAnswer {
     /// Why the statement fails. Empty if Libra has committed it.
     pub error: String,
-    /// Whether the error blames the request. Then nothing was changed.
+    /// Whether Libra has refused the request itself. If so, nothing was changed.
     pub is_refused: bool,
     /// Whether the error is that a REVOKE would not take the privilege away.
     pub is_not_revoked: bool,
-    /// The rows of the statement's result.
+    /// Warnings, which become the rows of the statement's result.
     pub warnings: Vec<String>,
 }
 
@@ -155,8 +156,8 @@ impl Client {
         answer.map_err(|error| self.with_missing_feature(&call, error))
     }
 
-    /// Like [`Client::call_plugin`], with these headers and those of the sender's statements. So the plug-in gets the
-    /// current state and the settings of the pool first, if it lacks them.
+    /// Like [`Client::call_plugin`], but adds `headers` and the headers that a statement of `sender` would have. As for
+    /// a statement, the plug-in first gets the current state and the pool's settings if it lacks them.
     pub(super) async fn call_plugin_as<T: DeserializeOwned>(
         &self,
         sender: Sender<'_>,
@@ -208,7 +209,7 @@ impl Client {
         self.read_result(answer.await)
     }
 
-    /// Returns the result as JSON.
+    /// Sends the call, and returns the plug-in's result as JSON.
     async fn send_to_plugin(
         &self,
         call: &Call<'_>,

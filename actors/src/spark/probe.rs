@@ -52,12 +52,13 @@ impl ProbedPlan {
 pub(crate) enum Verdict {
     Small,
     NotSmall,
-    /// The probe got no turn, ran out of time, or met an error that may pass.
+    /// The probe was not scheduled, timed out, or failed with an error that may be temporary.
     Unknown,
 }
 
 impl SparkSession {
-    /// Lets the plug-in plan a statement as its sender, without running it. No statement is small without a plug-in.
+    /// Asks the plug-in to plan a statement on behalf of `sender`, without running it. Without a plug-in, the verdict
+    /// is [`Verdict::NotSmall`].
     ///
     /// # Errors
     /// When Spark gives no answer in time, or has the previous plug-in.

@@ -15,8 +15,8 @@ use tonic::metadata::BinaryMetadataValue;
 /// The position of a change in the registry. Later changes have higher revisions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Revision {
-    /// The registry clock, in ms since the Unix epoch. So a registry that was restored from a backup continues with
-    /// higher revisions, although its log begins again.
+    /// The registry clock, in ms since the Unix epoch. It is compared first, so that revisions keep rising after a
+    /// restore from a backup, which restarts the log.
     pub clock_ms: u64,
     /// The log index.
     pub index: u64,
@@ -55,7 +55,7 @@ pub struct PushedPool {
     pub min_share: u32,
     pub scheduling_mode: SchedulingMode,
     pub reserved_cores: u32,
-    /// `None` = never.
+    /// How long the pool waits for cores before tasks of other pools are killed. `None` = never.
     pub preempt_after_ms: Option<u32>,
 }
 
@@ -92,14 +92,14 @@ pub struct PushedState {
     pub revision: Revision,
     pub pools: Vec<PushedPool>,
     pub privileges: PushedPrivileges,
-    /// `None` if no catalog has the user's identity. It can change while the revision stays.
+    /// `None` if no catalog has `identity: user`. This field can change without a new revision.
     #[serde(rename = "catalogIdentity", skip_serializing_if = "Option::is_none")]
     pub catalog_identity: Option<CatalogIdentity>,
     /// The registry in which statements take their locks; `None` until it has an id. Each statement carries the id in a
     /// header, because several clusters can share a Spark server.
     #[serde(skip)]
     pub registry_id: Option<String>,
-    /// By pool. They can have secrets, so a server gets them only with the requests that need them.
+    /// The settings of each pool. They can contain secrets, so a server gets them only with requests that need them.
     #[serde(skip)]
     pub settings: BTreeMap<String, PoolSettings>,
 }
@@ -128,7 +128,7 @@ pub struct PushedPrivileges {
     pub groups: BTreeSet<String>,
 }
 
-/// Ranger's responses, in JSON. All are `None` without a copy. Then the plug-in allows nothing.
+/// Ranger's responses, in JSON. All are `None` until the cluster has a copy of them. Until then, nothing is allowed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PushedRanger {
     pub service: String,
@@ -229,14 +229,15 @@ pub struct GrantMessage {
     pub to: String,
 }
 
-/// A user and the user's groups at the last login. A view runs with its owner's privileges, even if the owner is absent.
+/// A user, with the groups of the last login. The plug-in needs them because a view runs with its owner's privileges,
+/// even when another user reads it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PushedUser {
     pub name: String,
     pub groups: Vec<String>,
     pub is_admin: bool,
-    /// Only for `SHOW GRANTS`. The coordinators keep such a user out.
+    /// Only for `SHOW GRANTS`. The coordinators themselves refuse a disabled user.
     pub is_disabled: bool,
 }
 
@@ -288,7 +289,7 @@ pub enum TicketScope<'a> {
 #[serde(rename_all = "camelCase")]
 struct Caller<'a> {
     groups: Vec<&'a String>,
-    /// Where `groups` has those that only Libra gives the user. Their names would take too much room.
+    /// The indexes in `groups` of the groups that only Libra gives the user. Names would take too much space.
     own_group_positions: Vec<usize>,
     has_all_groups: bool,
     is_admin: bool,
@@ -299,7 +300,7 @@ struct Caller<'a> {
 /// The request header that tells the plug-in what the sender of a request may do.
 pub(super) const CALLER_HEADER: &str = "libra-caller-bin";
 
-/// Maximum size of a caller with all groups, as JSON. Base64 makes it 4 KiB. That leaves half of gRPC's 8 KiB to other headers.
+/// Maximum JSON size of a [`Caller`] that lists all groups. In Base64 that is 4 KiB, half of gRPC's limit for headers.
 const MAX_CALLER_BYTES: usize = 3 << 10;
 
 /// A binary gRPC header with a message in JSON.
@@ -337,8 +338,9 @@ impl PushedState {
         json_header(CALLER_HEADER, &caller)
     }
 
-    /// A small state of the lowest revision, with the same pools, mode and catalogs. Only a plug-in without any state keeps
-    /// it. The state grants nothing, and its revision lets no statement run.
+    /// A cheap stand-in for this state, pushed to learn the plug-in's revision without sending all grants. It has the
+    /// lowest revision, so only a plug-in without any state keeps it. That is harmless: it has the same pools, mode and
+    /// catalogs, grants nothing, and is too old for any statement to run.
     pub(super) fn placeholder(&self) -> Self {
         Self {
             revision: Revision {
@@ -370,7 +372,7 @@ impl PushedState {
             || self.catalog_identity.is_some()
     }
 
-    /// What a user may do while absent.
+    /// The groups and role of a user as last seen, for calls that Libra makes without a login of that user.
     pub(super) fn access_of(&self, user: &str) -> StatementAccess {
         let known = self.privileges.users.iter().find(|it| it.name == user);
         StatementAccess {
@@ -400,7 +402,7 @@ fn own_positions<'a>(
 /// If [`PushedPrivileges::mode`] has this value, a missing privilege stops the statement.
 pub const AUTHORIZATION_ON: &str = "ON";
 
-/// Knows the state that the plug-in must have. The methods must not block.
+/// Provides the state that the plug-in must have. The methods must not block.
 pub trait StateSource: Send + Sync + 'static {
     /// The present state. Its revision rises only when its content changes.
     fn present(&self) -> Arc<PushedState>;

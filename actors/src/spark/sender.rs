@@ -19,8 +19,8 @@ pub(super) const TICKET_HEADER: &str = "libra-ticket";
 pub(super) const SMALL_WORK_HEADER: &str = "libra-small-work-only";
 
 impl Client {
-    /// A client whose calls to the plug-in reach catalogs with `identity: user` as this user, for a few minutes. The server
-    /// must be shared, or the user's own.
+    /// A client whose plug-in calls act as this user in catalogs with `identity: user`, for a few minutes. The server
+    /// must be shared, or belong to this user.
     #[must_use]
     pub fn for_user(&self, user: &str, access: &StatementAccess) -> Self {
         let scope = TicketScope::Request;
@@ -60,8 +60,8 @@ impl Client {
         headers
     }
 
-    /// Tells a server that may have just started which catalogs have the user's identity, if there are any. Otherwise it
-    /// could load them with its own. `limit` must allow for the slow first call of a new JVM.
+    /// Tells a server that may have just started which catalogs have `identity: user`, if any. Otherwise the server
+    /// could load them with its own identity. `limit` must allow for the slow first call of a new JVM.
     pub(super) async fn push_catalog_identity(&self, limit: Duration) -> Result<(), SparkError> {
         match self.state().filter(|it| it.catalog_identity.is_some()) {
             Some(state) => Box::pin(self.ensure_state(&state, limit)).await.map(drop),

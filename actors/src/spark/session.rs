@@ -84,9 +84,9 @@ impl SparkSession {
         self
     }
 
-    /// Makes its plans differ from those of other owners, in a field that Spark only compares. If another owner has sent the
-    /// operation, Spark then answers `OPERATION_ALREADY_EXISTS` and does not attach. So such a request is safe within
-    /// [`MAX_OPERATION_START_TIME`](super::MAX_OPERATION_START_TIME).
+    /// Makes this owner's plans differ from those of other owners, in a field that Spark only compares. If another
+    /// owner has already sent the operation, Spark then answers `OPERATION_ALREADY_EXISTS` instead of attaching. So
+    /// resending is safe even within [`MAX_OPERATION_START_TIME`](super::MAX_OPERATION_START_TIME).
     pub fn with_distinct_plans(mut self) -> Self {
         self.has_distinct_plans = true;
         self
@@ -146,7 +146,7 @@ impl SparkSession {
             .await
     }
 
-    /// Gives an operation the part of a file that it has wanted, and waits up to 2 s until it wants another one.
+    /// Sends an operation the file part that it has requested, and waits up to 2 s for its next request.
     pub(crate) async fn exchange_file(
         &self,
         operation_id: &str,

@@ -63,7 +63,7 @@ pub(super) struct Opened {
     /// False if the plug-in cannot record the state of this session.
     pub(super) is_tracked: bool,
     pub(super) not_restored: Vec<NotRestored>,
-    /// A hash of the settings and the release of the server. Empty if it rules out the coordinator cache.
+    /// A hash of the server's settings and release. Empty if the coordinator cache must not be used.
     pub(super) environment: String,
 }
 

@@ -14,12 +14,13 @@ use super::plugin_protocol::Call;
 use super::session::SparkSession;
 use super::session_messages::{Changes, ChangesRequest, ObjectMessage, Open, Opened};
 
-/// How long it may take to restore a session. Spark analyses each view of a DataFrame again.
+/// Timeout for restoring a session. Spark must analyze each view that was created from a DataFrame again.
 const RESTORE_LIMIT: Duration = Duration::from_secs(60);
-/// How long the plug-in may take to report changes; then the statement fails. It stores uploads and keys in this call,
-/// and a server that has just started needs seconds for its first one.
+/// Timeout for the plug-in's report of changes, after which the statement fails. The plug-in stores uploads and keys
+/// during this call, and the first such call takes seconds on a new server.
 const CHANGES_LIMIT: Duration = Duration::from_secs(60);
-/// The same for a move. The session's calls are refused meanwhile, and a failed move is tried again.
+/// Timeout for that report during a move. It is short, because the session's calls are refused meanwhile. A failed move
+/// is tried again.
 const HANDOFF_LIMIT: Duration = Duration::from_secs(3);
 
 /// The outcome of [`SparkSession::restore_state`].
@@ -27,7 +28,7 @@ const HANDOFF_LIMIT: Duration = Duration::from_secs(3);
 pub struct Restored {
     /// The objects that could not be restored, with the reasons. Empty if there are none.
     pub losses: String,
-    /// A hash of the settings and the release of the server. Empty if it rules out the coordinator cache.
+    /// A hash of the server's settings and release. Empty if the coordinator cache must not be used.
     pub environment: String,
 }
 

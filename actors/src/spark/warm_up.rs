@@ -11,7 +11,7 @@ use super::client::Client;
 use super::error::SparkError;
 use super::session::SparkSession;
 
-/// Creates one object of each kind that sessions have. The first view stays if the server has no SQL functions.
+/// Creates one session object of each kind. The view is created twice, so that it exists even without SQL functions.
 const OBJECTS: [&str; 5] = [
     "SET spark.libra.example = 1",
     "DECLARE VARIABLE libra_limit BIGINT DEFAULT 7",
@@ -19,7 +19,7 @@ const OBJECTS: [&str; 5] = [
     "CREATE TEMPORARY FUNCTION libra_twice(x BIGINT) RETURNS BIGINT RETURN 2 * x",
     "CREATE OR REPLACE TEMPORARY VIEW libra_numbers AS SELECT id, libra_twice(id) AS twice FROM range(0, 1000, 1, 2)",
 ];
-/// The only statements that must succeed. They need a catalog that answers and executors that shuffle, but no schema.
+/// The only statements that must succeed. They need a working catalog and executors that can shuffle, but no schema.
 const QUERIES: [&str; 3] = [
     "SELECT 1",
     "SHOW SCHEMAS",
@@ -27,8 +27,8 @@ const QUERIES: [&str; 3] = [
 ];
 /// Uses the restored variable, function and view.
 const QUERY_OF_OBJECTS: &str = "SELECT twice % libra_limit AS part, count(*), sum(id) FROM libra_numbers GROUP BY part ORDER BY part";
-/// Asks the catalog, and plans a query on Parquet files. The view has no files, so these statements need no privilege and
-/// leave nothing behind. The table does not exist: only its lookup counts.
+/// Warms up the catalog and the planning of Parquet queries. The view has no files, so these statements need no
+/// privilege and leave nothing behind. The table need not exist: only its lookup matters.
 const CATALOG: [&str; 4] = [
     "SHOW TABLES",
     "DESCRIBE TABLE libra_warm_up",

@@ -1,7 +1,7 @@
 //! Determines what a statement may have written before it failed, or before Spark stopped it.
 //!
-//! **Invariant:** "nothing was written" needs evidence. The plug-in sees the commits, so its word counts first. Without
-//! it, the evidence is the text of the statement, its error, and how its jobs have ended.
+//! **Invariant:** "nothing was written" needs evidence. The plug-in sees the commits, so its report takes precedence.
+//! Without a report, the evidence is the statement's text, its error, and how its jobs have ended.
 
 use libra_proto::registry::{StatementError, StatementRecord, StatementState, Written};
 use libra_proto::sql::{Kind, can_write, is_one_of as is, next_token};
@@ -93,7 +93,7 @@ impl Effect {
         };
         match write.map(|it| it.changes) {
             Some(VisibleChanges::None) => return Stopped::BeforeAnyEffect,
-            // The operation's own thread reports a failed job, so that thread has ended.
+            // The operation's own thread has reported the failed job, so it has ended and can change nothing more.
             Some(VisibleChanges::NoneSoFar) if known.jobs == Some(Jobs::Failed) => {
                 return Stopped::BeforeAnyEffect;
             }
@@ -101,7 +101,7 @@ impl Effect {
             None => {}
         }
         if self.is_by_jobs() {
-            // Also after a cancelled job, because only the web UI tells whether its tasks commit by themselves.
+            // Ask even if a job is known to be cancelled: only the web UI shows whether its tasks commit by themselves.
             known.jobs = spark.jobs(operation).await.or(known.jobs);
         }
         self.when_stopped(known)
@@ -201,7 +201,7 @@ async fn outcome_of_failed(
     }
 }
 
-/// `changes` is the plug-in's report, if there is one.
+/// Whether the statement certainly failed before it changed anything. `changes` is the plug-in's report, if any.
 fn has_failed_before_changes(
     statement: &StatementRecord,
     error: &StatementError,
@@ -223,28 +223,29 @@ fn has_failed_before_changes(
         }
         Some(VisibleChanges::Possible | VisibleChanges::InCommit) => is_unknown_procedure,
         None if has_steps => {
-            // A script is parsed as a whole, but for the texts that it computes.
+            // A script is parsed completely before it runs, except for SQL text that it computes at run time.
             let code = statement.code.to_ascii_uppercase();
             let computes_text = code.contains("IMMEDIATE") || code.contains("IDENTIFIER");
             is_unknown_procedure || (class == "PARSE_SYNTAX_ERROR" && !computes_text)
         }
         None => {
-            // A plan around a query is analyzed before it runs. One around a command is not.
+            // A client's plan around a query is analyzed before anything runs. A command inside such a plan can run
+            // earlier.
             let runs_command = statement.has_plan_around_sql() && can_write(&statement.code);
             !runs_command && !evolves_schema(&statement.code) && is_of_analysis(error)
         }
     }
 }
 
-/// Whether a DDL command has refused its input. Spark's commands check it before they change anything.
+/// Whether a DDL command has refused its input. Spark's commands check their input before they change anything.
 fn is_refusal(error: &StatementError) -> bool {
     let class = error.error_class.as_str();
-    // Syntax or access, unsupported feature, invalid grant, number of columns, invalid value, schema not empty,
-    // checkpoint in use.
+    // The SQLSTATEs of: syntax or access error, unsupported feature, invalid grant, wrong number of columns, invalid
+    // value, schema not empty, checkpoint in use.
     let states = ["42", "0A", "0L", "21", "22", "2B", "55006"];
-    // The old errors of the parser and the analyzer have no SQLSTATE. Hive's metastore errors are above 3000.
+    // Legacy parser and analyzer errors have no SQLSTATE. The prefixes exclude Hive's metastore errors (above 3000).
     let old_classes = ["_LEGACY_ERROR_TEMP_0", "_LEGACY_ERROR_TEMP_1"];
-    // These are errors of the file system, such as `FAILED_RENAME_PATH`. The last one can end a TRUNCATE halfway.
+    // File system errors, such as `FAILED_RENAME_PATH`, are not refusals. Error 1268 can end a TRUNCATE halfway.
     let is_of_files = class.contains("FAILED")
         || ["RENAME_SRC_PATH_NOT_FOUND", "_LEGACY_ERROR_TEMP_1268"].contains(&class);
     !is_of_files
@@ -280,7 +281,7 @@ fn is_of_analysis(error: &StatementError) -> bool {
         "LIBRA_HOOKS_UNPROVEN",
     ];
     let class = error.error_class.as_str();
-    // Errors of the analyzer point into the text. So do those of expressions, but they have class 22.
+    // Analyzer errors have a position in the SQL text. So do errors of expressions, but their SQLSTATE begins with 22.
     let points_into_text = error.sql_state.starts_with("42") && !error.query_context.is_empty();
     points_into_text || CLASSES.contains(&class) || PREFIXES.iter().any(|it| class.starts_with(it))
 }

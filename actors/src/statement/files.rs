@@ -39,7 +39,7 @@ impl Runner {
         }
     }
 
-    /// `None` if no replica answers now. Spark asks again, until its own time limit.
+    /// Reads the requested part. `None` if no replica answers now: Spark then asks again, until its own time limit.
     async fn read_part(&self, wanted: WantedPart) -> Option<FilePart> {
         let WantedPart { name, offset } = wanted;
         if offset > 0 {

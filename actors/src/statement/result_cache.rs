@@ -10,7 +10,8 @@ use crate::spark::poison::is_skipped;
 use crate::spark::{Body, Response};
 
 impl Runner {
-    /// Whether the response says that the plug-in has skipped the query. It is never stored, so the next owner gets it too.
+    /// Whether the response says that the plug-in has skipped the query. Such a response is never stored, so a later
+    /// owner receives it from Spark too.
     pub(super) fn is_skip(&self, response: &Response) -> bool {
         self.statement.may_be_skipped()
             && matches!(&response.body, Body::Result(ResultPart::Schema(schema)) if is_skipped(&self.statement.operation_id, schema))
@@ -18,7 +19,8 @@ impl Runner {
 
     /// Commits that the query was skipped, and releases its operation.
     pub(super) async fn report_skip(&self) -> Outcome {
-        // The key never comes from the response, because users choose the names of columns. Without a key, the query runs.
+        // Ask the plug-in for the key: the response could be forged, because users choose column names. Without a key,
+        // the query runs.
         let report = self.spark.cache_report(&self.statement.operation_id).await;
         let mut unreadable_job = 0;
         if let Some((job, manifest)) = self
@@ -43,7 +45,8 @@ impl Runner {
         Outcome::Skipped
     }
 
-    /// Lets the followers run at once. Otherwise they would wait until a client has read all rows of this query.
+    /// Reports that the result is too large to cache, so that equal queries that wait for it run at once. Otherwise
+    /// they would wait until a client has read all rows of this query.
     pub(super) async fn report_too_large(&self) {
         if self.statement.active_lookup().is_some() {
             let report =

@@ -453,7 +453,7 @@ impl Runner {
                 response.body,
                 Body::Result(ResultPart::Schema(_) | ResultPart::Batch { .. })
             );
-            // Spark sends the schema before it starts the query's tasks.
+            // A query that was accepted only as a cache hit stops at its schema, before Spark starts its tasks.
             if answered && let Some(error) = self.statement.cache_miss_error() {
                 return Event::CacheMiss(error);
             }
@@ -472,7 +472,8 @@ impl Runner {
             error.kind,
             SparkErrorKind::JavaError | SparkErrorKind::Unexplained
         );
-        // A JVM that shuts down fails its jobs before it closes its port. That is a loss, not an error of the write.
+        // A JVM that shuts down fails its jobs before it closes its port. Treat that as a lost server, not a failed
+        // write.
         if (refused || is_unexplained || error.is_of_statement() || error.is_cancel())
             && self.recoverable_write().is_some()
             && self.spark.has_context().await != Ok(true)

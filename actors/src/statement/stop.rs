@@ -58,14 +58,14 @@ impl Runner {
                         answered = Instant::now();
                     }
                 }
-                // If the server is lost, the table's log tells whether the commit was first.
+                // Keep waiting: if the server is lost, the table's log will show whether the write committed.
                 Err(_) if self.recoverable_write().is_some_and(|it| it.has_grant) => {
                     (answered, waits_since) = (Instant::now(), Instant::now());
                 }
                 Err(_) => return Event::StopUnanswered,
             }
             if begun.elapsed() > CANCEL_ONLY_JOBS_TIME {
-                // A commit on an object store can take minutes.
+                // Keep waiting while the write commits, which can take minutes on an object store.
                 let write = self.spark.stopped_write(&self.statement.operation_id).await;
                 if matches!(write, Ok(Some(it)) if it.is_ending) {
                     waits_since = Instant::now();

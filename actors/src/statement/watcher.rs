@@ -199,8 +199,8 @@ impl Watcher {
             let has_ended = state != StreamState::Running;
             return Ok(has_ended.then_some((StatementState::Cancelled, None)));
         }
-        // A poison succeeds under the operation's id. This watcher sends it only after `STOP_WITHIN`, and an earlier
-        // watcher only if the stop was requested before this one began.
+        // The status `Succeeded` could be that of a poison, which has the same id. This watcher poisons only after
+        // `STOP_WITHIN`. An earlier watcher can have done so only if the stop was requested before this one began.
         let first = &self.statement;
         let is_unpoisoned = since.elapsed() < STOP_WITHIN
             && first.cancel_requested_at_ms == 0
@@ -358,8 +358,8 @@ impl Watcher {
 
 type End = (StatementState, Option<StatementError>);
 
-/// Makes the end of a stopped statement name its reason, if that is the loss of its client. The registry stops such a
-/// statement with a request to cancel it. That request has no sender's address, because it comes from a node.
+/// If a statement was stopped because its client was lost, adds this reason to its end. Such a stop is a cancellation
+/// without a client address, because it comes from a node.
 fn with_lost_client(end: End, statement: &StatementRecord) -> End {
     let forwarded = statement.forwarded.as_ref();
     let sender = statement.cancelled_by.as_ref();

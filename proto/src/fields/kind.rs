@@ -21,7 +21,7 @@ pub enum Kind {
     Limit {
         max: u64,
     },
-    /// The same in bytes. As text, it may have a unit.
+    /// Like `Limit`, in bytes. As text, it may have a unit.
     ByteLimit {
         max: u64,
     },
@@ -29,7 +29,7 @@ pub enum Kind {
     Delay,
     /// A positive time, in the unit that the field's name says.
     Duration,
-    /// The same, or 0 for no limit.
+    /// Like `Duration`, or 0 for no limit.
     DurationOrZero,
     Flag,
     /// One of these words.
@@ -43,7 +43,8 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Converts what a user has typed. A text of another type stays a string, which [`Self::allows`] refuses.
+    /// Converts what a user has typed. Text that is invalid for this type stays a string, which [`Self::allows`]
+    /// refuses.
     pub fn parse(self, text: &str) -> Value {
         let value = match self {
             Self::Whole { .. } | Self::Limit { .. } => text.parse().ok().map(Value::Number),
@@ -58,7 +59,7 @@ impl Kind {
                 let word = words.iter().find(|word| word.eq_ignore_ascii_case(text));
                 word.copied().map(Value::from)
             }
-            // Only the form with JSON can have a name with a comma.
+            // A JSON array or a comma-separated list. Only the array allows commas in names.
             Self::Names => serde_json::from_str(text)
                 .ok()
                 .map(Value::Array)
@@ -123,7 +124,7 @@ impl Kind {
         }
     }
 
-    /// What it means that a field has no value. `None` if it always has one.
+    /// What a missing value means, in words. `None` if a field of this type always has a value.
     pub fn without_value(self) -> Option<&'static str> {
         match self {
             Self::Limit { .. } | Self::ByteLimit { .. } => Some("no limit"),

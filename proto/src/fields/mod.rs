@@ -34,7 +34,7 @@ pub struct Field<M> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IfMissing {
     Refuse,
-    /// The field gets its default. So does `null` in a `PATCH`.
+    /// The field gets its default, as it does for `null` in a `PATCH`.
     Reset,
     /// The value stays, so that a client which does not know the field cannot change it by accident.
     Keep,

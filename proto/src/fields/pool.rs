@@ -18,7 +18,7 @@ const MAX_CORE_SECONDS: u64 = 1_000_000_000_000;
 /// Up to this value, a JSON number stays exact when a program reads it as floating point.
 const MAX_BYTES: u64 = 1 << 53;
 
-/// The fields that nodes know only from a feature level on, with that level.
+/// The fields that were added at a later feature level, each with that level.
 const FIELD_LEVELS: &[(&str, u32)] = &[
     ("maxCoreSecondsPerDay", SECOND_LEVEL),
     ("config", SECOND_LEVEL),
@@ -230,7 +230,7 @@ impl PoolRecord {
         }
     }
 
-    /// The fields that an allocation file can set. `application.yml` has the members.
+    /// The fields that an allocation file can set. Lists of names, such as a pool's members, are not among them.
     pub fn allocation_fields() -> impl Iterator<Item = &'static Field<Self>> {
         Self::text_fields().filter(|it| it.kind != Kind::Names)
     }
@@ -255,7 +255,8 @@ impl PoolRecord {
         !self.conf.is_empty() || !self.locked.is_empty()
     }
 
-    /// Whether `locked` matches the key. Hadoop trims keys, and catalogs ignore their case.
+    /// Whether a pattern in `locked` matches the key. Ignores surrounding spaces, as Hadoop does, and case, as catalogs
+    /// do.
     pub fn locks(&self, key: &str) -> bool {
         let key = key.trim().to_lowercase();
         let mut patterns = self.locked.iter().map(|it| it.to_lowercase());
@@ -266,7 +267,7 @@ impl PoolRecord {
     }
 }
 
-/// The record has 0 for "no limit".
+/// Converts a stored limit to JSON: 0, which means "no limit", becomes null.
 fn limit(stored: impl Into<u64>) -> Value {
     json!(NonZeroU64::new(stored.into()))
 }

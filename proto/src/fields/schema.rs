@@ -44,7 +44,7 @@ pub(super) fn response_schema<M: FieldTable>() -> RefOr<Schema> {
             object = object.required(field.name);
         }
         let mut schema = property(field, &note.unwrap_or_default(), false);
-        // A value that follows from other settings can be higher than a request may set it.
+        // Responses have no maximum, because a value derived from other settings can exceed that of requests.
         if let Schema::Object(schema) = &mut schema {
             schema.maximum = None;
         }
@@ -60,7 +60,7 @@ fn property<M>(field: &Field<M>, note: &str, is_nullable: bool) -> Schema {
         false => SchemaType::from(main),
     };
     let of = |main| ObjectBuilder::new().schema_type(types(main));
-    // Without a format, generated clients would take 32 bits.
+    // Without a format, generated clients would use 32-bit numbers.
     let numeric = |main, format| of(main).format(Some(SchemaFormat::KnownFormat(format)));
     let whole = |min: u64, max: u64| {
         numeric(Type::Integer, KnownFormat::Int64)

@@ -134,7 +134,7 @@ impl ServerGroupSettings {
         }
     }
 
-    /// The same group with the default of each setting that only launched servers have.
+    /// A copy in which all settings that apply only to launched servers are reset to their defaults.
     #[must_use]
     pub fn without_launch_settings(&self) -> Self {
         Self {
@@ -155,7 +155,7 @@ impl ServerGroupSettings {
         !matches!(name, "source" | "sharing" | "slots")
     }
 
-    /// The settings of a group that names none.
+    /// The default settings of a server group.
     pub fn defaults() -> Self {
         Self {
             max: 4,

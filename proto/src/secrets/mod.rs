@@ -142,7 +142,7 @@ pub fn redact_statement(record: &StatementRecord) -> Cow<'_, StatementRecord> {
     Cow::Owned(shown)
 }
 
-/// Returns a function that treats any text of Spark like the error message of this statement.
+/// Returns a function that redacts any text from Spark, including the secrets of this statement.
 pub fn redactor_of(record: &StatementRecord) -> impl Fn(&str) -> String {
     let mut secrets = StatementSecrets::default();
     secrets.hide_in_code(&record.code);

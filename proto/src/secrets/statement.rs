@@ -14,7 +14,7 @@ use crate::registry::{ErrorCause, QueryContext, StatementError};
 use crate::spark::{DataType, data_type};
 use crate::sql::{Kind, next_token};
 
-/// Spark quotes and escapes values in several ways. So each secret is split into words and separators.
+/// The secrets of a statement, split into words and punctuation, because Spark quotes and escapes them in several ways.
 #[derive(Debug, Default)]
 pub(super) struct StatementSecrets {
     words: HashSet<String>,
@@ -24,7 +24,8 @@ pub(super) struct StatementSecrets {
 }
 
 impl StatementSecrets {
-    /// Collects the secrets of the text, and returns it without them. `None` if it has none, as in the other methods.
+    /// Collects the secrets in `code`, and returns it redacted. Like the other methods, returns `None` if there are
+    /// none.
     pub(super) fn hide_in_code(&mut self, code: &str) -> Option<String> {
         let mut references = code.split("${").skip(1).filter_map(|it| it.split_once('}'));
         self.has_unknown = references.any(|(name, _)| is_secret(name));
@@ -55,7 +56,7 @@ impl StatementSecrets {
         (shown != given).then(|| shown.to_string())
     }
 
-    /// Returns a text of Spark without secrets.
+    /// Redacts a text from Spark.
     pub(super) fn hide_in_message(&self, text: &str) -> String {
         self.without_words(&redact(text))
     }
@@ -99,7 +100,7 @@ impl StatementSecrets {
     }
 
     fn hide_in_value(&mut self, value: &mut Value, is_secret: bool) {
-        // A value with a type is an object.
+        // A parameter with an explicit type is a JSON object.
         let plain = match &mut *value {
             Value::Object(typed) => typed.get_mut("value"),
             plain => Some(plain),
@@ -120,7 +121,7 @@ impl StatementSecrets {
     }
 
     fn add(&mut self, secret: &str) {
-        // The history stores statements whose secrets are hidden already.
+        // Statements from the history are already redacted, and the marker is not a secret.
         if secret == REDACTED {
             return;
         }
@@ -131,7 +132,7 @@ impl StatementSecrets {
         self.signs.extend(signs);
     }
 
-    /// Replaces each word of a secret, together with the signs of secrets around it.
+    /// Replaces each word of a secret, together with adjacent punctuation that occurs in a secret.
     fn without_words(&self, text: &str) -> String {
         if self.words.is_empty() {
             return text.to_owned();
@@ -147,7 +148,8 @@ impl StatementSecrets {
         shown
     }
 
-    /// Returns whether a name was replaced. No result has a type that is nested more deeply.
+    /// Redacts the field names in a type, and returns whether any was replaced. Stops after `levels_left` levels,
+    /// because no result is nested more deeply.
     fn hide_in_type(&self, encoded: &mut Bytes, levels_left: usize) -> bool {
         let hide_in =
             |inner: &mut Bytes| levels_left > 0 && self.hide_in_type(inner, levels_left - 1);
@@ -174,8 +176,8 @@ impl StatementSecrets {
         has_changed
     }
 
-    /// Spark names a column after its expression, which can show a secret in any form, also as hexadecimal digits. So in a
-    /// statement with secrets, only names of one word stay.
+    /// Whether a column name may reveal a secret. Spark names a column after its expression, which can show a secret in
+    /// any form, even in hexadecimal. So a statement with secrets keeps only one-word names.
     fn may_be_in_name(&self, name: &str) -> bool {
         if self.words.is_empty() && self.signs.is_empty() {
             return self.has_unknown || !secrets_in(name).is_empty();

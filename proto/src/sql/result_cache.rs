@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 use super::effects::{is_one_of, words};
 use super::{Kind, next_token};
 
-/// Clients send nothing longer when they connect.
+/// Maximum length of a setup statement. Clients send nothing longer when they connect.
 const MAX_SETUP_BYTES: usize = 1_024;
 
 /// Whether the statement selects a schema, changes a setting or tests a connection, and depends on no rows and no clock.
@@ -16,7 +16,7 @@ pub fn is_connection_setup(sql: &str) -> bool {
     }
     let mut words = words(sql);
     let mut next = || words.next().unwrap_or_default().to_ascii_uppercase();
-    // With a bracket, a name can be computed.
+    // Parentheses are excluded, because they could compute a name.
     match (next().as_str(), next().as_str()) {
         ("SELECT", _) => is_connection_test(sql),
         ("SET", "VAR" | "VARIABLE") => false,
@@ -32,7 +32,7 @@ fn is_connection_test(sql: &str) -> bool {
     let tokens = tokens.filter(|it| !matches!(it.kind, Kind::Comment { .. } | Kind::Semicolon));
     let tokens: Vec<_> = tokens.map(|it| &sql[it.start..it.end]).collect();
     let query = match tokens.as_slice() {
-        // So Flight SQL asks for the columns of a prepared statement.
+        // Flight SQL wraps a prepared statement in this way to get its columns.
         ["SELECT", "*", "FROM", "(", query @ .., ")", "LIMIT", "0"] | query => query,
     };
     match query {

@@ -101,7 +101,8 @@ pub fn is_host_name(host: &str) -> bool {
     host.len() <= 253 && host.trim_end_matches('.').split('.').all(is_label)
 }
 
-/// The address under which limits count a client. With IPv6, a machine can choose the second half of its address freely.
+/// The address that identifies a client for limits. For IPv6 it is the /64 prefix, because a machine can choose the
+/// rest.
 pub fn client_network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & (u128::MAX << 64)).into(),

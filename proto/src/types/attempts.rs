@@ -57,7 +57,7 @@ impl BatchRecord {
 }
 
 impl BatchLog {
-    /// The byte of the whole log at which the next attempt begins.
+    /// The offset in the combined log of all attempts at which the next attempt begins.
     pub fn end(&self) -> u64 {
         self.offset.saturating_add(self.length)
     }

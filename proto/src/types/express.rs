@@ -1,15 +1,17 @@
 //! Who may hold the express slots of a Spark server. The scheduler follows these limits, and `apply` checks them.
 //!
-//! A statement is *long* if it may do any work on its express slot: it is the first statement of a user without a slot,
-//! or it has given up. A statement that gives up beyond the limits for long ones is *suspended*.
+//! A statement is *long* if it may do any amount of work on its express slot: it is the first statement of a user
+//! without a slot, or it has *given up*, that is, turned out not to be small. A statement that gives up when the limits
+//! allow no more long ones is *suspended*.
 
 use super::{JobId, THIRD_LEVEL};
 use crate::registry::{ExpressSlot, Settings, StatementRecord};
 
-/// Number of express slots of each server if the settings name none. It belongs to the rules of [`THIRD_LEVEL`].
+/// Default number of express slots of each server. It is a rule of [`THIRD_LEVEL`], so a change needs a new level.
 pub const DEFAULT_EXPRESS_SLOTS: u32 = 4;
 
-/// With this many suspended statements for each express slot, no small statement starts. Each one keeps a thread of Spark.
+/// No small statement starts once there are this many suspended statements per express slot, because each suspended
+/// statement occupies a thread in Spark.
 const MAX_SUSPENDED_PER_SLOT: usize = 16;
 
 impl Settings {
@@ -23,12 +25,12 @@ impl Settings {
 }
 
 impl StatementRecord {
-    /// Whether the statement has passed the queue, and has got no ordinary slot since.
+    /// Whether the statement started on an express slot, and has not got an ordinary slot since.
     pub fn is_express(&self) -> bool {
         self.express_slot() != ExpressSlot::Unspecified
     }
 
-    /// Whether the statement must ask before it does more than the work of a small query.
+    /// Whether the statement needs permission before it does more work than a small query.
     pub fn is_limited_to_small_work(&self) -> bool {
         matches!(
             self.express_slot(),
@@ -43,7 +45,7 @@ pub struct ExpressClaim {
     pub job: JobId,
     pub user: String,
     pub session: String,
-    /// What the statement has, or wants.
+    /// The kind of express slot that the statement holds or wants.
     pub slot: ExpressSlot,
     /// When a recent statement of the user last started on an express slot, in milliseconds since the Unix epoch; 0 =
     /// none did. Set only for candidates that compete.
@@ -86,13 +88,13 @@ impl ExpressDemand {
         self.holders().count() < self.slots as usize
     }
 
-    /// Whether one more long statement would leave an express slot to the small ones.
+    /// Whether an express slot would remain for small statements if one more long statement started.
     pub fn has_room_for_long(&self) -> bool {
         self.count(ExpressSlot::Long, None) + 1 < self.slots as usize
     }
 
-    /// Whether the user may run one more long statement on an express slot. One user's long statements get half of the
-    /// slots, so that those that only looked small do not keep out the first statement of another user.
+    /// Whether the user may run one more long statement on an express slot. One user's long statements get at most half
+    /// of the slots, so that statements that only seemed small do not block another user's first statement.
     pub fn allows_long(&self, user: &str) -> bool {
         self.has_room_for_long()
             && self.count(ExpressSlot::Long, Some(user)) < self.slots.div_ceil(2) as usize
@@ -108,7 +110,8 @@ impl ExpressDemand {
             && !(takes_all && others.any(|it| it.user != candidate.user && self.allows(it)))
     }
 
-    /// Each small statement may end up suspended, so it counts against the user's limit for those.
+    /// Whether the limits for its kind allow the candidate. A small statement may become suspended, so the user's small
+    /// and suspended statements share one limit.
     fn allows(&self, candidate: &ExpressClaim) -> bool {
         if candidate.slot == ExpressSlot::Long {
             return self.allows_long(&candidate.user);
@@ -118,7 +121,7 @@ impl ExpressDemand {
             && self.count(ExpressSlot::Suspended, None) < MAX_SUSPENDED_PER_SLOT * slots
     }
 
-    /// Number of the claims of one user, or of all users, that have this value.
+    /// Number of claims of the kind `slot`: those of `user`, or of all users if `user` is `None`.
     pub fn count(&self, slot: ExpressSlot, user: Option<&str>) -> usize {
         let claims = self.claims.iter().filter(|it| it.slot == slot);
         claims

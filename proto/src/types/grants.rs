@@ -140,7 +140,7 @@ impl Grant {
         })
     }
 
-    /// Whether the text says that it names a user, as `user:bob` does. A plain name can also mean a group.
+    /// Whether the text explicitly names a user, as `user:bob` does. A plain name can also mean a group.
     pub fn names_user(text: &str) -> bool {
         after(text.trim(), "user:").is_some()
     }
@@ -214,7 +214,7 @@ impl Grant {
         self.name.first().is_some_and(String::is_empty)
     }
 
-    /// The same grant, in this catalog if the user has named none.
+    /// The same grant, with `catalog` filled in if its name has no catalog.
     #[must_use]
     pub fn with_default_catalog(&self, catalog: &str) -> Self {
         let mut grant = self.clone();
@@ -292,7 +292,7 @@ impl Grant {
 }
 
 impl Ownership {
-    /// The privilege that the owner has.
+    /// This ownership as a grant of `OWN`.
     pub fn to_grant(&self) -> Grant {
         Grant {
             privilege: Privilege::Own.into(),

@@ -50,7 +50,7 @@ impl StatementRecord {
         self.write.as_deref().filter(|it| it.lost_at_ms != 0)
     }
 
-    /// Whether the statement has lost its server in a commit whose outcome is not known yet.
+    /// Whether the statement's server was lost during a commit whose outcome is not known yet.
     pub fn is_in_doubt(&self) -> bool {
         self.lost_write().is_some_and(|it| it.has_grant)
     }

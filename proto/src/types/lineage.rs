@@ -16,7 +16,7 @@ pub enum LineageRun {
 }
 
 impl LineageRun {
-    /// Its position in the order of sending, from 1.
+    /// The run's position in the order in which runs are sent, from 1.
     pub fn number(&self) -> u64 {
         match self {
             Self::Statement(it) => it.lineage_number,
@@ -26,7 +26,7 @@ impl LineageRun {
 }
 
 impl LifecycleChange {
-    /// Whether OpenLineage knows the kind. A batch can report any text.
+    /// Whether OpenLineage knows this kind of change. The check is needed because a batch can report any text.
     pub fn has_known_kind(&self) -> bool {
         ["ALTER", "CREATE", "DROP", "OVERWRITE", "RENAME", "TRUNCATE"].contains(&self.kind.as_str())
     }

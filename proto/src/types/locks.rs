@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::admin::{LockState, TableLock};
 use crate::registry::{Lock, WriteRequest};
 
-/// A process that is silent for this long loses the locks without a commit grant.
+/// A process that is silent for this long loses its locks, except those that have a commit grant.
 pub const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The locks that a Spark process holds or wants.
@@ -22,7 +22,7 @@ pub struct LockReport {
     pub locks: Vec<Lock>,
     /// The requests of guarded writes that have no answer yet.
     pub writes: Vec<WriteRequest>,
-    /// The highest version of a directory that the process knows.
+    /// The highest directory version that the process knows.
     pub known_version: u64,
 }
 
@@ -34,17 +34,17 @@ pub struct LockAnswer {
     /// Process and sequence number of the report. The process is empty before the first report.
     pub process: String,
     pub sequence: u64,
-    /// A lock of the report that is missing here is lost.
+    /// The locks that the registry has for the process. A reported lock that is missing here is lost.
     pub locks: Vec<QueuedLock>,
     /// The ids of the write requests that are refused. A refusal is final.
     pub refused_writes: Vec<u64>,
     /// The directories that have changed since [`LockReport::known_version`], with their versions.
     pub versions: BTreeMap<String, u64>,
-    /// No directory has a lower version.
+    /// A lower bound for the versions of all directories.
     pub version_floor: u64,
     /// A cached file list is valid only while this is unchanged. 0 = none may be cached: `tables.writers` is `any`.
     pub listing_epoch: u64,
-    /// The directories whose files change now.
+    /// The directories whose files are being changed now.
     pub changing: BTreeSet<String>,
     /// The commits whose process has died or stopped answering. Queries of their tables fail.
     pub abandoned: Vec<AbandonedCommit>,
@@ -58,7 +58,7 @@ pub struct LockAnswer {
 pub struct QueuedLock {
     pub id: u64,
     pub ticket: u64,
-    /// The operations or batches that come first. Empty = the lock is held.
+    /// The operations or batches that are ahead in the queue. Empty = the lock is held.
     pub waits_for: Vec<String>,
 }
 
@@ -70,7 +70,8 @@ pub struct AbandonedCommit {
     pub owner: String,
     /// The id of the statement. Empty for a batch or a streaming query.
     pub job_id: String,
-    /// What it has locked or changed, as in `Lock::name`: tables, partitions, and directories with a trailing slash.
+    /// What the owner has locked or changed, as in `Lock::name`: tables, partitions, and directories with a trailing
+    /// slash.
     pub names: BTreeSet<String>,
 }
 

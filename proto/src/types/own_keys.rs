@@ -21,7 +21,7 @@ const THRIFT_KEYS: [(&str, &str); 3] = [
         "Use the field `description` of a REST request, or a comment in the statement",
     ),
 ];
-/// Hive's clients put these before a key.
+/// Prefixes that Hive's clients put before a key.
 const SCOPES: [&str; 4] = ["hivevar:", "hiveconf:", "spark:", "sparkconf:"];
 
 /// Whether the Thrift port obeys this key of a session.

@@ -3,7 +3,7 @@
 use super::grants::EVERYONE;
 use crate::registry::{Grant, ObjectKind, Policy, PolicyAction, PolicyKind, Privilege, Usage};
 
-/// Begins each answer that would otherwise come from Libra's own grants.
+/// The start of each message that says that Ranger is used instead of Libra's own grants.
 pub const RANGER_DECIDES: &str = "Ranger decides who may use tables, schemas and catalogs";
 
 impl PolicyKind {
@@ -36,8 +36,8 @@ impl Privilege {
 }
 
 impl Policy {
-    /// The bindings of a policy that Spark has not resolved yet. They match no table, so each version of the plug-in refuses
-    /// the users whom the policy binds.
+    /// The bindings of a policy that Spark has not resolved yet. They match no table, so every version of the plug-in
+    /// refuses the users to whom the policy applies.
     pub const UNRESOLVED: &str =
         r#"{"columns":[{"table":"","path":[],"type":"unresolved"}],"tables":[],"columnIds":{}}"#;
 
@@ -56,7 +56,7 @@ impl Policy {
         }
     }
 
-    /// Whether the table is this object, or inside it. A policy binds its table in every case of the name.
+    /// Whether the policy's table is this object, or inside it. Names are compared case-insensitively.
     pub fn is_within(&self, object: &Grant) -> bool {
         object
             .folded()
@@ -91,7 +91,8 @@ impl Policy {
         format!("{name} ON TABLE {table} {rule} TO {to}{except}")
     }
 
-    /// Whether the policy is meant for this user. Owners and administrators are free all the same.
+    /// Whether the policy's `to` includes this user, and its `except` does not. Owners and administrators are exempt
+    /// even if this is true.
     pub fn names(&self, user: &str, groups: &[String]) -> bool {
         let includes = |to: &String| self.select_for(to).applies_to_user(user, groups);
         self.to.iter().any(includes) && !self.except.iter().any(includes)
@@ -99,7 +100,7 @@ impl Policy {
 }
 
 impl Usage {
-    /// Moves the bytes and tasks of a statement that a policy binds to the hidden fields. They would tell about hidden rows (I23).
+    /// Moves the byte and task counts to the hidden fields. Under a policy, they could reveal hidden rows (I23).
     #[must_use]
     pub fn with_counts_hidden(mut self) -> Self {
         for (shown, hidden) in self.counts() {

@@ -12,7 +12,7 @@ impl Members {
 }
 
 impl StatementRecord {
-    /// The error with which the query fails unless it is a cache hit; `None` if it may run.
+    /// If the pool's daily budget is used up, the error with which the query fails on a cache miss. Otherwise `None`.
     pub fn cache_miss_error(&self) -> Option<StatementError> {
         let (pool, budget) = (&self.pool, self.cache.as_ref()?.exceeded_budget?);
         Some(ErrorClass::LimitExceeded.error(format!(

@@ -6,14 +6,15 @@ use std::cmp::Reverse;
 
 use crate::registry::PoolRecord;
 
-/// How many of a server's `free` slots a pool may take. `own_reservation` of them are kept for it, and `all_reservations`
-/// for all pools together. If there are too few for all reservations, each pool with a reservation may take them.
+/// How many of a server's `free` slots a pool may take. `own_reservation` of them are kept for this pool, and
+/// `all_reservations` for all pools together. Even if the free slots do not cover all reservations, a pool may take up
+/// to its own.
 pub fn free_for_pool(free: u32, own_reservation: u32, all_reservations: u32) -> u32 {
     free.min(free.saturating_sub(all_reservations) + own_reservation)
 }
 
-/// The reservations on a server with `slots` slots. Together they take at most half. Beyond that they shrink in proportion,
-/// by the largest remainder method; the first one wins between equals. The plug-in does the same for cores.
+/// Fits the configured reservations into half of a server's `slots`. If they exceed that, they shrink in proportion, by
+/// the largest remainder method; ties go to the first. The plug-in does the same for cores.
 pub fn fit_reservations(slots: u32, configured: &[u32]) -> Vec<u32> {
     let total: u64 = configured.iter().copied().map(u64::from).sum();
     let max = slots / 2;

@@ -1,4 +1,4 @@
-//! The result cache: what the plug-in is asked, and what a statement's record says.
+//! The result cache: the request to the plug-in, and the cache fields of a statement's record.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,8 +9,8 @@ use crate::registry::{CacheLookup, CacheReport, StatementRecord};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CacheRequest {
-    /// Hash of the text without comments and hints, the parameters and the limits of the result. If the text has hints, a
-    /// dash and the hash of the text with them follow.
+    /// Hash of the SQL text (without comments and hints), its parameters and the result's limits. If the text has
+    /// hints, a dash follows, and then a second hash that includes the hints.
     pub query: String,
     /// False if the query must run in any case.
     pub may_skip: bool,
@@ -18,9 +18,9 @@ pub struct CacheRequest {
     pub stored_keys: Vec<String>,
     /// The query may wait for an equal query in one of these pools.
     pub followed_pools: Vec<String>,
-    /// An operation with an equal query that has left no result; or empty.
+    /// An operation with an equal query that left no result, so this query must not wait for it. Empty = none.
     pub ignored_operation: String,
-    /// Whether the report should have the terms of a coordinator cache entry.
+    /// Whether the plug-in should also report the conditions for a coordinator cache entry.
     pub wants_entry_terms: bool,
 }
 
@@ -35,7 +35,7 @@ impl CacheReport {
 }
 
 impl StatementRecord {
-    /// `None` unless the statement is a cacheable query, as far as is known.
+    /// The statement's cache lookup. `None` if it has none, or is known not to be cacheable.
     pub fn active_lookup(&self) -> Option<&CacheLookup> {
         self.cache.as_deref().filter(|it| it.refusal.is_empty())
     }
@@ -52,7 +52,7 @@ impl StatementRecord {
             .or(Some(difference).filter(|it| !it.is_empty()))
     }
 
-    /// The statement whose result this one has got.
+    /// The statement whose cached result this one has reused.
     pub fn cache_source(&self) -> Option<JobId> {
         Some(JobId(self.cache.as_ref()?.source_job)).filter(|job| job.0 != 0)
     }
@@ -62,7 +62,8 @@ impl StatementRecord {
         Some(JobId(self.cache.as_ref()?.followed_job)).filter(|job| job.0 != 0)
     }
 
-    /// Whether Spark may skip the execution. After the loss of a server, a client may have rows of the first run.
+    /// Whether Spark may skip the execution. Never on a second run after the loss of a server, because a client may
+    /// already have rows of the first run.
     pub fn may_be_skipped(&self) -> bool {
         !self.has_run_again && self.active_lookup().is_some_and(|it| it.skips_left > 0)
     }

@@ -10,14 +10,15 @@ use crate::registry::{
 
 /// The server group of all pools that name none.
 pub const DEFAULT_GROUP: &str = "default";
-/// After this many failed starts in a row, a group without a server gives Spark's error to those who wait.
+/// After this many failed starts in a row, a group without a server reports Spark's error to waiting clients.
 pub const MAX_FAILED_STARTS: u32 = 3;
 
 const SUSPENDED_PREFIX: &str = "group/";
 const EXCLUSIVE_PREFIX: &str = "session/";
-/// How long a call of a client asks for a server. A call waits for 50 s, and clients pause up to 60 s before the next.
+/// For how long a client's call counts as waiting for a server. A call waits for 50 s, and clients pause up to 60 s
+/// before they retry.
 const CALL_COUNTS_FOR_MS: u64 = 120_000;
-/// How long an owner tries to move a session for load.
+/// How long an owner tries to move a session for load balancing.
 const MOVE_TIMEOUT_MS: u64 = 10_000;
 
 /// The name of the group in a record's field `server_group`.
@@ -34,7 +35,7 @@ pub fn stored_group(name: &str) -> String {
     if name == DEFAULT_GROUP { "" } else { name }.to_owned()
 }
 
-/// What stands for the server's name in the group's sessions that have no server.
+/// The placeholder that a suspended session of this group has instead of a server name.
 pub fn suspended_server_name(group: &str) -> String {
     format!("{SUSPENDED_PREFIX}{group}")
 }
@@ -121,18 +122,19 @@ impl SessionRecord {
         self.state() == SessionState::Starting && self.server.starts_with(SUSPENDED_PREFIX)
     }
 
-    /// Whether the session is closing or closed only to make room for another one. Its client's next call resumes it.
+    /// Whether the session is closing or closed only to make room for another session. The client's next call resumes
+    /// it.
     pub fn is_displaced(&self) -> bool {
         matches!(self.state(), SessionState::Closing | SessionState::Closed)
             && self.client.as_ref().is_some_and(|it| it.is_displaced)
     }
 
-    /// Whether a call of its client that is no statement waits for a server.
+    /// Whether the client has recently made a call, other than a statement, that waits for a server.
     pub fn has_waiting_call(&self, now_ms: u64) -> bool {
         self.called_at_ms != 0 && now_ms < self.called_at_ms.saturating_add(CALL_COUNTS_FOR_MS)
     }
 
-    /// The server to which the session should move now, for load.
+    /// The server to which the session should move now, for load balancing.
     pub fn pending_move(&self, now_ms: u64) -> Option<&str> {
         let is_pending = !self.move_target.is_empty()
             && self.move_target != self.server
@@ -229,12 +231,15 @@ impl Sharing {
         }
     }
 
-    /// Whether each server belongs to one session, and ends with it.
+    /// Whether each server belongs to one session, and ends with it. With `ServerPerUser`, that is the user's default
+    /// session, and the user's other sessions run on its server too.
     pub fn is_exclusive(self) -> bool {
         matches!(self, Self::ServerPerUser | Self::ServerPerSession)
     }
 
-    /// Replaces `Auto` by what follows from the level of the group `default`.
+    /// Resolves `Auto` to `of_default`, the sharing level of the group `default`. Other levels stay as they are.
+    /// Exclusive servers are not inherited: `ServerPerUser` becomes `PerUser`, and `ServerPerSession` becomes
+    /// `PerSession`.
     #[must_use]
     pub fn or_inherited(self, of_default: Self) -> Self {
         match (self, of_default) {

@@ -6,11 +6,12 @@ use crate::registry::{Lock, StreamProgress};
 /// Maximum number of streaming queries in a statement or a batch. The plug-in's `LatestProgress` has the same limit.
 const MAX_STREAMS: usize = 100;
 const MAX_NAME_CHARS: usize = 200;
-/// The plug-in's `CheckpointLock` puts this before the directory. No slash follows the directory, so only equal names conflict.
+/// The plug-in's `CheckpointLock` names a lock with this prefix and the directory. The name has no trailing slash, so
+/// it conflicts only with an equal name.
 const CHECKPOINT_PREFIX: &str = "checkpoint ";
 
 impl StreamProgress {
-    /// The part of a report that the registry stores. A user's code can send any report.
+    /// Cuts a report to the size that the registry stores, because a user's code can send a report of any size.
     pub fn bounded(reported: &[Self]) -> Vec<Self> {
         let with_short_name = |it: &Self| Self {
             name: it.name.chars().take(MAX_NAME_CHARS).collect(),
@@ -23,7 +24,7 @@ impl StreamProgress {
             .collect()
     }
 
-    /// For how many ms the next progress is overdue; 0 if it is not.
+    /// By how many ms the next progress report is overdue; 0 if it is not.
     pub fn stalled_ms(&self, now_ms: u64) -> u64 {
         if self.is_stopped || self.interval_ms == 0 {
             return 0;
@@ -37,7 +38,8 @@ impl StreamProgress {
 }
 
 impl Lock {
-    /// Whether this locks the checkpoint of a streaming query. It ends like the lock of a commit, but guards no table.
+    /// Whether this locks the checkpoint of a streaming query. Such a lock ends like a commit's lock, but guards no
+    /// table.
     pub fn is_of_checkpoint(&self) -> bool {
         self.name.starts_with(CHECKPOINT_PREFIX)
     }

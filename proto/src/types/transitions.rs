@@ -151,7 +151,8 @@ impl StatementSource {
         }
     }
 
-    /// How many rows of a result are kept for this interface, unless `results.max-rows` is lower. A model cannot read many.
+    /// Maximum number of result rows for this interface, unless `results.max-rows` is lower. Only MCP has such a limit,
+    /// because a language model cannot read many rows.
     pub fn max_rows(self) -> Option<u64> {
         (self == Self::Mcp).then_some(10_000)
     }

@@ -21,12 +21,12 @@ impl UserRecord {
         self.external.as_ref().map_or(&[], |it| &it.names)
     }
 
-    /// The groups that Libra keeps and those that were last seen, sorted.
+    /// Libra's own groups of the user and the external groups, sorted.
     pub fn all_groups(&self) -> Vec<String> {
         sorted_names(self.own_groups.iter().chain(self.external_groups()))
     }
 
-    /// What the user may do while absent: in their views. `admins` are the administrators of the configuration.
+    /// The user's groups and role as last seen, with which their views run. `admins` are the configured administrators.
     pub fn access(&self, admins: &Members) -> StatementAccess {
         let groups = self.all_groups();
         StatementAccess {
@@ -47,7 +47,7 @@ impl TokenRecord {
         self.revoked_at_ms != 0 || (1..=now_ms).contains(&self.expires_at_ms)
     }
 
-    /// The groups of the login that has created the token; `None` for all other tokens.
+    /// For a token from a login, the groups of that login; `None` for all other tokens.
     pub fn external_groups(&self) -> Option<ExternalGroups> {
         self.is_login
             .then(|| ExternalGroups::new(self.group_source(), &self.groups))

@@ -49,7 +49,7 @@ impl StatementRecord {
         self.forwarded.is_some() && self.description.is_some()
     }
 
-    /// The value of `written` if the statement ends as `known` says. It is unspecified for a statement that cannot write.
+    /// The value of `written`: `known` if the statement can write, and otherwise unspecified.
     pub fn written_if_it_can(&self, known: Written) -> Written {
         if self.can_write() {
             known

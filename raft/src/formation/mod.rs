@@ -209,8 +209,8 @@ impl FormationTask {
         self.membership().nodes().map(|(id, _)| *id).eq([me])
     }
 
-    /// Waits until the members of the group are known. Privilege after a start, the list of members is empty, which must
-    /// not look like a group of one node.
+    /// Waits until the members of the group are known. Right after a start, the list of members is empty, which must
+    /// not be mistaken for a group of one node.
     async fn wait_for_members(&self) {
         let mut metrics = self.inner.raft.metrics();
         let known = async {

@@ -1,4 +1,4 @@
-//! Waits until a change counts on all nodes. Nodes check credentials without asking the leader.
+//! Waits until a change has taken effect on all nodes. Credentials need this, because each node checks them locally.
 
 use std::time::Duration;
 
@@ -9,11 +9,11 @@ use tokio::time::{sleep, timeout};
 use super::{Handle, RETRY_PAUSE};
 use crate::network::forward;
 
-/// The longest wait. A node that is cut off for so long has also lost its leader.
+/// Maximum time to wait. A node that is unreachable for this long has also lost its leader.
 const MAX_WAIT: Duration = Duration::from_secs(3);
 
 impl Handle {
-    /// Waits until the other nodes have applied all that this one has, but at most 3 s. Leaves out nodes that are down.
+    /// Waits at most 3 s until all other nodes have applied the log as far as this one. Ignores nodes that are down.
     pub fn wait_applied_by_all(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let (index, mut others): (u64, Vec<NodeRecord>) =

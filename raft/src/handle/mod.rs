@@ -48,8 +48,8 @@ pub(crate) use writer::Writer;
 /// Pause between two attempts while there is no leader. An election takes a few hundred milliseconds.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
-/// Hides openraft's types from other crates; the boxed futures of [`Handle`] do the same. Otherwise the compiler proves
-/// again for each future there that all these types are `Send`. That took half the time of checking such a crate.
+/// Hides openraft's types from other crates, as the boxed futures of [`Handle`] do. Otherwise, for each future in those
+/// crates, the compiler would prove again that all these types are `Send`. That doubled the time to check such a crate.
 type HiddenInner = dyn Deref<Target = Inner> + Send + Sync;
 
 /// A handle to a running node. Clones are cheap.

@@ -104,8 +104,8 @@ impl Inner {
     ) -> Result<VoteResponse, RaftError<TypeConfig>> {
         self.succession
             .record_out_of_turn(request.vote.leader_id.term);
-        // openraft ignores the lease only if the request names the leader that this node follows. The protocol has
-        // only a flag. That is enough, because no read relies on the lease.
+        // openraft ignores the lease only if the request names the leader that this node follows. Libra's message has
+        // only a flag, so fill in that leader here. This is safe, because no read relies on the lease.
         request.leadership_transfer_from = self.position().await.map(|here| here.vote);
         Box::pin(self.raft.vote(request)).await
     }

@@ -60,7 +60,8 @@ async fn write(raft: Raft, mut queue: mpsc::Receiver<Waiting>) {
     let mut is_busy = false;
     while queue.recv_many(&mut waiting, MAX_GROUP_COMMANDS).await > 0 {
         if is_busy {
-            // Tasks that are ready to run may have commands too. On an idle node, a yield would only wake other threads.
+            // Yield, so that other ready tasks can add their commands. On an idle node, that would only wake other
+            // threads.
             tokio::task::yield_now().await;
             let room = MAX_GROUP_COMMANDS - waiting.len();
             waiting.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(room));

@@ -23,7 +23,8 @@ use crate::type_config::AppendRequest;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for opening a stream, which does not wait for a disk.
 pub(super) const OPEN_TIMEOUT: Duration = Duration::from_millis(500);
-/// Requests of this size or more are *large*. At 2 Mbit/s, they take 260 ms, and the default ping timeout is 300 ms.
+/// Requests of this size or more are *large*: at 2 Mbit/s they take 260 ms, close to the default ping timeout of 300
+/// ms.
 const LARGE_REQUEST_BYTES: usize = 64 << 10;
 
 /// Lets one request at a time pass. If this gate is dropped, no more requests follow.

@@ -185,8 +185,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            // On a slow link, a large request delays a ping until the connection is closed. Each repetition on the same
-            // kind of connection would fail in the same way.
+            // After a large request, use the bulk connection. On a slow link, such a request delays a ping until the
+            // connection is closed, and each retry on the ordinary connection would fail in the same way.
             let kind = if self.last_was_large.load(Ordering::Relaxed) {
                 ConnectionKind::Bulk
             } else {

@@ -32,8 +32,8 @@ use crate::type_config::{Entry, IoFlushed, LogId, LogState, TypeConfig, Vote};
 
 /// The committed index is written to the store each time it has advanced by this many log entries.
 const COMMITTED_INTERVAL: u64 = 256;
-/// It is also written with the first commit after this time. A node that restarts without a quorum applies its log only
-/// up to the stored index, and needs the tokens of the operators who diagnose it.
+/// The committed index is also written at the first commit after this time. A node that restarts without a quorum
+/// applies its log only up to the stored index, and must know recent tokens so that operators can diagnose it.
 const COMMITTED_MAX_AGE: Duration = Duration::from_secs(1);
 
 const VOTE: &str = "vote";

@@ -135,7 +135,7 @@ impl Round {
     }
 }
 
-/// The pool's limit does not hold back its promotions, because they count as running already.
+/// The pool's share in this round. `max_running` does not apply to [`PoolDemand::promotions`], which already run.
 fn share_of(pool: &PoolDemand) -> PoolShare {
     let share = PoolShare::from(pool);
     PoolShare {

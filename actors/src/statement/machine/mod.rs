@@ -159,7 +159,7 @@ impl Machine {
         }
     }
 
-    /// Closes the question. Returns whether it was open.
+    /// Marks the question as answered. Returns whether it was pending.
     fn close(&mut self, question: Question) -> bool {
         self.question.take_if(|open| *open == question).is_some()
     }
@@ -349,8 +349,9 @@ impl Machine {
         }
     }
 
-    /// A query that has only just started was probably accepted after its owner's death, and never sent. It is too early to
-    /// attach and find out. A write must wait: if Spark refused a second request, the first could still be running.
+    /// Whether a new owner may send the operation instead of attaching. A query that has only just started was probably
+    /// accepted after its owner's death, and never sent; it is too early to attach and find out. A write must wait: if
+    /// Spark refused the second request, the first could still be running.
     fn may_send_at_takeover(&self, now: Now) -> bool {
         self.has_sent()
             && now.running_for_ms < MAX_OPERATION_START_MS
@@ -379,8 +380,8 @@ impl Machine {
         self.intents.any().then_some(End::Cancelled)
     }
 
-    /// Like [`Self::requested_end`], for an operation that Spark does not have. `cancelled` says that nothing was written,
-    /// so a write needs the same proof as for sending it again.
+    /// Like [`Self::requested_end`], for an operation that Spark does not have. `cancelled` promises that nothing was
+    /// written, so a write gets it only if it provably never ran, as for a resend.
     fn requested_end_of_missing(&self, now: Now) -> Option<End> {
         self.requested_end()
             .filter(|_| self.recovery.only_reads || self.may_send_again(now))
