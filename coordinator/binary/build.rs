@@ -26,7 +26,7 @@ fn list(path: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
     if path.is_dir() {
         return fs::read_dir(path)?.try_for_each(|entry| list(&entry?.path(), files));
     }
-    // Editors and file managers leave other files there.
+    // Only these extensions are embedded, because editors leave stray files in the source directories.
     let kind = path.extension().and_then(|kind| kind.to_str());
     if matches!(kind, Some("java" | "properties" | "py" | "sh" | "txt")) {
         files.push(path.to_owned());

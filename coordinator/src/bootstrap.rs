@@ -47,16 +47,18 @@ pub(crate) async fn register(
     identity: &NodeIdentity,
 ) -> Result<(), ProposalError> {
     register_node(registry, identity).await?;
-    // No session exists before the settings. So none is created before its group has a sharing level.
+    // Server groups come before the settings, without which no session is created. So each session's group has a
+    // sharing level.
     seed_server_groups(registry, config).await?;
     commit_settings(registry, config).await?;
     seed_servers(registry, config).await?;
     let mut pools = config.pools.clone();
-    // Only a new cluster gets the built-in pools. A removed one would come back open to everybody, and without a budget.
+    // Only a new cluster gets the built-in pools. Otherwise a removed pool would return, open to everybody and without
+    // a budget.
     if config.spark.allocation_file.is_none() && registry.view(|it| it.pool("default").is_some()) {
         pools.clear();
     }
-    // A pool must not run on other servers than those that its file names.
+    // Skips pools whose server group does not exist, so that they do not run on other servers.
     registry
         .view(|it| pools.retain(|pool| it.server_group_names().any(|name| name == pool.group())));
     // Older nodes would store such a pool without its limit.
@@ -142,7 +144,7 @@ async fn seed_servers(registry: &RaftRegistry, config: &Config) -> Result<(), Pr
             }
             other => ProposalError::check("removing a server", other)?,
         }
-        // The file may have it in another group now.
+        // The configuration file may have moved the removed server to another group.
         propose(registry, "adding the servers", add.clone()).await?;
     }
     for server in own.iter().filter(|it| is_missing(it)) {
@@ -248,7 +250,7 @@ fn warn_of_different_settings(registry: &RaftRegistry, config: &Config) {
 
 fn warn_of_different_pools(registry: &RaftRegistry, config: &Config) {
     if config.spark.allocation_file.is_none() {
-        // The node's pools are only the defaults.
+        // Without an allocation file, the node has only the built-in pools, so there is nothing to compare.
         return;
     }
     let present = registry.pools();

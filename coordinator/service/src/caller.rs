@@ -76,8 +76,8 @@ pub struct Identity {
     pub(crate) is_reader: bool,
     /// Id of the token; empty if Libra did not issue the credential.
     pub(crate) token_id: String,
-    /// Set for a former password: until when it could submit statements. All passwords of a user have the same
-    /// `credential`, so this time tells their statements apart.
+    /// Set for a former password: the last time at which a statement could be submitted with it. All passwords of a
+    /// user have the same `credential`, so this time tells their statements apart.
     pub(crate) replaced_at_ms: Option<u64>,
     /// The owner of the credential, if that is a proxy or an administrator who acts for `user`.
     pub(crate) proxy: Option<Arc<Self>>,
@@ -313,7 +313,7 @@ impl Caller {
         }
     }
 
-    /// Leaves only the classes of causes, unless the caller may read the result. A cause can quote a whole record.
+    /// Redacts the messages of error causes, which can quote a whole row, unless the caller may read the result.
     pub fn hide_causes<'a>(&self, statements: impl IntoIterator<Item = &'a mut StatementSnapshot>) {
         for StatementSnapshot { record, .. } in statements {
             if record.error.iter().any(|it| !it.causes.is_empty())

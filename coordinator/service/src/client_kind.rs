@@ -26,7 +26,8 @@ pub fn client_of_statement(record: &StatementRecord) -> &'static str {
     }
 }
 
-/// The client of the session's last statement. Without one, the session's record does not always tell it.
+/// The client that sent the session's last statement. Without a statement, it is derived from the session's record, if
+/// possible.
 pub(crate) fn client_of_session(registry: &Registry, session: &SessionRecord) -> &'static str {
     let id = session.session_id.parse::<SessionId>().ok();
     if let Some(last) = id.and_then(|id| registry.statements_before(None, Some(&id)).next()) {

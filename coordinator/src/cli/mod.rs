@@ -29,8 +29,8 @@ use tokio::runtime::Builder;
 
 use crate::{data_directory, watchdog};
 
-/// An idle thread for blocking work ends after this time. Tokio wakes these threads in turn, and a node has such work
-/// several times a second. So a few threads outlast a burst. With the default of 10 s, ten times as many could.
+/// An idle thread for blocking work ends after this time. Tokio wakes these threads in turn, so a node's regular work
+/// keeps a few of them alive after a burst. The default of 10 s could keep ten times as many alive.
 const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(1);
 
 /// The definitions of all commands and options. `deploy/docs/cli.md` is generated from them.

@@ -55,7 +55,8 @@ pub(crate) fn register(metrics: &Registry, sources: Sources) -> Result<(), prome
 }
 
 impl Collector for Sources {
-    /// The names are known only in a scrape. Prometheus' registry accepts one such collector.
+    /// Empty, because the metric names are known only during a scrape. Prometheus' registry accepts only one such
+    /// collector.
     fn desc(&self) -> Vec<&Desc> {
         Vec::new()
     }

@@ -11,7 +11,8 @@ use super::scrape::Scrape;
 
 const MAX_NAMES: usize = 1_000;
 const MAX_NAMES_PER_USER: usize = 50;
-/// A name counts for this long after its last use. Otherwise a user could create new series with each scrape.
+/// An unused name counts towards the limit of labels for this long. Otherwise a user could create new series at each
+/// scrape.
 const KEPT_MS: u64 = 3_600_000;
 /// For how long a failure is shown.
 const FAILED_MS: u64 = 300_000;

@@ -276,7 +276,7 @@ impl BackgroundService {
                 .parse()
                 .ok()
                 .and_then(|job| self.statement_line(job)),
-            // An event without a user: the nodes have decided it themselves, so no line is written.
+            // These events are logged only if a user caused them, not if the nodes acted by themselves.
             Kind::SessionMoved(_) | Kind::ServerGroupChanged(_) if event.user.is_empty() => None,
             kind => describe_change(kind).map(|(what, change)| {
                 let Event {

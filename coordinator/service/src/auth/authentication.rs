@@ -42,7 +42,7 @@ pub struct Credentials<'a> {
     pub resource: Option<&'a str>,
 }
 
-/// What a request wants. This decides whether a node without a leader accepts its credential.
+/// The purpose of a request. It decides whether a node without a leader accepts the request's credential.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     /// Anything but diagnosis. The node must know a leader.
@@ -86,7 +86,7 @@ impl AuthService {
         if let Some((name, _)) = login {
             self.check_login_name(&identity, &name)?;
         }
-        // The groups of a former password must not be recorded as seen now.
+        // A former password has outdated groups, which must not be recorded as the user's current ones.
         if !identity.has_former_password() {
             self.recent_uses.record(&identity);
         }
@@ -119,7 +119,8 @@ impl AuthService {
             });
         };
         if purpose == Purpose::Work && self.core.leader().is_none() {
-            // The token may have been revoked meanwhile. An election must not fail the request.
+            // Without a leader, this node could miss a revocation. It waits for one, so that an election does not fail
+            // the request.
             Box::pin(async {
                 self.core
                     .read_index(&self.core.caller(Instant::now()))
@@ -130,7 +131,8 @@ impl AuthService {
         let bootstrap = self.core.options.config.security.bootstrap_token.as_ref();
         let is_bootstrap = bootstrap.is_some_and(|it| hash(it.reveal()) == hash(token));
         if is_bootstrap {
-            // A new cluster is ready a moment before its leader has committed this token.
+            // A new cluster reports that it is ready just before its leader commits the bootstrap token, so this waits
+            // for the commit.
             let until = Instant::now() + self.core.options.leader_wait;
             wait_for_leader(until, || self.has_had_admin()).await?;
         }
@@ -153,7 +155,7 @@ impl AuthService {
         // The directory must never see a token, not even one that this node refuses.
         let is_token = looks_like_token(token) || jsonwebtoken::decode_header(token).is_ok();
         let Some((name, password)) = login.as_ref().filter(|_| !is_token && !is_bootstrap) else {
-            // This node may only be behind. The client should try another one.
+            // The token may be valid but not replicated to this node yet, so the client should try another node.
             if self.core.leader().is_none() {
                 let message = "this node knows no leader, and its own copy of the registry cannot verify the token";
                 return Err(ServiceError::new(ErrorCode::NoLeader, message));
@@ -171,7 +173,8 @@ impl AuthService {
         identity.ok_or_else(|| refused("the name or the password is wrong"))
     }
 
-    /// All tickets of a user count as one credential, so a new one goes on with the statements of the last.
+    /// All Kerberos tickets of a user share one credential, so a new ticket can access the statements of an earlier
+    /// one.
     async fn identity_of_ticket(&self, mut claims: Claims) -> Result<Identity, ServiceError> {
         let credential = hash(&format!("kerberos {}", claims.user));
         let groups = self
@@ -277,7 +280,8 @@ impl AuthService {
         })
     }
 
-    /// The role of the next request with the same credential, if the user leaves Libra's group `leaving` (empty = none).
+    /// The role that the next request with this credential would have if the user left Libra's group `leaving` (empty =
+    /// none).
     pub(crate) fn present_role(
         &self,
         registry: &Registry,
@@ -285,7 +289,7 @@ impl AuthService {
         leaving: &str,
     ) -> Role {
         let (user, token) = (identity.user.as_str(), registry.token(&identity.token_id));
-        // A user for whom somebody acts has the role of their tokens, and the groups as last seen.
+        // If a proxy acts for the user, the role comes from the user's tokens and last recorded groups.
         let absent = registry.user(user).filter(|_| identity.proxy.is_some());
         if absent.is_some_and(|it| it.is_admin) {
             return Role::Admin;
@@ -456,8 +460,8 @@ impl AuthService {
         }
     }
 
-    /// The user whom somebody means by `name`. LDAP ignores case, and Libra knows its users in lower case. A name keeps
-    /// its capitals only without LDAP, or if a token, a certificate or an identity provider has it in that spelling.
+    /// Normalizes a user name. LDAP ignores case, so the name is converted to lower case. It stays unchanged if there
+    /// is no LDAP, or if a token, a certificate or an identity provider uses this exact spelling.
     pub(crate) fn user_named(&self, name: &str) -> String {
         let lower = name.to_ascii_lowercase();
         let has_own_login = |registry: &Registry| {

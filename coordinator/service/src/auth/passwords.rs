@@ -21,11 +21,10 @@ use tokio::time::{Instant, sleep_until};
 use crate::auth::tokens::{is_built_in_user, random_secret};
 use crate::{ErrorCode, ServiceError};
 
-/// For this time, an outage or an unknown name is also the answer for equal logins, such as those that have waited for it.
+/// How long an outage or an unknown name is cached, so that identical logins, such as waiting ones, share the answer.
 const MAX_FAILURE_AGE: Duration = Duration::from_secs(1);
-/// The time until the directory is asked again for a password that it has refused: for one that was never right, and for
-/// a former one. Each further refusal makes the time four times as long. It must end, because the refusal may have been
-/// for a locked account.
+/// How long a refusal by the directory is cached: `WRONG_PAUSE` for a password that was never right, `FORMER_PAUSE` for
+/// a former one. Each further refusal quadruples the time. It is finite, because the account may only have been locked.
 const WRONG_PAUSE: Duration = Duration::from_secs(60);
 const FORMER_PAUSE: Duration = Duration::from_mins(15);
 /// The time from the check of a password to the commit of a statement that came with it, at most.
@@ -38,7 +37,7 @@ const GUESS_INTERVAL: Duration = Duration::from_secs(30);
 /// The wait after a password that is not the remembered one. Otherwise the remembered one could be guessed at full speed.
 const MISS_PAUSE: Duration = Duration::from_millis(100);
 const MAX_CLIENTS: usize = 20_000;
-/// When there is no room for more clients, only those stay that have logged in within this time.
+/// When the table of clients is full, those that have not logged in within this time are evicted.
 const KEEP_LOGINS: Duration = Duration::from_secs(3_600);
 /// Maximum number of connections to the directory for clients that are not logged in.
 const MAX_NEW_LOGINS: usize = 32;
@@ -56,13 +55,13 @@ pub(crate) struct Passwords {
 pub(crate) struct Login {
     pub(crate) user: String,
     pub(crate) groups: Vec<String>,
-    /// Set if the directory refuses the password now: the time since it could last submit a statement.
+    /// Set if the directory now refuses the password: the time since a statement could last be submitted with it.
     pub(crate) ended_since: Option<Duration>,
 }
 
 #[derive(Default)]
 struct Client {
-    /// The passwords that were right, the one that was checked last at the end.
+    /// The passwords that the directory has accepted at some time, the most recently checked one last.
     accepted: Vec<Checked>,
     /// The last password that was never right.
     wrong: Option<Checked>,
@@ -82,7 +81,7 @@ struct Checked {
     /// The refusals since then, and the time of the first.
     refusals: u32,
     refused_at: Option<Instant>,
-    /// Until then the directory is not asked again.
+    /// When this cached answer expires, so that the directory is asked again.
     counts_until: Instant,
 }
 
@@ -155,10 +154,11 @@ impl Passwords {
         password: &str,
         address: Option<IpAddr>,
     ) -> Result<Option<Login>, ServiceError> {
-        // Directories treat many spellings as one name. So they are only asked for the very name that the user gets.
+        // Directories treat many spellings as one name, so the directory is asked only about the normalized name that
+        // Libra uses.
         let user = name.trim().to_ascii_lowercase();
         if let Err(error) = user.parse::<UserName>() {
-            // Without the name, because it may be a password in the wrong field.
+            // The message omits the name, which may be a password typed into the wrong field.
             let message = format!("the user name is not valid; allowed: {}", error.allowed);
             return Err(ServiceError::new(ErrorCode::Unauthenticated, message));
         }
@@ -189,7 +189,8 @@ impl Passwords {
         }
         let hash = hmac::sign(&self.key, format!("{user}:{password}").as_bytes());
         let before = client.find(hash);
-        // A program that repeats an old password is not guessing, and must not keep the new one out.
+        // Repeating a known password is not a guess. Otherwise a program with an old password would block logins with
+        // the new one.
         let is_guess = before.is_none();
         client.missed_at = (is_guess && !client.accepted.is_empty()).then(Instant::now);
         if let Some(checked) = before.filter(|it| Instant::now() < it.counts_until) {
@@ -205,7 +206,8 @@ impl Passwords {
             if guesses >= FREE_GUESSES && is_within(guessed_at, GUESS_INTERVAL) {
                 return Err(too_many("wrong passwords"));
             }
-            // Counted before the answer, because the client can hang up.
+            // The guess is counted before the directory answers, because the client could disconnect to avoid the
+            // count.
             client.guesses = (guesses.saturating_add(1), Some(Instant::now()));
         }
         let is_new = before.is_none_or(|it| it.accepted_at.is_none());

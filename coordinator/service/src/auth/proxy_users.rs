@@ -21,7 +21,7 @@ use crate::auth::tokens::{is_active, is_built_in_user};
 use crate::caller::forbidden;
 use crate::{AuthService, Caller, ErrorCode, Identity, Role, ServiceError};
 
-/// For this long, a failed lookup is also the answer for equal ones, such as those that have waited for it.
+/// How long a failed lookup is cached, so that identical lookups, such as waiting ones, share the error.
 const MAX_FAILURE_AGE: Duration = Duration::from_secs(1);
 const DNS_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_CACHED: usize = 20_000;
@@ -44,7 +44,7 @@ pub(crate) struct Lookups {
     addresses: Cache<Vec<IpAddr>>,
 }
 
-/// An answer, and until when it counts.
+/// A cached answer and its expiry.
 type Cached<T> = Option<(Result<T, ServiceError>, Instant)>;
 
 #[derive(Default)]
@@ -160,7 +160,7 @@ impl AuthService {
         name: &str,
     ) -> Result<(), ServiceError> {
         if self.may_name_user(sender) && is_other_user(sender, name) {
-            // Without the name, because it may be a secret in the wrong field.
+            // The error omits the name, which may be a secret typed into the wrong field.
             return Err(name_refusal(sender, "the user name of the login"));
         }
         Ok(())
@@ -198,7 +198,8 @@ impl AuthService {
         Ok(())
     }
 
-    /// The lists of a proxy, which bind an administrator too. `None` for all other accounts, and for viewers.
+    /// The sender's entry in `security.proxy-users`, which restricts even an administrator. `None` if there is no
+    /// entry, and for viewers.
     fn proxy_of(&self, sender: &Identity) -> Option<&ProxyUser> {
         let proxy = self
             .core
@@ -239,7 +240,7 @@ impl AuthService {
             .core
             .view(|registry| registry.user(user).cloned())
             .unwrap_or_default();
-        // Libra cannot ask an identity provider or a certificate, so their groups count as last seen.
+        // Libra cannot query an identity provider or a certificate, so it uses the groups that it last saw from them.
         let was_in_directory = record
             .external
             .as_ref()
@@ -307,7 +308,7 @@ impl AuthService {
     }
 
     /// The user of a batch with their present role and groups; `None` if authentication is off. The expiry of the
-    /// request's credential does not count, as for a program that keeps running.
+    /// credential that submitted the batch is ignored, as it is for a running program.
     pub(crate) async fn identity_for_restart(
         &self,
         batch: &BatchRecord,
@@ -332,7 +333,8 @@ impl AuthService {
                     forbidden(format!("`{user}` is no longer in the LDAP directory"))
                 })?
             }
-            // Libra cannot ask an identity provider or a certificate, so their groups count as last seen.
+            // Libra cannot query an identity provider or a certificate, so it uses the groups that it last saw from
+            // them.
             Some(then) => {
                 let mut seen = record.external.iter().chain(&record.other_external);
                 let seen = seen.find(|it| {
@@ -367,8 +369,8 @@ impl AuthService {
         }))
     }
 
-    /// Whether the user was an administrator with another kind of login than the last. The directory is left out, because
-    /// Libra asks it for the present groups.
+    /// Whether the groups from an earlier login by another method make the user an administrator. LDAP groups are
+    /// skipped, because Libra looks up the current ones.
     fn is_admin_with_other_login(&self, user: &UserRecord) -> bool {
         user.other_external
             .iter()
@@ -395,7 +397,7 @@ impl AuthService {
         user: &str,
         deadline: Instant,
     ) -> Result<Option<Vec<String>>, ServiceError> {
-        // A name that has kept its capitals is not the directory's.
+        // LDAP users have lower-case names in Libra, so a name with capitals is not an LDAP user.
         if !self.has_directory() || is_built_in_user(user) || user.contains(char::is_uppercase) {
             return Ok(None);
         }

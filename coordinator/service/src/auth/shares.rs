@@ -94,7 +94,7 @@ impl Holder {
             Limit::RequestBytes => limits.request_bytes,
             // The registry counts the stored files. Each node counts the files that are still arriving.
             Limit::UploadedBytes => self.config.batches.upload_bytes,
-            // The registry counts the others.
+            // The registry enforces the other limits.
             _ => u64::MAX,
         }
     }

@@ -26,7 +26,7 @@ const MASTER_IN_POD: (&str, &str) = (
 );
 /// Prefix of the settings with the coordinator's credentials for Kubernetes.
 const CREDENTIALS: &str = "spark.kubernetes.authenticate.submission.";
-/// In cluster mode, `spark-submit` gives this much memory beside the heap to the pods of a Python program.
+/// The memory overhead factor that `spark-submit` uses for the pods of a Python program in cluster mode.
 const PYTHON_OVERHEAD: (&str, &str) = ("spark.kubernetes.memoryOverheadFactor", "0.4");
 
 /// Returns the command that runs a batch's program. `launch` says where the program runs. The driver runs
@@ -154,7 +154,7 @@ fn runs_in_pod(launch: &Launch) -> bool {
     launch.manager() == Some(Manager::Kubernetes) && !launch.runs_batches_on_coordinator()
 }
 
-/// Returns all Spark settings of a program. `own` are those of the request that count.
+/// Returns all Spark settings of a program. `own` has the request's settings that take effect.
 fn conf(config: &Config, launch: &Launch, program: &BatchProgram, own: &Conf) -> Conf {
     let mut conf = config.spark.catalog.conf();
     // A session passes all its settings to Hadoop. `spark-submit` needs a prefix for that.
@@ -188,7 +188,7 @@ fn conf(config: &Config, launch: &Launch, program: &BatchProgram, own: &Conf) ->
     let classes = conf.entry(key.to_owned()).or_default();
     let separator = if classes.is_empty() { "" } else { "," };
     *classes = format!("{class}{separator}{classes}");
-    // An operator removes a default with an empty value. For a user it is a value, as with `spark-submit`.
+    // An operator's empty value removes a default. A user's empty value is passed on, as with `spark-submit`.
     conf.retain(|key, value| !value.is_empty() || own.contains_key(key));
     conf
 }
@@ -198,7 +198,7 @@ fn path_of(reference: &str) -> String {
     let scheme = reference.split(['/', '#']).next().unwrap_or_default();
     match UploadReference::read(reference) {
         Some(upload) => upload.path(),
-        // Spark would take a URL with a blank for a path in the working directory.
+        // Spark would mistake a URL that contains a space for a relative path.
         None if scheme.contains(':') => reference.replace(' ', "%20"),
         None => reference.to_owned(),
     }

@@ -149,8 +149,8 @@ impl BatchService {
         secret: &str,
         report: &BatchDriverReport,
     ) -> Result<BatchDriverResponse, ServiceError> {
-        // Nobody could confirm the termination of a driver whose submission is not recorded. If the record never comes, the
-        // leader launches another driver.
+        // A restart needs the driver's confirmed termination, which needs its submission id. So this waits for the id
+        // to be recorded. If that never happens, the leader launches another driver.
         let is_unrecorded = |it: &BatchRecord| {
             let has_no_id = it
                 .launch
@@ -430,7 +430,8 @@ impl BackgroundService {
     }
 }
 
-/// The first names of tables that fit into a batch's record. `known` also has those of earlier attempts.
+/// Merges the reported table names with the `known` ones of earlier attempts, and keeps the first that fit into the
+/// record.
 fn first_names(reported: &[String], known: &[String]) -> Vec<String> {
     let names = sorted_names(reported.iter().chain(known));
     let mut bytes = 0;
@@ -458,8 +459,8 @@ fn latest_changes(report: &BatchDriverReport, known: &[LifecycleChange]) -> Vec<
     fitting.cloned().collect()
 }
 
-/// The reported streams. One that starts again after a failure keeps its earlier progress until it has made some.
-/// Otherwise a query that fails at each start would never count as stalled.
+/// Returns the reported streams. A stream that restarts after a failure keeps its earlier progress until it makes new
+/// progress. Otherwise a query that fails at each start would never count as stalled.
 fn with_earlier_progress(
     reported: &[StreamProgress],
     known: &[StreamProgress],
@@ -493,7 +494,8 @@ fn url_segment(name: &str) -> String {
     segment
 }
 
-/// The secret with which a program takes locks. It must not get its driver's secret, which can end the batch.
+/// The secret with which a program takes locks. It differs from the driver's secret, which would let the program end
+/// the batch.
 fn program_secret(batch: &BatchRecord) -> String {
     let launch = batch.launch.clone().unwrap_or_default();
     let hash = Sha256::new_with_prefix("locks").chain_update(launch.secret_hash);
@@ -541,7 +543,7 @@ fn last_bytes(text: &str, max: usize) -> &str {
     &text[from..]
 }
 
-/// A user's code can send any report, and each node keeps it in memory.
+/// Limits the size of a report, because user code can send any report, and each node keeps it in memory.
 fn check_size(report: &LockReport) -> Result<(), ServiceError> {
     if !report.writes.is_empty() {
         let count = report.writes.len().to_string();

@@ -21,7 +21,7 @@ use crate::{BatchService, Caller, ErrorCode, Held, Limit, ServiceError};
 
 /// Number of bytes that arrive between two checks of the limit. Other uploads can use up the free space meanwhile.
 const CHECK_INTERVAL_BYTES: u64 = 16 << 20;
-/// For each user. Empty and equal files take no bytes of the quota, but room in the registry.
+/// Maximum number of staged files per user. Empty and duplicate files use no byte quota, but take room in the registry.
 const MAX_STAGED_FILES: usize = 100;
 
 /// The bytes of an uploaded file.
@@ -64,7 +64,8 @@ impl BatchService {
         })
     }
 
-    /// A staged file is data, so it needs no privilege. The statement that reads it needs those on its table.
+    /// Checks that the caller may store or delete the file. A staged file is only data, so it needs no privilege: the
+    /// statement that loads it needs the privileges on its table.
     async fn may_change_file(&self, caller: &Caller, name: &FileName) -> Result<(), ServiceError> {
         if !name.as_str().starts_with(STAGED_PREFIX) {
             return self.privileges.may_run_programs(caller).await;

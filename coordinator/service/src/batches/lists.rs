@@ -84,8 +84,8 @@ impl BatchService {
         })
     }
 
-    /// Returns the newest batches that belong on a page of statements, at most `limit`. Who asks for the statements that
-    /// have used a table needs the batches too. The list is empty for other filters, and after the first page.
+    /// Returns the newest batches that have used the filter's table, at most `limit`, to be shown with a page of
+    /// statements. The list is empty if the filter names no table, and after the first page.
     ///
     /// # Errors
     /// When there is no leader, or the history cannot be read.

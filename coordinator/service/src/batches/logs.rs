@@ -246,8 +246,8 @@ impl Reader {
         ServiceError::new(ErrorCode::ResultExpired, message)
     }
 
-    /// The log of the attempt that has the next byte, and the position of that byte in it. The position is `None` if the
-    /// byte was in a log before this one, which the batch has forgotten.
+    /// The log of the attempt that has the next byte, and the byte's position in that log. The position is `None` if
+    /// the byte was in an earlier log, which the batch's record no longer lists.
     fn part<'a>(&self, batch: &'a BatchRecord) -> Option<(&'a BatchLog, Option<u64>)> {
         let oldest = batch.logs().next()?;
         if oldest.offset > 0 && self.attempt.is_some_and(|it| it < oldest.attempt) {

@@ -33,7 +33,7 @@ const MAX_CHANGED: usize = 500;
 const MAX_REPAIRS: usize = 32;
 /// Minimum age at which an unneeded file is deleted. The registry may not know a newer file yet.
 const MIN_AGE: Duration = Duration::from_hours(1);
-/// Clients delete their staged files. After this time, Libra does it for those that have died.
+/// How long an unused staged file is kept. Clients normally delete their own, unless they crash.
 const STAGED_FILE_MS: u64 = 3_600_000;
 /// If batches wait and no program runs, a driver must find a machine within this time.
 const PLACING_TIMEOUT: Duration = Duration::from_mins(10);
@@ -220,7 +220,8 @@ impl Leader<'_> {
     }
 }
 
-/// A file for batches is kept for `kept_ms` after its last use. `unfinished` has the texts of the user's statements.
+/// Whether a file is due for deletion. A file for batches is kept for `kept_ms` after its last use. A staged file stays
+/// while one of the user's `unfinished` statements names it.
 fn has_expired<'a>(
     record: &FileRecord,
     now_ms: u64,

@@ -58,8 +58,8 @@ impl BatchService {
         let pool = request.pool.clone();
         let pool = pool.unwrap_or_else(|| self.pools.default_pool(caller));
         self.pools.check_pool(caller, &pool)?;
-        // A lock may be newer than the batch of this Idempotency-Key. A command without a program finds that batch, and
-        // cannot create one.
+        // A retry must find its batch even if the pool has locked a setting since. So a request with an Idempotency-Key
+        // is then proposed without a program: it can find the earlier batch, but cannot create one.
         let (program, locked) = match self.pools.check_unlocked(caller, &request.conf) {
             Ok(pool_conf) => (
                 Some(BatchProgram {

@@ -230,7 +230,8 @@ impl ClusterService {
         settings.map(compared).collect()
     }
 
-    /// Leaves out the groups that launch their servers, because addresses do not count there.
+    /// The ids of the fixed servers in the configuration file and in the registry, without groups that launch their
+    /// servers.
     fn fixed_servers_of_file_and_cluster(&self) -> (BTreeSet<String>, BTreeSet<String>) {
         let in_file = servers_of_file(self.own_config());
         self.core.view(|registry| {

@@ -41,7 +41,7 @@ impl ClusterService {
         self.core.catch_up(caller).await?;
         if let Ok(name) = filter.session_id.parse() {
             let id = self.statements.sessions.resolve_session(caller, &name);
-            // Events outlive their session. Then only its whole id selects them.
+            // Events outlive their session. Once the session is deleted, the filter must have its full id.
             if self.core.view(|registry| registry.session(&id).is_some()) {
                 filter.session_id = id.to_string();
             }

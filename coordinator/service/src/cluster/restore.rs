@@ -176,7 +176,7 @@ impl ActiveRestore<'_> {
         Ok(())
     }
 
-    /// A restore brings its session mode. Exclusive servers have a sharing level that fits only one mode.
+    /// Checks that the backup's session mode fits this cluster's sharing level. An exclusive level fits only one mode.
     fn check_mode(&self, mode: Mode) -> Result<(), ServiceError> {
         let level = self.service.core.view(|it| it.sharing(DEFAULT_GROUP));
         if !level.is_exclusive() || level.mode() == Some(mode) {

@@ -13,9 +13,9 @@ use crate::{Caller, ClusterService, ServiceError};
 #[derive(Debug, Clone)]
 pub struct SparkServer {
     pub server: Server,
-    /// `None` if neither the plug-in nor a session has told it.
+    /// Spark's version. `None` if neither the plug-in nor a session has reported it.
     pub version: Option<String>,
-    /// As of the latest diagnostics. `None` if the server's plug-in has not told them.
+    /// From the latest diagnostics. `None` if the plug-in has not reported the cores.
     pub cores: Option<Cores>,
 }
 

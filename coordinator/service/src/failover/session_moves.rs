@@ -37,12 +37,13 @@ use crate::{BackgroundService, GroupLoad, RaftRegistry, ServerDirectory, move_bl
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a server must refuse connections before its sessions continue elsewhere.
 const MIN_REFUSAL: Duration = Duration::from_millis(1_500);
-/// How long a server without the plug-in must refuse connections before its sessions give up their state. A node that
-/// alone is refused has passed them on by then.
+/// How long a server without the plug-in must refuse connections before its sessions lose their state. If only this
+/// node is refused, it has handed the sessions to other nodes by then.
 const MIN_REFUSAL_FOR_RESET: Duration = Duration::from_secs(10);
-/// How long a server must be down before sessions leave without its help: all if it is drained, else those that are not open.
+/// How long a server must be down before sessions move without its help: all sessions if it is drained or confirmed
+/// dead, otherwise only those that are not open yet.
 const MIN_SILENCE: Duration = Duration::from_secs(10);
-/// How long a server must be down before its guarded writes continue elsewhere. The gate makes that safe.
+/// How long a server must be down before its guarded writes continue elsewhere. Commit grants make that safe.
 const MIN_SILENCE_FOR_WRITES: Duration = Duration::from_secs(60);
 /// Maximum number of this node's sessions that are on their way from one drained server. More would crowd its
 /// replacement with restores. The leader limits the moves for load.
@@ -88,7 +89,8 @@ struct Servers {
     service: BackgroundService,
     /// The sessions that are leaving a server that works. Each has a task, so a slow server delays no other session.
     moves: BTreeMap<String, Move>,
-    /// When each session that should leave has last tried to. Moves that fail again and again must not block the others.
+    /// The last attempt to move each session that should leave, so that moves that keep failing do not block the
+    /// others.
     tried_at: BTreeMap<String, Instant>,
     registry: RaftRegistry,
     directory: ServerDirectory,
@@ -104,7 +106,7 @@ struct Servers {
 
 impl Servers {
     async fn check(&mut self) {
-        // The controller of a launched server knows better whether it has ended.
+        // Only fixed servers are considered. For a launched server, its controller decides whether it has ended.
         let fixed = self.directory.fixed();
         let refusing = self.directory.refusing().into_iter();
         let now: BTreeSet<String> = refusing.filter(|it| fixed.contains(it)).collect();
@@ -289,7 +291,7 @@ impl Servers {
             if session.keeps_state {
                 self.continue_session(&view, &other, reason).await;
             } else if self.can_place() {
-                // Unlike a reset, this ends no statement if the session has opened meanwhile.
+                // Unlike a reset, `PlaceSession` ends no statement if the session has opened meanwhile.
                 let place = command::Kind::PlaceSession(PlaceSession {
                     session_id: session.session_id.clone(),
                     epoch: session.epoch,
@@ -315,7 +317,8 @@ impl Servers {
             it.state() == SessionState::Open && !it.keeps_state
         }) {
             let session = &view.session;
-            // A client knows the ids of its Spark session, and accepts no other.
+            // A client's session fails instead, because the client knows its Spark session's ids and would reject new
+            // ones.
             let command = match session.client {
                 Some(_) => command::Kind::FailSession(FailSession {
                     session_id: session.session_id.clone(),
@@ -488,7 +491,7 @@ impl Handoff {
         let reset = async {
             self.take_last_state(view, spark).await.then_some(())?;
             let left_behind = self.received_statements(view, spark).await?;
-            // The last changes can include one that keeps the session here.
+            // The state changes that were just recorded may pin the session to this server.
             self.is_unpinned(&view.session).then_some(())?;
             (left_behind.is_empty() || to != suspended_server_name(view.session.group()))
                 .then_some(())?;
@@ -507,7 +510,7 @@ impl Handoff {
         };
         let answer = match left {
             Some(true) => spark.release_session().await,
-            // The statements need the old Spark session. Spark closes it when it has been idle for long.
+            // The statements left behind still need the old Spark session. Spark closes it after its idle timeout.
             Some(false) => Ok(()),
             None => spark.hand_off(view.state.as_deref(), false).await.map(drop),
         };
@@ -627,7 +630,7 @@ async fn has_received(spark: &SparkSession, statement: &StatementRecord) -> Opti
     if is_known().await? {
         return Some(true);
     }
-    // It may have arrived just before the refusals began.
+    // The statement may have arrived just before Spark began to refuse the session's calls, and may not be listed yet.
     sleep(MAX_OPERATION_START_TIME).await;
     is_known().await
 }

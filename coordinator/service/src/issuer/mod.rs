@@ -75,7 +75,8 @@ impl AuthService {
         Ok(&self.issuer()?.url)
     }
 
-    /// The public keys, as a JSON Web Key Set. Needs no leader. `is_trial`: whether a coordinator asks.
+    /// The public keys, as a JSON Web Key Set. Needs no leader. `is_trial` is true if a coordinator asks, not a
+    /// catalog.
     ///
     /// # Errors
     /// When this node is no issuer.
@@ -115,7 +116,7 @@ impl AuthService {
             (Some(ticket), Some(catalog)) => self.trade_ticket(caller, ticket, catalog).await,
         };
         if let Err(error) = &outcome {
-            // An unknown name may be a secret in the wrong field.
+            // An unknown catalog name is not logged, because it may be a secret in the wrong field.
             let request = format!(
                 "token for the catalog {}",
                 known.map_or("(unknown)", |_| catalog)

@@ -193,7 +193,8 @@ impl<'a> Target<'a> {
             return first;
         }
         for key in &keys[1..] {
-            // A catalog that has looked for a key in vain does not look again for minutes.
+            // An unpublished key is not tried: a catalog that fails to find a key does not fetch the keys again for
+            // minutes.
             if published.is_some_and(|it| !it.contains(&key.id)) || self.try_key(key).await != first
             {
                 return Trial::LacksKey(key.id.clone());
@@ -202,7 +203,8 @@ impl<'a> Target<'a> {
         first
     }
 
-    /// Catalogs seldom say why they refuse a token. One that differs only in its times shows whether the clock is why.
+    /// Tries a token signed with `key`. Catalogs seldom say why they refuse one, so a second token with a much wider
+    /// validity period tests for clock skew.
     async fn try_key(&self, key: &SigningKey) -> Trial {
         let valid = |before, after| {
             let now = now_ms() / 1_000;
@@ -262,7 +264,8 @@ impl<'a> Target<'a> {
     }
 }
 
-/// After the login, a catalog may still want a warehouse, or hide it from the trial's user.
+/// Whether the catalog accepted the token. 400 and 404 then only mean that a warehouse is missing or hidden from the
+/// trial's user.
 fn has_passed_login(trial: &Trial) -> bool {
     matches!(trial, Trial::Accepted | Trial::Status(400 | 404))
 }

@@ -180,7 +180,7 @@ impl Events {
     fn dataset(&self, table: &str) -> Value {
         let known = self.catalog.as_deref().zip(short_name(table));
         let (namespace, name) = match known {
-            // Spark's listener does not quote names.
+            // Backticks are removed to match Spark's OpenLineage listener, which does not quote names.
             Some((namespace, name)) => (namespace, name.replace('`', "")),
             None => (self.namespace.as_str(), table.to_owned()),
         };
@@ -194,7 +194,8 @@ fn outputs<'a>(
     changes: &'a [LifecycleChange],
     state: StatementState,
 ) -> Vec<Output<'a>> {
-    // A receiver acts on a change, also if its run has failed. After a DROP, it may hide the table.
+    // Only successful runs report changes, because a receiver also acts on those of failed runs: a DROP may hide the
+    // table.
     let changes = changes
         .iter()
         .filter(|_| state == StatementState::Succeeded);
@@ -265,7 +266,7 @@ fn facet(version: &str, schema: &str, mut fields: Value) -> Value {
     fields
 }
 
-/// Cuts a text of a user, and replaces the character that receivers with PostgreSQL cannot store.
+/// Truncates a user's text, and replaces NUL, which receivers that use PostgreSQL cannot store.
 fn shown(text: &str, max_chars: usize) -> String {
     truncated(text, max_chars).replace('\0', "\u{fffd}")
 }

@@ -102,7 +102,8 @@ impl Sender {
         let has_moved = update.position > progress.position;
         let update = command::Kind::NoteLineage(update);
         match self.registry.propose_as_leader(term, update).await {
-            // Without a backlog, the next round is soon enough. So the log gets about one entry in a second.
+            // Without a backlog, the sender waits for the next round. This limits it to about one Raft entry per
+            // second.
             Proposed::Applied(_) => (has_moved || has_sent) && self.has_backlog(),
             // The next update starts at the position that the registry has then.
             failed => {
@@ -156,8 +157,8 @@ impl Sender {
         failure.map_or(Ok(()), Err)
     }
 
-    /// This node's history lacks what was retired while the node was down. The exchange of histories is no help: it can
-    /// take a minute, and does not add tables to a statement that it has.
+    /// Fetches runs from the other nodes. This node's history lacks those that left the registry while the node was
+    /// down. The regular history exchange can take a minute, and does not add tables to statements that it already has.
     async fn ask_other_nodes(&self, first: u64) -> Vec<Result<Vec<LineageRun>, String>> {
         let calls = self.peers.others().into_iter().map(|it| async move {
             let node = it.node_id;

@@ -35,7 +35,7 @@ impl Page {
         Self { first, until, runs }
     }
 
-    /// Adds the first runs of a source. It may have more after them, so the page ends there.
+    /// Adds the first runs of a source. The source may have further runs, so the page ends at the last of these.
     pub(super) fn add(&mut self, runs: Vec<LineageRun>) {
         if let Some(last) = runs.last() {
             self.until = self.until.min(last.number());

@@ -122,8 +122,8 @@ impl PoolService {
         avoidable_limits(&pools, &users, checks_members)
     }
 
-    /// Completes a change that sets only the users or only the groups. The registry stores both lists or none, so the
-    /// other list of the configuration file would be lost.
+    /// If a change sets only the users or only the groups, adds the other list from the configuration file. The
+    /// registry stores both lists or none, so that list would otherwise be lost.
     pub(super) fn with_members_of_file(
         &self,
         pool: &PoolRecord,

@@ -31,7 +31,7 @@ const ONLY_OF_SPARK: &str =
     "a setting of Spark; this one is for a gateway. A pool's time limit is `maxRunSeconds`";
 
 impl PoolService {
-    /// What the caller may do in a session that only the caller uses, and whose settings that session has.
+    /// The caller's access in a session that nobody else uses, including the pool whose Spark settings apply there.
     pub fn access_in_own_session(&self, caller: &Caller) -> StatementAccess {
         let mut access = self.privileges.statement_access(caller);
         if self.supports_settings() {
@@ -40,7 +40,7 @@ impl PoolService {
         access
     }
 
-    /// Records in a statement whose settings its session has.
+    /// Records in a statement the pool whose Spark settings apply to its session.
     pub(crate) fn choose_settings(&self, submit: &mut Submit) {
         if !self.supports_settings() {
             return;
@@ -62,7 +62,8 @@ impl PoolService {
         };
     }
 
-    /// False while a node of the previous release may run. It would drop the fields.
+    /// Whether pools can have Spark settings. False while a node of the previous release, which would drop them, may
+    /// run.
     pub(super) fn supports_settings(&self) -> bool {
         self.core.view(Registry::feature_level) >= SECOND_LEVEL
     }

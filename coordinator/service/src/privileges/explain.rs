@@ -32,7 +32,7 @@ pub struct PrivilegeQuestion<'a> {
 /// Who may do what with a table, a schema or a catalog.
 #[derive(Debug, Clone)]
 pub struct ObjectPrivileges {
-    /// Only its kind and its name count.
+    /// Only the kind and the name of this grant are used.
     pub object: Grant,
     /// `None` if no Spark server has answered. Then the owners are missing too.
     pub exists: Option<bool>,
@@ -184,7 +184,7 @@ impl PrivilegeService {
         })
     }
 
-    /// The wanted grants, as far as they count.
+    /// The grants in force that match `is_wanted`, except those about which Ranger decides.
     pub(super) fn granted(&self, is_wanted: impl Fn(&Grant) -> bool) -> Vec<GrantRecord> {
         self.core.view(|registry| {
             let granted = registry.grants().filter(|it| !it.is_missing);
@@ -218,7 +218,8 @@ impl PrivilegeService {
         with_reasons.collect()
     }
 
-    /// Also gives `object` its canonical name.
+    /// Returns the object's owners, or a warning if Spark has not reported them. Also gives `object` its canonical
+    /// name.
     pub(super) async fn owners_or_warning(
         &self,
         caller: &Caller,

@@ -22,7 +22,8 @@ pub async fn run(registry: RaftRegistry, service: BackgroundService, options: Cl
         rounds.next_with(&mut servers).await;
         let mut busy: Vec<String> =
             registry.view(|registry| registry.busy_servers().map(str::to_owned).collect());
-        // A reassignment changes ownership records, and is no statement.
+        // Idle servers are polled too, because `REASSIGN OWNED` changes ownership records without running as a
+        // statement.
         if registry.view(|registry| registry.owners().next().is_some()) {
             let shared = &service.options().servers;
             let names = shared.names().into_iter();
@@ -56,7 +57,7 @@ async fn answer_next(service: &BackgroundService, client: &Client) -> Result<(),
         return Ok(());
     };
     let answer = service.commit_grant_request(&request).await;
-    // The rest of the statement may need the new owner. Later statements bring the state themselves.
+    // Pushes the new owner now, because the running statement may need it. Later statements push the state themselves.
     if request.ownership.is_some()
         && let Some(state) = client.state()
         && let Err(error) = client.push(&state).await

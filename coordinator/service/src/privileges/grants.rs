@@ -289,7 +289,7 @@ impl PrivilegeService {
             }
         });
         let mut reviewed = reviewed.map_err(|why| ServiceError::new(ErrorCode::NotRevoked, why))?;
-        // CODE can count for batches while authorization is off.
+        // `CODE` needs no warning, because it can apply to batches even while authorization is off.
         if change == GrantChange::Grant
             && asked
                 .iter()
@@ -321,7 +321,7 @@ impl PrivilegeService {
         let user = self.auth.user_named(name);
         let may_be_group = asked.grant.group().is_some()
             || !asked.names_user && (principals.has_group(name) || principals.has_group(&user));
-        // A grant under the other spelling must stay revocable.
+        // An existing grant keeps the spelling as given, so that it can still be revoked.
         let is_granted = || self.core.view(|it| it.has_grant_record(&asked.grant));
         if user != *name
             && user != EVERYONE
@@ -408,7 +408,7 @@ impl PrivilegeService {
         }
     }
 
-    /// Returns the warnings.
+    /// Commits the grant, revocation, policy or change of owner that Spark requests. Returns the warnings.
     pub(super) async fn commit_statement(
         &self,
         request: &GrantRequest,
@@ -607,7 +607,7 @@ pub(crate) fn request_id(request: &GrantRequest) -> Vec<u8> {
     id.into_bytes().to_vec()
 }
 
-/// Reads the names in the grants of an SQL statement.
+/// Parses the grantees of the grants in an SQL statement.
 pub(crate) fn asked_by(
     request: &GrantRequest,
     grants: impl Iterator<Item = Grant>,

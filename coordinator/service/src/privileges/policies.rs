@@ -114,8 +114,8 @@ impl PrivilegeService {
         self.core.view(|it| it.ranger().is_some())
     }
 
-    /// Commits a statement that creates or drops a policy, and returns its warnings. Only `apply` refuses it for the
-    /// present policies, so a repeated request gets its first answer.
+    /// Commits a statement that creates or drops a policy, and returns its warnings. Only the registry's `apply` checks
+    /// for conflicts with existing policies, so a repeated request gets the same answer as the first.
     pub(crate) async fn commit_policy(
         &self,
         caller: &Caller,

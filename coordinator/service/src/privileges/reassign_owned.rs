@@ -50,7 +50,7 @@ impl PrivilegeService {
         self.check_reassign_owned(from, to)?;
         let owned = self.granted(|it| it.privilege() == Privilege::Own && it.to == from);
         let old: Vec<Grant> = owned.into_iter().filter_map(|it| it.grant).collect();
-        // Both users have these grants while Spark checks the views.
+        // The new owner gets the `OWN` grants first, so that both users have them while Spark checks the views.
         if !old.is_empty() {
             let new = old.iter().map(|it| Grant {
                 to: to.to_owned(),
@@ -59,7 +59,8 @@ impl PrivilegeService {
             self.propose_grants(caller, new.collect(), GrantChange::Grant)
                 .await?;
         }
-        // Spark's changes stay if the caller goes away before the second line is written.
+        // The start is audited too, because Spark's changes persist even if the caller disconnects before the end is
+        // audited.
         self.core.audit_action(
             caller,
             "reassign-owned-started",
@@ -96,7 +97,8 @@ impl PrivilegeService {
         Ok(outcome)
     }
 
-    /// Comes after the tables, because a policy reads other tables with its author's privileges.
+    /// Makes `to` the author of the policies of `from`. Call this after the tables are reassigned, because a policy
+    /// reads other tables with its author's privileges.
     async fn reassign_policies(
         &self,
         caller: &Caller,
@@ -182,7 +184,7 @@ impl PrivilegeService {
         outcome
     }
 
-    /// The command is no statement, so the registry must be told to suspend the coordinator cache.
+    /// Runs `sql` as a registered writer, which suspends the coordinator cache. Only statements do that automatically.
     async fn run_as_writer(
         &self,
         caller: &Caller,

@@ -15,7 +15,7 @@ impl Core {
         self.options.config.user_catalogs().next().is_some()
     }
 
-    /// The configured spelling of this catalog, if it has the user's identity.
+    /// The configured spelling of this catalog, if it has `identity: user`.
     fn user_catalog(&self, name: &str) -> Option<&str> {
         self.options
             .config
@@ -47,8 +47,9 @@ impl Core {
         errors.collect()
     }
 
-    /// Refuses a session that is not the caller's alone, also to an administrator. Its views can hold the storage keys of
-    /// another user, and its server can run that user's code, which would get the caller's ticket.
+    /// While a catalog has `identity: user`, refuses a session that is shared or another user's, even to an
+    /// administrator. The session's views can hold that user's storage keys, and its server can run that user's code,
+    /// which would get the caller's ticket.
     pub(crate) fn require_own_session(
         &self,
         caller: &Caller,

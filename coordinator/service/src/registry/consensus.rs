@@ -96,8 +96,8 @@ impl Core {
         outcome.map_err(|rejection| refused(&rejection))
     }
 
-    /// Proposes a change of tokens, users or groups, and waits until it counts on all nodes. Returns whether something
-    /// has changed.
+    /// Proposes a change of tokens, users or groups, and waits up to 3 s for all live nodes to apply it. Returns
+    /// whether anything has changed.
     pub(crate) async fn change_on_all_nodes(
         &self,
         caller: &Caller,
@@ -187,8 +187,8 @@ impl Core {
         }
     }
 
-    /// Whether this node has `libra.ranger`, but has not yet registered it. Its ports are open already. Requests wait, because
-    /// Libra's own grants would decide.
+    /// Whether this node is configured with `libra.ranger`, but the registry does not know that yet. The ports are
+    /// already open then, so requests must wait. Otherwise Libra's own grants would decide instead of Ranger.
     pub(crate) fn awaits_ranger(&self) -> bool {
         self.options.config.ranger.url.is_some() && self.view(|it| it.ranger().is_none())
     }

@@ -273,7 +273,7 @@ impl SessionService {
             create.server_group.clone_from(&parent.server_group);
             create.new_server = None;
         }
-        // An open session may still hit the coordinator cache.
+        // A dead server does not fail a call to an open session, whose statements may still hit the coordinator cache.
         if !is_open || new.needs_server {
             self.servers.refuse_if_dead(&create.server)?;
         }
@@ -400,7 +400,8 @@ impl SessionService {
         reason: String,
     ) {
         let session = self.client_session(id);
-        // A reset that names an earlier Spark session would end the statements that were left behind there.
+        // `lost` must be the current Spark session. Resetting an earlier one would end the statements that were left
+        // behind there.
         let is_there = |it: &SessionRecord| it.spark_session_id == lost.spark_session_id;
         let Some(session) = session.filter(|it| it.keeps_state && is_there(it)) else {
             return;

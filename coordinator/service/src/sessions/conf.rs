@@ -57,8 +57,8 @@ pub(crate) fn is_launch_key(key: &str) -> bool {
 const MAX_NOTE_CHARS: usize = 4_096;
 
 impl SessionService {
-    /// Removes the settings that a session of a Livy or Thrift client ignores, and returns lines that say why. These clients
-    /// bring the settings of their former cluster, so their sessions must start with those.
+    /// Removes the settings that a session of a Livy or Thrift client ignores, and returns lines that say why. These
+    /// clients often send settings meant for their former cluster, which must not keep the session from starting.
     pub fn without_ignored(
         &self,
         caller: &Caller,
@@ -85,7 +85,7 @@ impl SessionService {
     }
 }
 
-/// `None` if the setting counts, or is refused.
+/// Why the setting is ignored. `None` if it is not ignored: other checks then accept or refuse it.
 fn why_ignored(launch: Option<&Launch>, key: &str, value: &str) -> Option<&'static str> {
     if let Some(reason) = ignored_commit_protocol(key, value) {
         Some(reason)
@@ -115,8 +115,8 @@ pub(crate) fn check_conf(
     })
 }
 
-/// As [`check_conf`], for a client of Thrift or Livy. The names of its variables can have the letters of any language.
-/// `is_thrift` = the client's port obeys Libra's own keys.
+/// As [`check_conf`], for a Thrift or Livy client, whose variable names may have non-ASCII letters. With `is_thrift`,
+/// Libra's own keys for the Thrift port are allowed too.
 pub(crate) fn check_client_conf(
     conf: &BTreeMap<String, String>,
     launched: Option<&Spark>,

@@ -24,8 +24,8 @@ impl SessionService {
         self.core.view(|it| it.has_default_per_user(group))
     }
 
-    /// Whether a statement of this server group can be sent to `id`. Callers without a login see the registry's id of
-    /// their own `default`.
+    /// Whether `id` means the caller's `default` session in this server group. Callers without a login may also use the
+    /// registry's id, because that is the id they see.
     pub(crate) fn means_default(&self, caller: &Caller, id: &SessionId, group: &str) -> bool {
         let name = if self.has_default_per_user(group) {
             name_for(&caller.user, id.as_str())

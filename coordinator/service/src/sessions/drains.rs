@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::sessions::losses::move_blockers;
 use crate::{Caller, SessionService};
 
-/// The owner of a session looks for possible moves every 250 ms, so it gets four tries.
+/// The owner of a session checks for possible moves every 250 ms, so this wait allows four attempts.
 const MAX_WAIT: Duration = Duration::from_secs(1);
 
 /// Whether the session can move while its statements run. For that, Spark must say which of them it has received.

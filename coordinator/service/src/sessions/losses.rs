@@ -80,7 +80,8 @@ pub fn move_blockers(
         .into_iter()
         .flat_map(|it| &it.objects)
         .filter(|it| !it.value.is_empty());
-    // A cache can be computed again. So it does not hold up an operator, who has no other way to empty a fixed server.
+    // Cached data can be recomputed, so it does not block the drain of a fixed server, which operators cannot empty
+    // otherwise.
     let is_emptied = server.is_fixed() && registry.is_being_emptied(server);
     if !is_emptied && objects.clone().any(|it| it.kind == CACHE_OBJECT) {
         add(

@@ -120,7 +120,7 @@ impl SessionService {
         let has_key = !new.idempotency_key.is_empty();
         let key = session_key(&caller.idempotency_key(new.idempotency_key), &new.body_hash);
         if let Err(locked) = self.pools.check_unlocked(caller, &new.conf) {
-            // The lock may be newer than the session of this Idempotency-Key.
+            // A retry with an Idempotency-Key must find its session, even if the pool has locked the setting since.
             self.core.read_index(caller).await?;
             let is_repeated = has_key
                 && self
@@ -212,7 +212,7 @@ impl SessionService {
             ServiceError::new(ErrorCode::ServerNotFound, message)
         })?;
         let mut server = self.servers.shown_server(&record);
-        // Operators hear only of a long wait. The session's user hears of it at once.
+        // Operators see what a server waits for only after a long wait, but the session's user sees it at once.
         server.waits_for = redact(record.waits_for()).into_owned();
         if caller.may_observe().is_err() {
             server.pinned_by.clear();

@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use crate::{Caller, ErrorCode, NewClientSession, ServiceError, SessionService, client_session_id};
 
-/// A Thrift client does not ask again. So its call waits several times for a Spark server that is being launched.
+/// How many times a call waits for a Spark server that is being launched. Thrift clients do not retry by themselves.
 const MAX_OPEN_WAITS: usize = 6;
 
 impl SessionService {

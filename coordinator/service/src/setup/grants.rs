@@ -13,7 +13,8 @@ use super::planner::{GRANTS, Planner};
 use crate::parse_grants;
 use crate::privileges::grants::{MAX_GRANT_BYTES, grants_in_force, is_left_to_ranger};
 
-/// An item multiplies privileges and grantees, so the size of a request does not limit the work.
+/// Maximum number of grants in a setup. An item expands to privileges × grantees, so even a small request can have
+/// many.
 const MAX_GRANTS: usize = 200_000;
 /// Each step is one line of the audit log.
 const GRANTS_PER_STEP: usize = 500;
@@ -77,7 +78,8 @@ fn described(grant: &Grant) -> String {
     redacted(grant).as_ref().unwrap_or(grant).text()
 }
 
-/// Without its keyword, a table directly in a catalog would be read as a schema.
+/// The object's name in a setup. A table directly in a catalog gets the keyword `TABLE`, or it would be read as a
+/// schema.
 pub(super) fn object_name(grant: &Grant) -> String {
     match (grant.kind(), grant.name.len()) {
         (ObjectKind::Table, 2) => format!("TABLE {}", grant.full_name()),
@@ -120,7 +122,7 @@ impl Planner<'_> {
             let path = format!("{GRANTS}[{position}]");
             for mut grant in self.read_grants(&path, item) {
                 let mut text = grant.text();
-                // A grant as the export has shown it means the stored ones.
+                // The export redacts secrets, so a redacted grant stands for all stored grants that match it.
                 if let Some(stored) = with_secrets.get(&text) {
                     wanted.extend(stored.iter().map(|&it| (it.text(), it.clone())));
                     continue;

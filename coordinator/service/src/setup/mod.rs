@@ -173,7 +173,8 @@ impl ClusterService {
         Ok(plan)
     }
 
-    /// The previous plug-in would authorize a waiting statement with its old groups and the new grants.
+    /// Fails if a server may have the previous release's plug-in, which would authorize a waiting statement with its
+    /// old groups and the new grants.
     async fn require_present_plugins(&self) -> Result<(), ServiceError> {
         let mut servers = self.servers.all_servers();
         // A process that does not run has no statements. One that is only silent may have some.
@@ -203,7 +204,7 @@ impl ClusterService {
         Ok(())
     }
 
-    /// Adds an answer for each question, also if no Spark server gives one.
+    /// Adds an answer for each question, with a fallback if no Spark server answers.
     async fn ask_spark(&self, caller: &Caller, questions: Questions, answers: &mut Answers) {
         for objects in Vec::from_iter(questions.objects).chunks(CONCURRENT_LOOKUPS) {
             let found = join_all(

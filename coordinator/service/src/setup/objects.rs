@@ -82,7 +82,8 @@ fn has_secret(key: &str, value: &str) -> bool {
     redact_setting(key, value) != value
 }
 
-/// The fields that an item sets, with all its Spark settings. With `defaults`, what it lacks is pruned.
+/// Returns the fields that an item sets, with all its Spark settings. With `defaults`, omitted fields are reset to
+/// them.
 fn changes_of<M: FieldTable>(
     item: &SetupObject,
     present: &M,
@@ -198,7 +199,8 @@ impl Planner<'_> {
             .map_err(|it| ServiceError::invalid("name", name, it.allowed))?;
         let (new, found) = (PoolRecord::named(name), self.registry.pool(name));
         let stored = found.unwrap_or(&new);
-        // Pruning must not open a pool that application.yml closes.
+        // The defaults include the members in application.yml, so that pruning does not open a pool that this file
+        // restricts.
         let (present, defaults) = (pools.with_members(stored), pools.with_members(&new));
         let mut changes = changes_of(item, &present, self.prunes(POOLS).then_some(&defaults))?;
         for (field, value) in present.values() {

@@ -64,7 +64,7 @@ type Origin = (String, String);
 pub(super) struct Plan {
     pub(super) command: ChangeSetup,
     pub(super) response: ApplySetupResponse,
-    /// The plan is final only if there are none.
+    /// What Spark must still check. The plan is final only if this is empty.
     pub(super) questions: Questions,
     /// The users who leave a group.
     pub(super) leavers: Vec<String>,
@@ -203,7 +203,8 @@ impl<'a> Planner<'a> {
 
     pub(super) fn finish(mut self) -> Result<Plan, ServiceError> {
         ServiceError::check_fields(self.mistakes)?;
-        // Authorization can end only after the last policy, and a server group only after its last pool.
+        // Policies are dropped first, so that authorization can be turned off. Server groups are removed last, after
+        // their pools.
         self.steps.sort_by_key(|(kind, _)| match kind {
             Kind::ChangePolicy(it) if it.action().is_drop() => 0,
             Kind::RemoveServerGroup(_) => 2,

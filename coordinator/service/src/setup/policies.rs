@@ -21,10 +21,10 @@ const KINDS: [PolicyKind; 3] = [
     PolicyKind::HideColumns,
 ];
 const MAX_PROBLEM_CHARS: usize = 400;
-/// How the plug-in begins the problem of a policy whose `columns` do not fit.
+/// The prefix of the plug-in's error for a policy that names an unknown column.
 const NO_COLUMN: &str = "the table has no column ";
 
-/// Expressions are exported in full. Behind a placeholder, `apply` could not see that a policy has been changed.
+/// Exports the policies with unredacted expressions. With a placeholder, `apply` could not detect a changed expression.
 pub(super) fn export(registry: &Registry, warnings: &mut Vec<String>) -> Vec<SetupPolicy> {
     let policies = registry.policies().map(|policy| {
         let expression = policy.expression.trim().to_owned();
@@ -51,8 +51,8 @@ pub(super) fn export(registry: &Registry, warnings: &mut Vec<String>) -> Vec<Set
     policies.collect()
 }
 
-/// Asks until a server has the policy's tables, because servers can have different catalogs. Removes those that do not
-/// answer from `servers`, so that each costs only one timeout. `None` if no server is left.
+/// Asks one server after another to bind the policy, until one has its tables: servers can have different catalogs. A
+/// server that does not answer is removed from `servers`, so it costs only one timeout. `None` if no server is left.
 pub(super) async fn bind(servers: &mut Vec<Client>, policy: &Policy) -> Option<PolicyBinding> {
     let (message, mut next) = (policy.clone().into(), 0);
     while let Some(server) = servers.get(next) {
@@ -225,7 +225,8 @@ impl Planner<'_> {
         }
         if !item.author.is_empty() && present.is_none_or(|it| it.author != item.author) {
             policy.author = self.with_known_grantee(policy.select_for(&item.author)).to;
-            // An old file would undo `users reassign-owned`.
+            // The author cannot change to a disabled user. Otherwise an outdated setup file would undo
+            // `users reassign-owned`.
             if present.is_some_and(|it| it.author != policy.author)
                 && self.registry.is_disabled(&policy.author)
             {
@@ -267,7 +268,8 @@ impl Planner<'_> {
             Some(&described(&policy)),
         );
         if let Some(old) = present.filter(|it| !has_same_columns(it, &policy)) {
-            // An earlier item may put a mask on the column that this one frees.
+            // The old policy is dropped in a separate step, because an earlier item may mask a column that this policy
+            // gives up.
             self.step(path, &label, command(PolicyAction::Drop, old.clone()));
         }
         self.step(path, &label, command(PolicyAction::Replace, policy));

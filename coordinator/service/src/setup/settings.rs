@@ -49,7 +49,7 @@ impl Planner<'_> {
         let Some((_, after)) = self.change_settings(&changes) else {
             return;
         };
-        // A setting that has its value already goes on following its default.
+        // Skips settings that already have the wanted value, so that they keep following their defaults.
         changes.retain(|(name, _)| before.get(canonical(name)) != after.get(canonical(name)));
         let Some((command, after)) = self.change_settings(&changes) else {
             return;
@@ -67,7 +67,8 @@ impl Planner<'_> {
             }
             self.difference(SETTINGS, name, "", Some(old), Some(new));
         }
-        // No other setting can conflict with the registry.
+        // A refusal of this step is attributed to `authorization`, the only setting that can conflict with the
+        // registry.
         let mode = after.get(AUTHORIZATION).map_or("", String::as_str);
         self.step(&format!("{SETTINGS}.{AUTHORIZATION}"), mode, command);
     }
@@ -79,7 +80,7 @@ impl Planner<'_> {
     ) -> Option<(Kind, BTreeMap<String, String>)> {
         let own = self.service.core.effective_config().own();
         let mut stored = stored_settings(self.registry);
-        // So the next command is never a raise of the level.
+        // This keeps `next_change_command` from returning a command that raises the feature level.
         stored.level_of_nodes = stored.level;
         match next_change_command(own, &stored, changes) {
             Ok(Some(Kind::PutSettings(put))) if !changes.is_empty() => {

@@ -1,4 +1,4 @@
-//! Gives the policies that precede their tables their bindings, while this node is the leader.
+//! Binds the policies that were created before their tables, once the tables exist. Runs while this node is the leader.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::policies::command;
 use crate::{BackgroundService, RaftRegistry};
 
 const INTERVAL: Duration = Duration::from_secs(3);
-/// Each try asks the catalog, and a table can be missing for months.
+/// Limits the load on the catalog: each attempt queries it, and a table can be missing for months.
 const POLICIES_PER_ROUND: usize = 50;
 
 /// Tries the unresolved policies on each Spark server in turn. Never returns.
@@ -100,7 +100,7 @@ async fn resolve(registry: &RaftRegistry, server: &Server, policies: Vec<Policy>
 /// `None` if the server does not answer.
 async fn answer_of(server: &Server, policy: &Policy) -> Option<PolicyBinding> {
     let client = match &server.owner {
-        // The owner must not get the author's ticket.
+        // The server's owner can run code there, so another user's server must not get the author's ticket.
         Some(owner) if *owner != policy.author => server.client.clone(),
         _ => server.client.for_absent_user(&policy.author),
     };

@@ -339,8 +339,8 @@ impl ServerDirectory {
         refusing.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Where the next session of the server `name` can continue, in the same group. `None` if nowhere. `arriving` has
-    /// the destination of each session that is on its way.
+    /// Chooses another server of the same group for a session that leaves the server `name`. `None` if there is none.
+    /// `arriving` has the destinations of the moves in progress.
     pub(crate) fn other_than(&self, name: &str, arriving: &[&str]) -> Option<String> {
         let group = self
             .0

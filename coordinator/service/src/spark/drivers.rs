@@ -33,7 +33,8 @@ const DEATH_PERIOD_MS: u64 = 600_000;
 pub(crate) struct ReportTimes(Mutex<BTreeMap<String, Instant>>);
 
 impl ReportTimes {
-    /// Records a report of the admitted driver. Other reports must not count, because they would hide its silence.
+    /// Records a report of the admitted driver. Reports of other drivers must not be recorded: they would hide its
+    /// silence.
     pub(crate) fn record(&self, id: String, is_live: impl Fn(&str) -> bool) {
         let mut times = self.0.lock();
         if times.insert(id, Instant::now()).is_none() {

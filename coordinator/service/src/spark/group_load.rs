@@ -8,7 +8,7 @@ use libra_scaling::{FailedStarts, Group, Limits, Server, Session, Stage};
 use crate::sessions::losses::move_blockers;
 use crate::spark::directory::ServerDirectory;
 
-/// A driver that has waited for less than this is just being scheduled.
+/// A driver must wait this long for resources before the cluster counts as full. A shorter wait is normal scheduling.
 const NO_CAPACITY_AFTER_MS: u64 = 15_000;
 
 /// A group with shared servers, as the rule sees it.
@@ -158,8 +158,8 @@ impl Reader<'_> {
                 .iter()
                 .map(|pool| registry.free_slots(id, pool))
                 .collect(),
-            // Sessions leave each elastic server sooner or later, so to hold them back would save no table.
-            // `doctor` warns if such a server has a catalog of its own.
+            // All elastic servers count as having the same catalog: their sessions must move eventually, so blocking a
+            // move would save no table. `doctor` warns if such a server has a catalog of its own.
             catalog: if record.is_fixed() {
                 self.directory.catalog(id)
             } else {

@@ -10,7 +10,7 @@ use libra_raft::registry::Registry;
 
 use crate::{Caller, ServerService, ServiceError};
 
-/// The plug-in has the same words.
+/// Must match the plug-in's text for this guarantee.
 const SHORT_QUERIES: &str = "A short query does not wait for long ones";
 const VERSION_TIMEOUT: Duration = Duration::from_secs(3);
 

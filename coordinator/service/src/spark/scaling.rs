@@ -25,7 +25,7 @@ const AFTER_LAST_STATEMENT_MS: u64 = 7_000;
 /// What a leader remembers during its term.
 struct Leader {
     term: u64,
-    /// The rule gets the time since then, because the registry's clock can jump.
+    /// The scaling rule measures time from this instant, because the registry's clock can jump.
     elected_at: Instant,
     sampled_at: Instant,
     scalers: BTreeMap<String, Scaler>,

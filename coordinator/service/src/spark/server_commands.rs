@@ -23,7 +23,7 @@ const WARM_UP_ROUNDS: usize = 3;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 impl Core {
-    /// With `run-as: user`, refuses the servers that the cluster has from the time before.
+    /// With `run-as: user`, refuses a server that was started before this was set, and so does not run as its user.
     pub(crate) fn refuse_service_identity(&self, server: &str) -> Result<(), ServiceError> {
         let is_older = || self.view(|it| it.server_at(server).is_some_and(|it| !it.runs_as_user()));
         if self.options.token_source.is_none() || !is_older() {
@@ -181,8 +181,8 @@ impl ServerService {
         Ok(RemoveServerResponse { warnings })
     }
 
-    /// Checks the caller. Adds the servers of this node's file if the registry has none, because an added server would
-    /// prevent that later.
+    /// Checks that the caller is an administrator. If the registry has no servers, first seeds it from the
+    /// configuration file, which is no longer possible once a server has been added.
     async fn prepare_server_change(&self, caller: &Caller) -> Result<(), ServiceError> {
         caller.may_administer()?;
         self.core.catch_up(caller).await?;

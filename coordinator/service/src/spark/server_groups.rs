@@ -76,7 +76,8 @@ impl ServerService {
             let exists = present.is_some();
             let wanted = changed_group(&config, name.as_str(), present.as_ref(), given, others)?;
             let mut changed = false;
-            // Until the registry has the group `default`, its present settings are only those of the file.
+            // Revision 0 means that the settings exist only in the configuration file, so they are committed even if
+            // unchanged.
             if revision == 0 || present.as_ref() != Some(&wanted) {
                 let put = PutServerGroup {
                     name: name.to_string(),
@@ -103,8 +104,8 @@ impl ServerService {
         }
     }
 
-    /// Has the shared and spare servers of a group replaced, and does not wait for that. With `force`, sessions leave
-    /// even if they lose something.
+    /// Starts to replace the shared and spare servers of a group, and returns without waiting. With `force`, sessions
+    /// move even if they lose state.
     ///
     /// # Errors
     /// When there is no such group, or there is no leader.
@@ -333,7 +334,7 @@ impl Reader<'_> {
         let mut servers: Vec<_> = registry.servers().filter(|it| it.group() == name).collect();
         // The registry keeps the servers of `spark.remote` after launched ones have taken their place.
         servers.retain(|it| !it.is_fixed() || is_fixed || registry.is_server_in_use(&it.id));
-        // So bi-9 comes before bi-10.
+        // Shorter ids come first, so that bi-9 precedes bi-10.
         servers.sort_by_key(|it| it.id.len());
         let (desired_servers, why) = if kind == ServerGroupKind::Exclusive {
             let taken = servers.iter().filter(|it| !it.session_id.is_empty());

@@ -50,7 +50,7 @@ pub(crate) struct Ticket {
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Work {
-    /// `until_ms` counts only if the user has no statement with this operation id.
+    /// `until_ms` applies only if the user has no statement with this operation id.
     Request {
         operation: Option<String>,
         until_ms: u64,
@@ -150,8 +150,8 @@ fn if_small(groups: Vec<String>) -> Option<Vec<String>> {
         .then_some(groups)
 }
 
-/// A queued statement counts, because the Spark Connect port can send a query before it has a slot. A streaming query keeps
-/// its statement running.
+/// Whether Spark may still work for the statement. That includes a queued one, because the Spark Connect port can send
+/// a query before it has a slot. A streaming query keeps its statement running.
 fn may_run_in_spark(statement: &StatementRecord, is_orphaned: bool, now_ms: u64) -> bool {
     !statement.state().has_ended()
         || is_orphaned
@@ -219,7 +219,7 @@ impl TicketSigner {
     }
 
     pub(crate) fn sign_request(&self, sender: Sender<'_>) -> Option<String> {
-        // Another node checks the ticket, and its clock is at least the registry's.
+        // Uses at least the registry's time, because the node that checks the ticket does so too.
         let now_ms = now_ms().max(self.raft.view(Registry::clock_ms));
         self.sign(&Ticket::of_request(sender, now_ms)?)
     }

@@ -22,7 +22,7 @@ use crate::{
     Submitted, body_hash,
 };
 
-/// Agents forget their statements, so each read has a timeout.
+/// Timeout of each read, because agents abandon statements without cancelling them.
 const READ_TIMEOUT_SECONDS: f64 = 600.0;
 /// How long the record of an answer waits for a leader.
 const RECEIPT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,8 +46,8 @@ pub enum AgentWork {
         sql: String,
         parameters: Option<Value>,
     },
-    /// An equal call gets the first statement, while it may be a retry: see `idempotency.rs` of the registry. `again` names
-    /// that statement, and so makes this another call.
+    /// An identical call that may be a retry returns the earlier statement: see the registry's `idempotency.rs`. To run
+    /// it again on purpose, the model names that statement in `again`.
     Execute {
         sql: String,
         parameters: Option<Value>,
@@ -82,7 +82,8 @@ impl AgentWork {
         }
     }
 
-    /// Chooses the session. `describe` has its own: with its setting, queries would share no cached results with other clients.
+    /// Chooses the session. `describe` has a separate one, because its Spark setting would keep queries from sharing
+    /// cached results with other clients.
     fn client(&self, caller: &Caller, group: &str) -> Client {
         let id = |name: &str| {
             Uuid::new_v5(
@@ -96,7 +97,8 @@ impl AgentWork {
         }
     }
 
-    /// The Idempotency-Key of a write. A model repeats a call whose answer was lost, and knows nothing of keys.
+    /// Derives the Idempotency-Key of a write from the call, because a model sends no key when it retries after a lost
+    /// answer.
     fn derived_key(&self, caller: &Caller, group: &str) -> String {
         match self {
             Self::Execute {
@@ -247,7 +249,8 @@ impl StatementService {
     }
 }
 
-/// `ALTER` and `DROP` pass, because the session has nothing that they could change.
+/// Refuses SQL that may leave state in the session. `ALTER` and `DROP` are allowed, because an agent's session has no
+/// temporary objects for them to change.
 fn check_stateless(sql: &str) -> Result<(), ServiceError> {
     if !may_add_to_session(sql) {
         return Ok(());

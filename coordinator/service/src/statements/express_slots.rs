@@ -24,8 +24,8 @@ use crate::{BackgroundService, RaftRegistry};
 const INTERVAL: Duration = Duration::from_millis(100);
 /// Time between two calls that only repeat permissions.
 const REPEAT_AFTER: Duration = Duration::from_secs(1);
-/// A statement that has not ended by then counts as long, whatever it waits for: a catalog, a listing, or its client.
-/// If it is small after all, it still ends without a delay. The plug-in's own limit for the small path is 5 s.
+/// A small statement that runs for this long is treated as long, even if it only waits for a catalog, a listing or its
+/// client. If it is small after all, that does not delay it. The plug-in's own limit for the small path is 5 s.
 const OVERDUE_AFTER: Duration = Duration::from_secs(6);
 /// Time between two searches for overdue first statements.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -37,7 +37,7 @@ const KEPT_FOR: Duration = Duration::from_secs(60);
 struct Started {
     /// Those that still count as small, by job.
     small: BTreeMap<u64, OperationName>,
-    /// Those that have given up, and have a slot of either kind.
+    /// Those that have left the small path and may continue, on an express or an ordinary slot.
     allowed: Vec<OperationName>,
 }
 
@@ -57,7 +57,7 @@ struct Leader {
     searched_at: Option<Instant>,
 }
 
-/// Records give-ups, and passes on permissions. Never returns.
+/// Records which statements leave the small path, and tells the plug-in when they may continue. Never returns.
 pub async fn run(registry: RaftRegistry, service: BackgroundService, options: ClientOptions) {
     let mut leader = Leader::default();
     let mut rounds = LeaderRounds::new(registry.leadership(), INTERVAL);

@@ -102,7 +102,8 @@ impl OperationService {
         }
         let now_ms = self.core.now_ms();
         self.core.view(|registry| {
-            // A move would not know the query, and would cancel it.
+            // The session must not be about to move, because a move would cancel a query that is not in the registry
+            // yet.
             let stays = |it: &&SessionRecord| {
                 let is_drained = registry
                     .server(&it.server)

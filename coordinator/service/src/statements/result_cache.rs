@@ -65,7 +65,7 @@ impl StatementService {
         Some(cache)
     }
 
-    /// Keeps the statement from the cache entries whose result files are lost. The registry does not know that.
+    /// Excludes the cache entries whose result files cannot be read, because the registry cannot detect lost files.
     pub(crate) async fn exclude_unreadable_results(&self, submit: &mut Submit) {
         for (job, file) in self.core.view(|it| it.cached_files(submit)) {
             if !self.core.results.can_read(job, &file).await {

@@ -152,7 +152,8 @@ impl StatementService {
         };
         Ok(Submitted {
             statement,
-            // The registry also knows a command that this call has proposed twice.
+            // The registry also reports a replay if this call proposed its command twice. The operation id tells the
+            // cases apart.
             replayed: submitted.replayed && has_key && record.operation_id != operation_id,
             session_reset_ms: submitted.session_reset_ms,
             session_moved_ms: submitted.session_moved_ms,
@@ -402,7 +403,7 @@ impl StatementService {
         let mut access = self.privileges.statement_access(caller);
         access.is_reader |= caller.only_reads;
         if self.core.view(Registry::feature_level) < SECOND_LEVEL {
-            // Nodes of the previous version would not store them.
+            // Nodes of the previous version would not store `own_groups`.
             access.own_groups.clear();
         }
         let mut submit = Submit {

@@ -168,7 +168,7 @@ fn report(caller: &Caller, by: Grouping, period_ms: Range<u64>) -> UsageReport {
             Grouping::UserGroup => UsageBy::User,
         },
         user: caller.sees_only().map(ToString::to_string),
-        // Not for viewers: a restricted user can also have the token of a viewer.
+        // Viewers get no hidden counts, because a user whom a policy binds can also have a viewer's token.
         with_hidden_counts: caller.may_administer().is_ok(),
         period_ms,
     }

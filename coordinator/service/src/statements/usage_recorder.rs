@@ -93,7 +93,7 @@ pub async fn run(registry: RaftRegistry, service: BackgroundService) {
     }
 }
 
-/// The core time of those statements that have used more than their pools' budgets have been charged for, by job.
+/// The total core time, by job, of each statement that has used more than was charged to its pool's budget so far.
 fn uncharged_core_ms(
     service: &BackgroundService,
     jobs: impl Iterator<Item = JobId>,
@@ -155,7 +155,7 @@ struct OpenStatement {
     operation_id: String,
     ended_ms: u64,
     cache_source: Option<JobId>,
-    /// The usage at the last look.
+    /// The usage at the previous check.
     usage: Option<Usage>,
 }
 
@@ -198,7 +198,7 @@ impl OpenStatements {
                 return age_ms < MAX_SILENCE_MS;
             };
             let before = statement.usage.replace(measured.usage);
-            // `has_tasks` may be stale, because this node may have stopped polling Spark. So it expires.
+            // `has_tasks` is ignored after `MAX_AGE_MS`, because it goes stale if this node stops polling Spark.
             let has_tasks = measured.has_tasks && age_ms < MAX_AGE_MS;
             if !has_tasks && before == statement.usage && settled.len() < MAX_BATCH {
                 settled.push(StatementUsage {

@@ -63,7 +63,7 @@ impl StatementService {
             let session = statement.and_then(|it| registry.session(&it.session_id.parse().ok()?));
             let lacks_server = |it: &&SessionRecord| match waiting_for.reason() {
                 WaitReason::SessionStarting => it.is_suspended(),
-                // Another server is of no use to a session that has all slots of its own.
+                // Another server would not help a session whose own statements hold all taken slots of its server.
                 WaitReason::Slot => it.session_id.parse().is_ok_and(|id| {
                     registry.counts(&id).running < registry.slots_taken(&it.server).into()
                 }),
@@ -95,7 +95,7 @@ impl StatementService {
                 .or_else(|| self.waiting_for_core(registry, record))?;
             Some((JobId(record.job), waiting_for))
         });
-        // If both have a statement, the later reason wins.
+        // If a statement is in both lists, its reason from `running` wins.
         queued.chain(running).collect()
     }
 
@@ -138,8 +138,8 @@ impl StatementService {
         }
     }
 
-    /// A suspended statement waits for a slot. That tells that it looked small, which a user under a policy must not
-    /// learn (invariant I23 in `ARCHITECTURE.md`).
+    /// The wait for a slot of a statement that was suspended when it left the small path. `None` if a policy may apply:
+    /// the user must not learn that the statement looked small (invariant I23 in `ARCHITECTURE.md`).
     fn waiting_after_give_up(
         &self,
         registry: &Registry,

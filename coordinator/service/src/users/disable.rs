@@ -32,7 +32,8 @@ impl UserService {
         let (is_known, work) = self
             .core
             .view(|it| (it.user(name).is_some(), work_of(it, name)));
-        // After a typing error, the administrator must not believe that the user is out.
+        // An unknown name is refused, so that a typo does not make the administrator believe that the user is locked
+        // out.
         if !is_known && !force && work == UserWork::default() {
             let message = format!(
                 "Libra knows no user `{name}`. Use the option `force` to disable a user who has never connected"

@@ -87,7 +87,7 @@ impl UserService {
         groups
     }
 
-    /// Adds users to a group. Neither has to exist. It counts for the users' next requests, on all nodes.
+    /// Adds users to a group. Neither has to exist. The change applies to the users' next requests, on all nodes.
     ///
     /// # Errors
     /// When a name is not allowed, the caller is no admin, or there is no leader.
@@ -111,7 +111,7 @@ impl UserService {
             .await
     }
 
-    /// Removes users from a group. It counts for the users' next requests, on all nodes.
+    /// Removes users from a group. The change applies to the users' next requests, on all nodes.
     ///
     /// # Errors
     /// As [`Self::add_members`], and when the caller would be no admin afterwards. [`ErrorCode::ExternalGroup`] if a user
@@ -258,7 +258,7 @@ impl UserService {
     }
 }
 
-/// The groups that have members, with nothing but these.
+/// The groups that have members. Only their lists of members are filled in.
 fn members(registry: &Registry) -> Groups {
     let mut groups = Groups::default();
     for user in registry.users() {
@@ -279,7 +279,7 @@ fn members(registry: &Registry) -> Groups {
     groups
 }
 
-/// The users of a change who were last seen with its group from elsewhere.
+/// The users in `change` whom an external source, such as LDAP, last reported as members of its group.
 fn external_members(registry: &Registry, change: &ChangeGroup) -> Vec<(String, GroupSource)> {
     let members = change.users.iter().filter_map(|user| {
         let external = registry.user(user)?.external.as_ref()?;

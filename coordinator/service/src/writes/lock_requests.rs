@@ -103,7 +103,7 @@ pub async fn run(registry: RaftRegistry, service: BackgroundService, options: Cl
                 (spawn_task("lock-requests", task), last)
             });
         }
-        // Without a quorum nobody can renew a lock, so that time does not count.
+        // Without a quorum nobody can renew a lock, so the timers of silence start again.
         *heard_at = free_lost_owners(&service, heard_at)
             .await
             .unwrap_or_default();
@@ -114,7 +114,7 @@ pub async fn run(registry: RaftRegistry, service: BackgroundService, options: Cl
 fn servers_in_use(service: &BackgroundService) -> BTreeSet<Server> {
     let names = service.options().servers.with_exclusive().into_iter();
     service.view(|registry| {
-        // A write goes on when its server is removed.
+        // Servers that hold locks are included, because a write continues after its server is removed.
         let owners = registry.locks().map(|(owner, _)| &owner.server);
         let names = names.chain(owners.filter(|it| it.starts_with("sc://")).cloned());
         let with_id = names.map(|name| {
@@ -214,7 +214,8 @@ async fn answer_until_failure(
     };
     let mut checked_at: Option<Instant> = None;
     loop {
-        // Read before the call: only a process that was there earlier can have been replaced by the one that answers.
+        // The owners are read before the call, because the answering process can only have replaced one that existed
+        // earlier.
         let earlier: Vec<LockOwner> = service.view(|registry| {
             let fixed = registry.lock_owners().filter(|it| it.server_id.is_empty());
             fixed

@@ -66,8 +66,8 @@ impl ServerService {
         })
     }
 
-    /// The commits of other processes that are silent, or whose port is closed. A closed port confirms no termination, and
-    /// frees no lock. But it is reason enough to keep queries from half of a table.
+    /// The open commits of other processes that are silent or refuse connections. A closed port neither confirms
+    /// termination nor frees a lock, but it is reason enough to keep queries from reading a half-written table.
     fn abandoned_commits(&self, asking_process: &str) -> Vec<AbandonedCommit> {
         let (now_ms, refusing) = (self.core.now_ms(), self.core.options().servers.refusing());
         self.core.view(|registry| {
@@ -121,7 +121,8 @@ impl ServerService {
         Ok(self.locks_here())
     }
 
-    /// Takes the caller's word that a server or a batch has died. Returns whether it had locks, grants or lost writers.
+    /// Records the caller's confirmation that a server or a batch has died. Returns whether it had locks, grants or
+    /// lost writers.
     ///
     /// # Errors
     /// When the process still renews its locks, the caller is no admin, or there is no leader.
@@ -216,7 +217,8 @@ impl BackgroundService {
         Ok(())
     }
 
-    /// Frees the locks of a process that has ended. With `silent_since`, those with a commit grant stay, unless `owner` is dead.
+    /// Frees the locks of a process that has ended. With `silent_since`, locks with a commit grant stay unless `owner`
+    /// is dead.
     ///
     /// # Errors
     /// When there is no leader.
@@ -250,8 +252,8 @@ impl BackgroundService {
     }
 }
 
-/// Whether the report has only locks of checkpoints, which were just renewed. They last for months, and each query of
-/// their server would otherwise cost a commit.
+/// Whether the report only repeats checkpoint locks that were just renewed. Such locks last for months, so renewing
+/// them with each report would cost a commit for each query on their server.
 fn only_repeats_checkpoints(known: &LockOwner, report: &LockReport, now_ms: u64) -> bool {
     let tickets = known.locks.iter().map(|it| it.ticket);
     now_ms.saturating_sub(known.heard_at_ms) < MIN_RENEWAL_MS
@@ -262,7 +264,8 @@ fn only_repeats_checkpoints(known: &LockOwner, report: &LockReport, now_ms: u64)
         && tickets.eq(report.locks.iter().map(|it| it.ticket))
 }
 
-/// Replaces each changed directory with a long name by one above it. The new version of that directory covers it.
+/// Replaces each changed directory whose path is too long with an ancestor, whose new version also covers the
+/// directory.
 fn with_short_directories(lock: &Lock) -> Lock {
     let mut lock = lock.clone();
     for directory in &mut lock.changes {
@@ -356,7 +359,7 @@ pub(crate) fn describe_wait(registry: &Registry, operation: &str) -> String {
                 owner.server
             )
         }
-        // The waiter renews its own lock, so the clock of the registry moves.
+        // The registry's clock is current enough here, because the waiter's own renewals advance it.
         Some((owner, _)) if is_silent(owner, registry.clock_ms()) => format!(
             "{} has the lock and does not answer. Ask an operator to run: libra admin doctor",
             owner.server

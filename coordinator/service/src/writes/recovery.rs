@@ -26,7 +26,8 @@ use crate::{BackgroundService, RaftRegistry};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const LOOKUP_PAUSE: Duration = Duration::from_secs(2);
-/// The outcome of a commit is unknown if it is still open this long after the loss, and after confirmed termination.
+/// A commit's outcome is declared unknown if it is unresolved this long after both the loss and any confirmed
+/// termination.
 const MAX_DOUBT_MS: u64 = 300_000;
 
 /// Recovers each lost write in a task of its own. Never returns.
@@ -146,7 +147,7 @@ impl Recovery {
     }
 }
 
-/// `None` if the commit is missing, and could still land.
+/// Finds out whether the commit happened. `None` if it was not found, but could still happen.
 async fn decide(client: &Client, query: &CommitQuery) -> Result<Option<CommitLookup>, SparkError> {
     let first = client.find_commit(query).await?;
     let skips_barrier = safety::is_off(Safety::CommitBarrier) && query.dead_for_ms.is_some();

@@ -13,7 +13,7 @@ pub(super) const IDS_PER_BLOCK: u64 = 4_096;
 /// A search reads at most one span of blocks with one query. That must take much less time than its time limit.
 pub(super) const BLOCKS_PER_SPAN: u64 = 64;
 
-/// Coordinator cache hits have summaries of their own, because they have a quota of their own. `block_values` can keep a
+/// Coordinator cache hits are summarized separately, because they have their own quota. `block_values` may still list a
 /// value whose statements were removed.
 pub(super) const TABLES: &str = "
     CREATE TABLE blocks (
@@ -46,8 +46,8 @@ pub(super) fn ids(number: u64) -> Range<u64> {
     number * IDS_PER_BLOCK..(number + 1) * IDS_PER_BLOCK
 }
 
-/// Returns the trigram that marks all statements of a span in the text index. It consists of private-use characters.
-/// An FTS5 query with AND searches past its rowid bounds. If it also requires this trigram, it ends with the span.
+/// Returns the trigram of private-use characters that marks all statements of a span in the text index. An FTS5 query
+/// with AND scans past its rowid bounds, but requiring this trigram stops it at the end of the span.
 pub(super) fn span_mark(job: u64) -> String {
     let span = job / IDS_PER_BLOCK / BLOCKS_PER_SPAN;
     let letter = char::from_u32(0xF_0000 + (span % 0xFFFE) as u32);
@@ -64,7 +64,7 @@ pub(super) fn summarize(
     connection
         .prepare_cached("DELETE FROM blocks WHERE number = ?1")?
         .execute([number])?;
-    // GROUP BY would sort the rows.
+    // One query runs for each value of `is_hit`, because GROUP BY would sort the rows.
     let mut summarize = connection.prepare_cached(
         "INSERT INTO blocks SELECT ?1, ?4, count(*), sum(job - ?2), min(submitted_ms), max(submitted_ms), min(ended_ms),
          max(ended_ms), max(ran_ms) FROM statements WHERE job >= ?2 AND job < ?3 AND is_hit = ?4 HAVING count(*) > 0",

@@ -9,7 +9,7 @@ use libra_proto::registry::StatementRecord;
 use rusqlite::{Connection, params};
 
 const MINUTE_MS: u64 = 60_000;
-/// A little more than the day that the console shows.
+/// How long the load is kept: a little more than the day that the console shows.
 const KEPT_MS: u64 = 25 * 60 * MINUTE_MS;
 
 pub(super) const TABLES: &str = "

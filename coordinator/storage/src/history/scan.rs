@@ -21,9 +21,10 @@ use super::store::HistoryError;
 pub const TIME_LIMIT: Duration = Duration::from_millis(600);
 /// Number of letters in each entry of the text index.
 const GROUP_LETTERS: usize = 3;
-/// Each entry in a query costs time. For a long text, some of them exclude nearly as much as all.
+/// Maximum number of trigrams that a query requires. Each costs time, and a sample is nearly as selective as all of
+/// them.
 const MAX_REQUIRED_GROUPS: usize = 16;
-/// A short text is frequent if more entries, or entries of more statements, begin with it. Then the index would not help.
+/// The index is not used for a short text if more trigrams begin with it, or if those occur in more statements.
 const MAX_GROUPS: usize = 2_000;
 const MAX_STATEMENTS_OF_GROUPS: u64 = 500_000;
 
@@ -268,8 +269,8 @@ fn number(number: u64) -> i64 {
 
 /// The query for the text index. `None` if the index would not help.
 ///
-/// The index has groups of three letters. A text of that length or more needs all its groups. A shorter one needs any
-/// group that begins with it.
+/// The index has trigrams. For a text of three or more letters, a match must contain the text's trigrams. For a shorter
+/// text, it must contain any trigram that begins with the text.
 fn text_query(connection: &Connection, text: &str) -> rusqlite::Result<Option<String>> {
     let quoted = |group: String| format!("\"{}\"", group.replace('"', "\"\""));
     let letters: Vec<char> = text.chars().collect();
@@ -286,7 +287,7 @@ fn text_query(connection: &Connection, text: &str) -> rusqlite::Result<Option<St
     }
     let mut query = connection
         .prepare_cached("SELECT term, doc FROM trigrams WHERE term >= ?1 AND term <= ?2")?;
-    // A phrase without a group matches nothing.
+    // The empty phrase matches nothing, but keeps the query valid if no trigram is found.
     let mut groups = vec![quoted(String::new())];
     let mut statements = 0;
     // SQLite stores some lower-case letters, such as the micro sign, as the lower case of their capital.

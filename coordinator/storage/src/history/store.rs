@@ -365,7 +365,7 @@ fn insert(
     let mut add = transaction.prepare_cached("INSERT INTO records VALUES (?1, ?2)")?;
     add.execute(params![statement.job, record.encode_to_vec()])?;
     let description = record.description.as_deref().unwrap_or_default();
-    // With the last two characters, each letter of the text begins a trigram. Short searches rely on that.
+    // The two final line feeds make each letter of the text begin a trigram. Searches for short texts rely on that.
     let text = format!(
         "{}{}\n{description}\n\n",
         blocks::span_mark(record.job),

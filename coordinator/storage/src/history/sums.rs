@@ -151,7 +151,7 @@ fn sum_columns() -> String {
 /// What each sum of a report belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UsageBy {
-    // The history's file has these numbers.
+    // These numbers are stored in the history's file.
     User = 0,
     Pool = 1,
     /// A statement counts for each of its tags.
@@ -334,8 +334,9 @@ pub(super) struct Additions {
 }
 
 impl Additions {
-    /// Counts the usage that is not in the sums yet: running totals on their days, and the rest on the day of the end.
-    /// `statements` is 0 if only the usage is new. Only a record with running totals may bring the same usage again.
+    /// Adds the usage that is not in the sums yet: each running total on its day, and the rest on the day when the work
+    /// ended. `statements` is 0 if only the usage is new. Only a record with running totals may be passed again with
+    /// the same usage.
     pub(super) fn count(
         &mut self,
         transaction: &Transaction<'_>,
@@ -559,7 +560,8 @@ pub(super) fn day(connection: &Connection, day: u64) -> rusqlite::Result<UsageDa
     Ok(UsageDay { day, sums })
 }
 
-/// What `counted_days` has as `tasks`. Core time counts too, because a statement that a policy binds shows no tasks.
+/// The value of `tasks` in `counted_days`. It includes core time, because a statement that a policy binds shows no
+/// tasks.
 fn work_of(usage: &Usage) -> u64 {
     usage.tasks + usage.core_ms
 }

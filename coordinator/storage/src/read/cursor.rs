@@ -99,7 +99,7 @@ impl Cursor {
     ) -> Result<(u64, Option<StoredBatch>), ReadError> {
         let (bytes, head) = self.head(at)?;
         let valid_rows = self.sealed.rows.saturating_sub(head.start).min(head.rows);
-        // While a result grows, the rows of a batch are not valid before its last piece. Its other pieces are needed then.
+        // Pieces are always read: while a result grows, a batch has no valid rows until its last piece arrives.
         let counts = valid_rows > 0 || head.rows == 0 || head.kind == Kind::Chunk;
         let is_data = matches!(head.kind, Kind::Batch | Kind::Chunk);
         if !is_data || !counts || !wanted(&head) {

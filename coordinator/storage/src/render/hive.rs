@@ -144,7 +144,7 @@ fn split_sign(value: i64) -> (&'static str, u64) {
     (if value < 0 { "-" } else { "" }, value.unsigned_abs())
 }
 
-/// Java writes `0.001` and `1.0E7`.
+/// Writes a float in Java's format, such as `0.001` or `1.0E7`.
 fn write_as_java<F: Into<f64> + Copy + Debug + LowerExp>(out: &mut Vec<u8>, value: F) {
     let size = value.into().abs();
     match format!("{value:e}").split_once('e') {

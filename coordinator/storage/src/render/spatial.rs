@@ -13,7 +13,7 @@ const KINDS: [&str; 7] = [
     "MULTIPOLYGON",
     "GEOMETRYCOLLECTION",
 ];
-/// Suffix of the name, and coordinates of a point, for each thousand of the type's code.
+/// The suffix of the type's name and the number of coordinates per point, indexed by the type's code divided by 1,000.
 const DIMENSIONS: [(&str, usize); 4] = [("", 2), (" Z ", 3), (" M ", 3), (" ZM ", 4)];
 /// Collections can be nested, and users choose how deeply.
 const MAX_DEPTH: usize = 32;

@@ -40,7 +40,7 @@ pub(super) fn parse_zone(name: &str) -> Option<TimeZone> {
 
 /// The offset from UTC in seconds, at a time in seconds since the Unix epoch.
 pub(super) fn offset_at(zone: &TimeZone, seconds: i64) -> i32 {
-    // Spark has more years than the database of zones.
+    // Spark supports a wider range of years than the time zone library, so the time is clamped.
     let nearest = if seconds < 0 {
         Timestamp::MIN
     } else {

@@ -11,7 +11,8 @@ use tokio::time::{Instant, timeout};
 
 use crate::{ComponentHealth, HealthProbe};
 
-/// A changed keytab is tried at once. It also has the keys for the cookies of other nodes.
+/// Interval between checks for a changed keytab. It is short, because the keytab also has the keys for other nodes'
+/// cookies.
 const KEYTAB_INTERVAL: Duration = Duration::from_secs(1);
 const KDC_INTERVAL: Duration = Duration::from_secs(60);
 /// Active Directory locks an account that tries a wrong key too often.
@@ -95,11 +96,12 @@ impl KerberosProbe {
         }
     }
 
-    /// Runs on a thread of its own, because the runtime would wait for one of its threads when the node stops.
+    /// Tries the logins on a dedicated thread. On a thread of the runtime, a hanging call would delay the node's
+    /// shutdown.
     fn try_logins(&self) -> oneshot::Receiver<Result<(), Error>> {
         let (acceptor, (sender, receiver)) = (self.acceptor.clone(), oneshot::channel());
         let thread = std::thread::Builder::new().name("kerberos-check".to_owned());
-        // Without a thread, the sender is dropped.
+        // If the thread cannot start, the sender is dropped, and the receiver gets an error.
         let _ = thread.spawn(move || sender.send(acceptor.try_logins()));
         receiver
     }

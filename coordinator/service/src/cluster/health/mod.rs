@@ -96,7 +96,7 @@ impl ClusterService {
         let node_id = self.core.options().node_id;
         let read = self.core.catch_up(caller).await;
         read.map_err(|_| "no leader answers")?;
-        // After a restart the registry looks complete, but the node's file may still change it.
+        // After a restart the registry looks complete, but this node may still have to apply its configuration file.
         if !self.has_started.load(Ordering::Acquire) {
             return Err("the node is starting");
         }
@@ -112,7 +112,8 @@ impl ClusterService {
 }
 
 impl BackgroundService {
-    /// Records that the node is registered, and that the registry has what its file adds. Before that, it is not ready.
+    /// Records that the node has registered and applied its configuration file to the registry. Until then it is not
+    /// ready.
     pub fn mark_started(&self) {
         self.cluster.has_started.store(true, Ordering::Release);
     }

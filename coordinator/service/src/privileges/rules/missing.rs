@@ -13,7 +13,7 @@ impl<'a> GrantIndex<'a> {
         let mut by_name: HashMap<_, Vec<_>> = HashMap::new();
 
         for grant in granted {
-            // A path has no parts that a search could use.
+            // Paths cannot be looked up by name parts, so they all share the empty key.
             let name = if grant.kind() == ObjectKind::Path {
                 &[]
             } else {

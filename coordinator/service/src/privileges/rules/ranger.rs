@@ -54,7 +54,8 @@ impl Part {
         }
     }
 
-    /// What "not modified" means if Libra has asked with [`NO_VERSION`]: Ranger has never had roles or tags.
+    /// The empty document for roles or tags. If Ranger answers [`NO_VERSION`] with "not modified", it has never had
+    /// any.
     ///
     /// # Errors
     /// For policies, which each service has.
@@ -141,7 +142,7 @@ pub(crate) fn check(part: Part, service: &str, text: &str) -> Result<Checked, St
     })
 }
 
-/// Items of policies list their groups as texts, and roles as objects with a name.
+/// Collects all group names. Policy items list their groups as strings, while roles list them as objects with a `name`.
 fn collect_groups<'a>(json: &'a Value, groups: &mut BTreeSet<&'a str>) {
     let named = json["groups"].as_array().into_iter().flatten();
     groups.extend(named.filter_map(|it| it.as_str().or(it["name"].as_str())));

@@ -47,7 +47,7 @@ impl AskedGrant {
 /// The users and groups that Libra knows. Users of an identity provider are known only after their first statement.
 #[derive(Debug)]
 pub(crate) struct Principals {
-    /// False if nobody logs in. Then Libra knows no names, and doubts none.
+    /// False if nobody logs in. Libra then knows no names, so it does not warn of unknown ones.
     users_log_in: bool,
     users: BTreeMap<String, User>,
     groups: BTreeSet<String>,
@@ -101,7 +101,7 @@ impl Principals {
         }
     }
 
-    /// Whether all who get `narrow` also get `wide`.
+    /// Whether the grantee of `wide` includes everybody to whom `narrow` applies.
     fn includes(&self, wide: &Grant, narrow: &Grant) -> bool {
         let user = self.users.get(&narrow.to);
         wide.applies_to_user(&narrow.to, user.map_or(&[], |user| &user.groups))
@@ -160,7 +160,7 @@ impl Review<'_> {
         reviewed
     }
 
-    /// Finds the users and groups that the names of a policy mean, as for a grant. Adds doubts to `warnings`.
+    /// Resolves a policy's names to users and groups, as for a grant. Warns of unknown and ambiguous names.
     pub(crate) fn names_of_policy(
         &self,
         asked: &[AskedGrant],
@@ -271,7 +271,7 @@ impl Review<'_> {
         }
     }
 
-    /// Says which names of a grant are not known.
+    /// Returns a warning for an unknown grantee, and one for an unknown object.
     fn doubts(&self, grant: &Grant) -> impl Iterator<Item = String> + use<> {
         let object = self.is_unknown_object.then(|| match grant.kind() {
             ObjectKind::Table => format!("Spark has no table or view {}", grant.object()),
@@ -342,7 +342,7 @@ impl Review<'_> {
     }
 }
 
-/// Says of the first matching grants that they give `what`, and counts the others.
+/// Returns a phrase "the grant … gives `what`" for each of the first matching grants, and one that counts the rest.
 fn name_grants(all: &[&Grant], matches: impl Fn(&Grant) -> bool, what: &str) -> Vec<String> {
     let grants: Vec<&Grant> = all.iter().copied().filter(|it| matches(it)).collect();
     let named = grants.iter().take(MAX_NAMED);
