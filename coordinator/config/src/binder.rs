@@ -90,7 +90,7 @@ impl Binder {
         for assignment in layer {
             let name = match target(&assignment.path) {
                 Target::Key(key) => key.path.to_owned(),
-                // Two names of one key.
+                // This entry is another name for `spark.remote`.
                 Target::Entry(map, entry)
                     if map.path == "spark.server-groups" && entry == "default.addresses" =>
                 {
@@ -176,7 +176,7 @@ impl Binder {
     }
 
     fn entry_value(&mut self, map: &'static Key, entry: &str, assignment: &Assignment) {
-        // The only list in a map of single values.
+        // A group's `addresses` is the only list in a map whose other values are scalars.
         let is_addresses =
             map.path == "spark.server-groups" && entry.split('.').skip(1).eq(["addresses"]);
         let bound = match (&map.bind, &assignment.value) {

@@ -41,7 +41,7 @@ impl GroupLaunch {
         let (own, common) = (self.clone(), common.clone());
         Launch {
             master: own.master.or(common.master),
-            // A jar fits only one version of Spark.
+            // A jar fits only one Spark version, so a group with its own Spark does not inherit the jar.
             jar: own.jar.or(common.jar.filter(|_| own.spark_home.is_none())),
             spark_home: own.spark_home.unwrap_or(common.spark_home),
             ..common

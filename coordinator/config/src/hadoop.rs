@@ -7,7 +7,7 @@ use libra_config_derive::Section;
 
 use super::parse::{Allowed, minutes, path, some, text, word};
 
-/// Spark's own login. With `run-as: user` it would replace the user's identity.
+/// The keys of Spark's own Kerberos login. With `run-as: user`, that login would replace the user's identity.
 pub(super) const SPARK_LOGIN_KEYS: [&str; 4] = [
     "spark.kerberos.principal",
     "spark.kerberos.keytab",

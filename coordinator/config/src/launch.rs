@@ -269,7 +269,8 @@ impl Launch {
         let defaults = defaults.iter().filter(|(key, _)| !is_own_key(key));
         let given = defaults.chain(&self.conf).chain(own);
         let mut conf = BTreeMap::new();
-        // Spark gives the user's tokens to whoever calls the driver. Only Standalone cannot create a secret for each one.
+        // Without `spark.authenticate`, a driver gives its user's tokens to any caller. All cluster managers except
+        // Standalone can create a secret for each driver.
         let creates_secrets = !matches!(
             self.manager(),
             Some(Manager::Standalone | Manager::LocalCluster)

@@ -1,7 +1,8 @@
-//! What happens to the Spark settings of batches and of Livy sessions. They often come from another cluster.
+//! Decides what happens to the Spark settings of batches and Livy sessions, which are often written for another
+//! cluster.
 //!
-//! **Rule:** what Libra decides itself, and what belongs to another cluster manager, is ignored. What gives a program no
-//! more than it has anyway is allowed. Only what would get around a limit or a privilege is refused.
+//! **Rule:** a setting is ignored if Libra decides it, or if it is for another cluster manager. It is refused only if
+//! it would bypass a limit or a privilege. It is allowed if it gives the program no extra rights.
 
 use super::hadoop::SPARK_LOGIN_KEYS;
 use super::launch::{Launch, Manager, is_own_key, matches};
@@ -55,7 +56,7 @@ const DECIDED_BY_LIBRA: [&str; 27] = [
     "spark.kubernetes.*.podTemplate*",
 ];
 
-/// Spark's own commit protocols. The plug-in's protocols replace them, so that programs can write a table at once.
+/// Spark's own commit protocols. The plug-in replaces them, so that programs can write to a table concurrently.
 const DEFAULT_PROTOCOLS: [(&str, &str); 2] = [
     (
         "spark.sql.sources.commitProtocolClass",
@@ -85,10 +86,10 @@ const YARN_LISTS: [(&str, &str); 4] = [
     ("spark.yarn.dist.pyFiles", "spark.submit.pyFiles"),
 ];
 
-/// The default of `spark.launch.denied-keys`. With these keys a session could run code, which a batch does anyway.
+/// The default of `spark.launch.denied-keys`. These keys allow running code, so only batches may set them.
 const ONLY_FOR_SESSIONS: [&str; 3] = ["spark.*.extra*", "spark.yarn.*", "spark.kubernetes.*"];
 
-/// Settings that give a program more memory or cores, each with a part of the names of the limits that it gets around.
+/// Settings that give a program more memory or cores, each with a substring that identifies the limits it bypasses.
 const AROUND_LIMITS: [(&str, &str); 8] = [
     ("spark.kubernetes.memoryOverheadFactor", ".memory"),
     ("spark.kubernetes.driver.*.cores", "driver.cores"),
@@ -130,7 +131,8 @@ impl Launch {
         refusal.map_or(meaning, BatchKey::Refused)
     }
 
-    /// Why a Livy session with a server of its own ignores this key; `None` if the key counts, or is refused.
+    /// Returns why a Livy session with its own server ignores this key. `None` if the key is not ignored: other checks
+    /// then accept or refuse it.
     pub fn ignored_in_livy_session(&self, key: &str) -> Option<&'static str> {
         let is_refused_by_default =
             |it: &String| ONLY_FOR_SESSIONS.contains(&it.as_str()) && matches(it, key);

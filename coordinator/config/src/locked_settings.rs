@@ -5,14 +5,14 @@
 
 use super::launch::matches;
 
-/// The head of this file explains its format.
+/// The comment at the top of `rules.txt` explains the format.
 const RULES: &str = include_str!(
     "../../spark-plugin/src/main/resources/org/libra/spark/session/settings/rules.txt"
 );
 
 /// Why a setting is locked; `None` if it is not. The reason completes the phrase "the setting, which …".
 pub fn why_locked(key: &str) -> Option<&'static str> {
-    // Hadoop trims its keys, as Java does.
+    // Hadoop trims its keys with Java's `String.trim`, so this does the same.
     let trim = |text: &str| text.trim_matches(|it| it <= ' ').to_ascii_lowercase();
     let key = trim(key);
     let of_hive = key

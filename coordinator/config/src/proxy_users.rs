@@ -43,7 +43,7 @@ pub(super) fn hosts(items: &[String]) -> Result<Option<Vec<ProxyHost>>, Allowed>
         let address = item.parse::<IpAddr>().map(IpNet::from);
         match address.or_else(|_| item.parse()) {
             Ok(network) => Some(ProxyHost::Network(network)),
-            // A mistyped address is no name.
+            // A host name needs a letter, so that a mistyped IP address is refused.
             Err(_) => (is_host_name(item) && item.contains(char::is_alphabetic))
                 .then(|| ProxyHost::Name(item.clone())),
         }

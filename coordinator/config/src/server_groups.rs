@@ -25,7 +25,7 @@ pub struct InvalidSetting {
 }
 
 /// The group `default` as the file describes it. Only this function translates the short forms `libra.session.mode` and
-/// `spark.remote`. `recorded` is the level that the group has now, or `Auto`.
+/// `spark.remote`. `recorded` is the group's current sharing level, or `Auto`.
 pub fn default_group(config: &Config, recorded: Sharing) -> ServerGroupSettings {
     let spark = &config.spark;
     let given = &spark.fields_of_default_group;
@@ -38,7 +38,7 @@ pub fn default_group(config: &Config, recorded: Sharing) -> ServerGroupSettings 
             (Mode::Isolated, _) => Sharing::PerSession,
             _ if launches && spark.launch.hadoop.runs_as_user() => Sharing::ServerPerUser,
             _ if config.user_catalogs().next().is_some() => Sharing::PerUser,
-            // A change of the authentication must not take away the sessions that users have.
+            // Keep the current level, so that users keep their sessions when the authentication changes.
             (_, Sharing::Shared | Sharing::PerUser) => recorded,
             _ if config.users_log_in() => Sharing::PerUser,
             _ => Sharing::Shared,
@@ -52,7 +52,7 @@ pub fn default_group(config: &Config, recorded: Sharing) -> ServerGroupSettings 
                 .any(ServerGroupSettings::needs_launcher);
     }
     if group.sharing() == Sharing::ServerPerSession && !given.contains("max") {
-        // `session.max-sessions` is the limit then.
+        // `session.max-sessions` already limits the number of servers.
         group.max = ServerGroupSettings::MAX_SERVERS;
     }
     group
@@ -154,7 +154,8 @@ fn conf_of(config: &Config, own: &BTreeMap<String, String>) -> BTreeMap<String, 
     conf
 }
 
-/// Whether a server with these own settings keeps the uploads and keys of sessions in a directory that outlives it.
+/// Whether a server with the settings `own` keeps its sessions' uploads and keys in a directory that outlives the
+/// server.
 pub fn has_shared_directory(config: &Config, own: &BTreeMap<String, String>) -> bool {
     let conf = conf_of(config, own);
     let keys = ["spark.libra.sharedDirectory", "spark.sql.warehouse.dir"];

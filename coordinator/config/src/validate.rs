@@ -437,7 +437,7 @@ fn ldap_url(config: &Config) -> Option<Contradiction> {
         .trim_end_matches('/')
         .split_once("://")
         .unwrap_or_default();
-    // The port is optional, and plays no part here.
+    // The URL may omit the port. A dummy port lets the host be parsed.
     let address = host
         .parse::<Address>()
         .or_else(|_| format!("{host}:1").parse());

@@ -78,8 +78,8 @@ fn looser_limits(pool: &PoolRecord, other: &PoolRecord) -> Vec<String> {
     looser.map(|(name, ..)| name.to_owned()).collect()
 }
 
-/// The groups and users that `pool` names, and that are also among `others`. A pool for everybody names nobody: who gets
-/// a closed pool beside it is meant to have more.
+/// The groups and users that `pool` names, and that are also among `others`. Empty for a pool that is open to
+/// everybody: users who also have access to a restricted pool are meant to get more.
 fn users_of_both(pool: &PoolRecord, others: &Members, users: &[User]) -> Vec<String> {
     let lists = || pool.open_to.iter().chain(&pool.default_for);
     let groups: Vec<_> = others

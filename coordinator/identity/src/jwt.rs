@@ -68,8 +68,8 @@ impl Provider {
         }
     }
 
-    /// Returns the claims of a valid token. `None` if the token is not valid; the log has the reason. The expiry is
-    /// not checked here. `resource` is a further audience.
+    /// Returns the claims of a valid token. `None` if the token is not valid; the log has the reason. The expiry is not
+    /// checked here. `resource` is accepted as an audience, besides the configured one.
     pub async fn accept(&self, token: &str, resource: Option<&str>) -> Option<Claims> {
         let audiences: Vec<&str> = resource
             .into_iter()

@@ -31,7 +31,7 @@ type Failure = Box<dyn Error + Send + Sync>;
 
 /// What the directory says about a user.
 pub enum Answer {
-    /// The user exists, and the password is right if there was one. Sorted.
+    /// The user's groups, sorted. The user exists, and the password, if given, is right.
     Groups(Vec<String>),
     NoSuchUser,
     /// Directories also say this about a locked account.
@@ -120,7 +120,7 @@ async fn ask_without_limits(
     if config.group_base.is_empty() {
         return Ok(Answer::Groups(Vec::new()));
     }
-    // Directories compare `memberUid` with case, so the entry's own spelling of the name counts too.
+    // `memberUid` is case-sensitive, so also search for the name as the user's entry spells it.
     let spellings = entry.attrs.values().flatten().map(String::as_str);
     let spellings = spellings.filter(|it| *it != user && it.eq_ignore_ascii_case(user));
     let filters = spellings.chain([user]).map(|name| {
@@ -140,8 +140,8 @@ async fn ask_without_limits(
     Ok(Answer::Groups(groups))
 }
 
-/// The `cn` with which a DN begins (RFC 4514). Further values of `cn` do not count, because the owner of a group can
-/// often add them. `None` if the DN begins with another attribute, or with several.
+/// The `cn` with which a DN begins (RFC 4514). The group's other `cn` values are ignored, because its owner can often
+/// add such values. `None` if the DN begins with another attribute, or with several.
 fn group_name(dn: &str) -> Option<String> {
     let (_, rest) = dn
         .split_once('=')

@@ -1,7 +1,8 @@
 //! Chooses the launcher of a server, because a server group can have its own master and Spark.
 //!
-//! **Invariant:** no master is asked about a driver of a group's other master. It might know another driver by that
-//! name, or report that a living one is gone. So the submission id of such a driver ends with its group and its master.
+//! **Invariant:** a master is asked only about its own drivers. Another master might confuse the driver's id, or report
+//! a running driver as gone. So if a group has its own launch settings, its submission ids end with the group and the
+//! master.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -78,7 +78,7 @@ pub(crate) struct Driver {
     /// The arguments of the main class.
     pub(crate) arguments: Vec<String>,
     pub(crate) environment: Conf,
-    /// Hadoop's token file of the user, for `spark-submit`. The driver asks for its own.
+    /// The user's Hadoop token file, for `spark-submit`. The driver requests its own tokens.
     pub(crate) tokens: Option<Vec<u8>>,
 }
 
@@ -229,8 +229,8 @@ impl Host {
             let file = self.file(id, "tokens");
             new_private_file(&file)?.write_all(tokens)?;
             command.env(TOKEN_FILE, file);
-            // Without a ticket, Hadoop names a process after its Unix user. A driver corrects that itself, and must not
-            // have this variable: Hive's client would then ask for a ticket.
+            // Without a Kerberos ticket, Hadoop takes the Unix user as the user of a process. A driver corrects that
+            // itself, and must not have this variable, which would make Hive's client ask for a ticket.
             if self.is_cluster_mode() {
                 command.env("HADOOP_PROXY_USER", user);
             }

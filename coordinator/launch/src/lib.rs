@@ -85,8 +85,8 @@ pub fn new_secret() -> (String, Vec<u8>) {
     (secret, hash)
 }
 
-/// Returns a hash of the plug-in, and of all in this node's file that shapes a server. A word `GROUP=HASH` follows for
-/// each group with launch settings of its own.
+/// Returns a hash of the plug-in and of this node's settings that affect a server. `GROUP=HASH` is appended for each
+/// group with its own launch settings.
 pub fn launch_hash(config: &Config) -> String {
     let spark = &config.spark;
     let groups = spark.group_launches.iter().map(|(name, own)| {
@@ -181,8 +181,8 @@ pub trait Launcher: Send + Sync {
     /// Removes the cluster manager's record of a driver that nobody needs any more.
     async fn forget(&self, _submission: &str) {}
 
-    /// Builds the plug-in before the first driver needs it. For servers, it then keeps their files on this machine
-    /// small, and never returns.
+    /// Builds the plug-in before the first driver needs it. A launcher of servers then keeps cleaning up their files on
+    /// this machine, and never returns.
     async fn maintain(&self) {}
 
     /// The drivers whose records stay until [`Self::forget`] removes them. Some may belong to another Libra cluster.

@@ -14,8 +14,9 @@ use uuid::Uuid;
 /// Location of the plug-in's jar in the container images.
 pub(crate) const JAR_IN_IMAGE: &str = "local:///opt/libra/libra-spark.jar";
 
-/// Returns the plug-in's jar for the Spark in `spark_home`, and lets the REST port offer it. Builds it into `directory`
-/// only if neither the release nor the image has one. The image's jar counts only for the node's main Spark.
+/// Returns the plug-in's jar for the Spark in `spark_home`, and lets the REST port offer it. Builds the jar in
+/// `directory` only if neither the release nor the image has one. The image's jar is used only for the node's main
+/// Spark.
 ///
 /// # Errors
 /// A message for users. The most frequent reason is a missing JDK.

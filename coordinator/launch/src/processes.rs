@@ -13,11 +13,11 @@ pub(crate) fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<>
     entries.map(|entry| entry.path())
 }
 
-/// Where a process id is valid. A part is empty if the system does not tell it.
+/// Identifies the scope in which a process id is valid. A field is empty if the system does not report it.
 pub(crate) struct Machine {
     /// Changes with each reboot.
     boot: String,
-    /// Containers share the boot, but not their process ids.
+    /// The PID namespace. Containers share the boot id, but not their process ids.
     namespace: String,
     /// This id survives a reboot. It includes the node's id, because cloned machines can have the same id and name.
     host: String,

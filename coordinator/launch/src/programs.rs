@@ -12,7 +12,7 @@ use tokio::process::Command;
 
 /// Without this variable, Java cannot use file names and arguments with letters such as `ä`. Services often lack it.
 pub(crate) const CHARACTER_SET: (&str, &str) = ("LC_CTYPE", "C.UTF-8");
-/// Shell script that becomes the program, which so continues when the coordinator ends.
+/// Shell script that replaces itself with the program. The program keeps running when the coordinator ends.
 pub(crate) const EXEC_SCRIPT: &str = r#"exec "$@""#;
 /// Environment variables that a driver inherits from the coordinator. Other variables are not passed on, because they
 /// may contain secrets.

@@ -104,8 +104,9 @@ impl SparkSubmit {
         let mut command = command(&self.host.launch, &format!("exec {script}"));
         let mut tokens = NamedTempFile::new()?;
         if let Some(issuer) = self.issuer_for_yarn() {
-            // YARN lets the owner of an application see and kill it. The tag proves that it is this server, because
-            // the submission id is from output that a session's settings can influence.
+            // YARN lets the owner of an application see and kill it. The tag proves that the application is this
+            // server. The submission id alone does not, because a session's settings can influence the output that it
+            // is read from.
             let owner = Owner::OfApplication(format!("{submission} {id}"));
             let file = issuer.token_file(owner).await;
             tokens.write_all(&file.map_err(|it| io::Error::other(it.to_string()))?)?;
@@ -143,7 +144,7 @@ impl Launcher for SparkSubmit {
 
     async fn termination_evidence(&self, id: &str, submission: &str) -> Option<String> {
         let output = self.host.output(id);
-        // The output can be that of another launch.
+        // The output may belong to another launch of this server.
         if output.contains(submission)
             && let Some(evidence) = (self.dialect.evidence)(&output)
         {

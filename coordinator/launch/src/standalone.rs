@@ -278,7 +278,7 @@ fn check(conf: &Conf) -> Result<(), String> {
         if CORES.contains(&key.as_str()) && !matches!(value.parse::<i32>(), Ok(1..)) {
             return Err(format!("{key} is `{value}`; allowed: a number above 0"));
         }
-        // The master would put in one of its own environment variables, which are not for users.
+        // The master would replace `{{NAME}}` with its own environment variable, which users must not see.
         if value.starts_with("{{") && value.ends_with("}}") {
             return Err(format!(
                 "{key} is `{value}`; allowed: a value that is not in double braces"

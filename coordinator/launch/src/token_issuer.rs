@@ -32,11 +32,11 @@ use crate::{Conf, spark_log};
 /// The environment variable that names Hadoop's token file.
 pub(crate) const TOKEN_FILE: &str = "HADOOP_TOKEN_FILE_LOCATION";
 const MAIN_CLASS: &str = "org.libra.spark.TokenIssuer";
-/// The Spark settings that say where Hadoop's services are. Those of sessions never count.
+/// Prefixes of the Spark settings that locate Hadoop's services. A session's settings are never used.
 const SETTINGS: [&str; 2] = ["spark.hadoop.", "spark.hive."];
 /// The JVM is replaced if an answer takes longer. This includes its start.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(90);
-/// An answer is repeated for this long, so that no driver can flood Hadoop with requests.
+/// An answer is cached for this long, so that no driver can flood Hadoop with requests.
 const REPEAT_FOR: Duration = Duration::from_secs(10);
 /// The maximum interval between two checks. Each check creates tokens in Hadoop, which stay until they expire.
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
@@ -98,7 +98,7 @@ struct Shared {
     conf: Conf,
     /// The arguments of [`MAIN_CLASS`].
     arguments: Vec<String>,
-    /// What runs the code of users on this machine, beside the keytab. Empty if nothing does.
+    /// The kinds of drivers that run users' code on this machine, where the keytab is. Empty if there are none.
     local_drivers: Vec<&'static str>,
     directory: PathBuf,
     process: Arc<tokio::sync::Mutex<Option<Process>>>,
@@ -187,7 +187,7 @@ impl TokenIssuer {
             return outcome.clone();
         }
         let shared = Arc::clone(&self.0);
-        // In a task, because a caller that gives up must not leave its answer for the next one.
+        // A task reads the answer even if the caller gives up. Otherwise the next caller would get this answer.
         let asking = tokio::spawn(async move {
             let answer = timeout(ANSWER_TIMEOUT, shared.ask(&mut process, &owner)).await;
             let outcome = match answer.unwrap_or_else(|late| Err(late.into())) {
@@ -227,7 +227,7 @@ impl Shared {
     }
 
     async fn start(&self) -> io::Result<Process> {
-        // A jar at a URL is for the drivers. This machine may need tokens to read it.
+        // Only drivers use a jar at a URL, because this machine might need tokens to read it.
         let jar = match self.launch.jar.as_ref().filter(|it| it.starts_with('/')) {
             Some(jar) => PathBuf::from(jar),
             None => {

@@ -21,8 +21,8 @@ pub(crate) const DIALECT: Dialect = Dialect {
     gone_mark: None,
 };
 
-/// Only an exit code from the driver's machine counts. YARN calls an application killed or finished before its
-/// container has ended, and invents negative codes, such as -100 for a lost machine.
+/// Only an exit code from the driver's machine proves termination. YARN reports an application as killed or finished
+/// before its container has ended, and invents negative codes, such as -100 for a lost machine.
 fn evidence(output: &str) -> Option<String> {
     let (_, rest) = last_after(output, "AM Container for ")?.split_once("exitCode: ")?;
     let code: i32 = rest.split_whitespace().next()?.parse().ok()?;

@@ -37,7 +37,7 @@ pub(super) fn key<'a>(name: &str, description: &'a str) -> Option<&'a str> {
     let is_comet = name.starts_with("Comet");
     // Comet's sorts and windows list their output first.
     let argument = |index: usize| lists(description).nth(index + usize::from(is_comet));
-    // Without PARTITION BY, the sort order takes its place.
+    // Without PARTITION BY, the list at this index is the sort order.
     let partition = |index| argument(index).filter(|(list, _)| !list.contains(" NULLS "));
     let (columns, _) = match spark_name(name) {
         "HashAggregate" | "ObjectHashAggregate" | "SortAggregate" if is_comet => {

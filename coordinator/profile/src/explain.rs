@@ -33,7 +33,7 @@ pub struct Report {
     write: Option<insights::Write>,
     /// The time before its first stage, without the waits for locks.
     planning_ms: Option<u64>,
-    /// The plug-in of protocol 8 does not say so, but also leaves out what a policy hides.
+    /// Whether a policy applies. A plug-in of protocol 8 omits this field, but still leaves out what a policy hides.
     #[serde(default)]
     has_policies: bool,
     /// Who has run the plans, if the plug-in knows it.
@@ -41,7 +41,8 @@ pub struct Report {
 }
 
 impl Report {
-    /// Whether the plans are those of anybody but `user`. Clients of Spark Connect choose their operation ids.
+    /// Whether another user than `user` ran the plans. This can happen because Spark Connect clients choose operation
+    /// ids.
     pub fn is_of_others(&self, user: &str) -> bool {
         self.user.as_ref().is_some_and(|it| it != user)
     }

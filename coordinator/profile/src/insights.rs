@@ -22,7 +22,8 @@ const MIN_SPILL_BYTES: u64 = 32 << 20;
 const MIN_SPILL_PERCENT: u64 = 10;
 const MIN_FILES: u64 = 100;
 const SMALL_FILE_BYTES: u64 = 1 << 20;
-/// A generous time to open a file of an object store. So a few small files are not blamed for a long computation.
+/// Upper estimate of the time to open a file in an object store, so that a few small files are not blamed for a long
+/// computation.
 const MAX_MS_PER_FILE: u64 = 100;
 const MIN_PARTITIONS: u64 = 10;
 const FEWER_PARTITIONS: &str =
@@ -37,7 +38,7 @@ pub(super) struct Write {
     partitions: Option<u64>,
 }
 
-/// An insight, with the time that it concerns. That time can be an estimate, so it only selects and orders.
+/// An insight, with the time that it concerns. The time may be an estimate, so it is only used to filter and sort.
 pub(super) struct Finding {
     time_ms: u64,
     insight: Insight,
@@ -115,7 +116,7 @@ pub(super) fn of_step(step: &Step<'_>, shown: &PlanStep) -> Vec<Finding> {
     };
     let what = what_it_does(shown);
     let skew = skew(step, stage, &what);
-    // Smaller tasks or larger files do not shorten the one long task.
+    // Leave out the time due to skew, which smaller tasks or larger files would not shorten.
     let even_ms = shown
         .time_ms
         .saturating_sub(skew.as_ref().map_or(0, |it| it.time_ms));
@@ -257,7 +258,7 @@ fn small_files(operator: &Operator, time_ms: u64) -> Option<Finding> {
         readable_bytes(scan.bytes / scan.files)
     );
     let advice = match &scan.partitions {
-        // Compaction leaves a file in each partition.
+        // Compaction would barely help, because each partition keeps at least one file.
         Some(it) if it.count > scan.files / 2 => FEWER_PARTITIONS.to_owned(),
         // Without the partition columns, the hint would give each task a file in each partition.
         Some(it) => compact(&format!("REBALANCE({})", it.columns.join(", "))),

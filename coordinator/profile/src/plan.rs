@@ -307,7 +307,7 @@ impl Plan {
 
     /// The shuffles that divide the rows among the tasks of a step.
     pub(super) fn shuffles_into(&self, step: &[&Operator]) -> Vec<&Operator> {
-        // A local read keeps the tasks of the step before, whatever the key of the shuffle is.
+        // Skip local reads: they keep the previous step's partitioning, whatever the shuffle key is.
         let readers = step
             .iter()
             .filter(|it| !it.description.starts_with("AQEShuffleRead local"));

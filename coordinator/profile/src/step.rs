@@ -77,7 +77,7 @@ fn remarks(stage: &SparkStage, total_ms: u64) -> Vec<String> {
     if stage.tasks == 1 && matters(stage.time_ms) {
         remarks.push("It ran as a single task, so it used only one core.".to_owned());
     }
-    // With much more input, it is skew, and gets an insight.
+    // A task that also reads much more input is reported as skew instead.
     if let Some((longest, typical)) = stage.longest_task.zip(stage.typical_task)
         && longest.time_ms >= MUCH * typical.time_ms
         && matters(longest.time_ms - typical.time_ms)

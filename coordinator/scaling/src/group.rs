@@ -17,7 +17,7 @@ pub struct Group {
     pub servers: Vec<Server>,
     /// The sessions that have work, or are on their way to a server.
     pub sessions: Vec<Session>,
-    /// Rises with each use of the group. It shows the statements that began and ended between two decisions.
+    /// Increases with each use of the group, and so reveals statements that began and ended between two decisions.
     pub last_use: u64,
     pub failed_starts: Option<FailedStarts>,
     /// A server that somebody needs finds no capacity in Spark's cluster. It can belong to any group.
@@ -69,7 +69,7 @@ pub struct Server {
     /// Time in the stage `Starting`, or since the end of that stage.
     pub age_ms: u64,
     pub is_draining: bool,
-    /// An operator has drained it, so the load never takes it back.
+    /// An operator has drained the server, so rising load never reactivates it.
     pub is_retired: bool,
     /// Whether it must be replaced.
     pub is_outdated: bool,
@@ -178,7 +178,7 @@ impl Group {
     /// The slots that a session can use. It has one server, however many statements it queues.
     fn wanted_by(&self, session: &Session) -> u32 {
         let wanted = match session.server.filter(|_| session.is_pinned) {
-            // Another server is of no use to it.
+            // The session cannot move, so another server would not help it.
             Some(server) if self.servers[server].is_draining => 0,
             Some(_) => session.running,
             None => session.running + session.left_behind + session.waiting,
@@ -202,8 +202,8 @@ impl Group {
             demand.waiting += session.waiting;
             demand.sessions += 1;
         }
-        // Pools with a reservation can use more of a server than the others. The work of those that can use at most so
-        // many slots must fit into these slots.
+        // Pools with a reservation can use more slots of a server than others. For each such limit, the sessions with
+        // at most this limit must fit into that many slots per server.
         for usable in self.usable_slots.iter().map(|it| *it.max(&1)) {
             let limited = sessions.clone().filter(|it| self.usable_by(it) <= usable);
             let wanted: u32 = limited.map(|it| self.wanted_by(it)).sum();

@@ -13,7 +13,7 @@ pub(crate) const UP_AFTER_MS: u64 = 5_000;
 pub(crate) struct History {
     began_at_ms: Option<u64>,
     last_use: u64,
-    /// For each demand, the last time at which it was reached. The demands fall from the front to the back.
+    /// Each demand, with the last time at which it was reached, in order of decreasing demand.
     peaks: VecDeque<(u64, u32)>,
     /// Times and demands of the last [`UP_AFTER_MS`], while a server was ready.
     recent: VecDeque<(u64, u32)>,
@@ -35,7 +35,7 @@ impl History {
             // A queue that has grown during a cold start says little about the load.
             self.recent.clear();
         } else {
-            // The rest of that queue is suspended. It waits for its turn to be restored, not for slots.
+            // Leave out suspended sessions: after a cold start, they wait to be restored, not for slots.
             let placed = group.sessions.iter().filter(|it| it.server.is_some());
             self.recent
                 .push_back((now_ms, group.demand_of(placed).servers));

@@ -7,8 +7,8 @@ use std::cmp::Reverse;
 use crate::group::{Decision, Group, Server, Session, Stage};
 use crate::history::History;
 
-/// Sessions leave a server on which statements have waited this long. It need not be one statement all the time: short
-/// statements would never wait so long.
+/// Sessions leave a server whose queue has not been empty for this long. The wait of a single statement is not used,
+/// because short statements never wait that long.
 const MOVE_AFTER_MS: u64 = 1_000;
 /// Minimum time between two moves of a session for load.
 const MOVE_INTERVAL_MS: u64 = 30_000;
@@ -100,8 +100,8 @@ impl Outlook {
     }
 }
 
-/// The only server of a group takes work before it is warm. Of several, one may never get an executor, and statements
-/// that have started there could not move to another.
+/// Chooses a server for a suspended session. A warming server qualifies only if it is the group's only one: it may
+/// never get an executor, and statements that have started there cannot move.
 fn server_for_suspended(group: &Group, outlooks: &[Outlook], session: &Session) -> Option<usize> {
     let is_alone = group.count(|it| it.stage != Stage::Ending) == 1;
     with_most_headroom(group, outlooks, session, |it| {
@@ -116,7 +116,7 @@ fn server_with_free_slots(
     from: usize,
 ) -> Option<usize> {
     let present = &group.servers[from];
-    // The only user of a server stays, unless it has no slot at all: others can have left long statements behind.
+    // A session that is alone on its server stays, unless statements that others left behind take all the slots.
     let waits_for_others =
         present.taken > session.running && (outlooks[from].sessions > 1 || session.running == 0);
     if !waits_for_others

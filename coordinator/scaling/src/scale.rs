@@ -1,6 +1,7 @@
 //! Launches, replaces, drains and ends servers.
 //!
-//! PURE. A group grows by the lowest demand of seconds, and shrinks by the highest demand of minutes. So it does not flap.
+//! PURE. To avoid flapping, a group grows by the lowest demand of the last seconds, and shrinks by the highest demand
+//! of the last minutes.
 
 use crate::group::{Decision, Group, Limits, Server, Stage, counted};
 use crate::history::{History, UP_AFTER_MS};
@@ -18,7 +19,7 @@ struct Rule<'a> {
     have: u32,
 }
 
-/// Takes only one kind of step, because each changes the numbers for the next.
+/// Returns only one kind of decision at a time, because each kind changes the inputs of the next.
 pub(crate) fn decide(
     group: &Group,
     limits: &Limits,
@@ -151,8 +152,8 @@ impl Rule<'_> {
         decisions
     }
 
-    /// A pinned server can drain for ever, so that no new one can start. Then it takes sessions again,
-    /// even if it is outdated.
+    /// Reactivates a draining, pinned server, even an outdated one. It could otherwise drain for ever, and keep a new
+    /// server from starting.
     fn take_back_pinned(&self, needed: u32) -> Option<Decision> {
         if self.group.count(|it| it.is_active() && !it.lacks_capacity) >= needed {
             return None;
@@ -219,7 +220,7 @@ impl Rule<'_> {
         Some(Decision::Drain(server, reason))
     }
 
-    /// Begins to replace one server. It works on until its replacement is ready.
+    /// Begins to replace one outdated server, which normally keeps working until its replacement is ready.
     fn replace(&self) -> Option<Decision> {
         let group = self.group;
         let outdated = self

@@ -60,7 +60,8 @@ impl RegistrySettings {
         let settings = Settings {
             version,
             mode: mode.into(),
-            // The registry drops the value at a lower level. It is stored from `chosen` when the level rises.
+            // Below this feature level, the registry drops the value. It is restored from `chosen` when the level
+            // rises.
             express_slots: wanted.express_slots.filter(|_| self.level >= THIRD_LEVEL),
             ..wanted
         };

@@ -204,7 +204,7 @@ fn scheduling(mode: SchedulingMode) -> String {
     .to_owned()
 }
 
-/// The word for a value. An unspecified value has the first one.
+/// Returns the name of `value` in `words`, or the first name if `value` is not listed.
 fn word_for<T: PartialEq>(value: T, words: &[(&str, T); 3]) -> String {
     let found = words.iter().find(|(_, it)| *it == value);
     found.unwrap_or(&words[0]).0.to_owned()

@@ -225,7 +225,7 @@ impl Controller {
         let asked = self.drivers.values().filter(|it| it.question.is_some());
         let mut questions = asked.count();
         for id in launched {
-            // In this order, the record has all that a finished submission has written.
+            // Read this flag before the record, so that the record has all that a finished submission has written.
             let is_submitting = self.drivers.get(&id).is_some_and(Watched::is_submitting);
             let Some(batch) = self.launches.registry.view(|it| it.batch(id).cloned()) else {
                 continue;
@@ -273,7 +273,8 @@ impl Controller {
         let reported = self.launches.service.last_batch_report(id);
         let silent_since = reported.max(self.leads_since);
         let elapsed = |since: Option<Instant>| since.map_or(Duration::ZERO, |it| it.elapsed());
-        // The registry knows of an admission before this node has recorded the driver's first report.
+        // The registry has the admission before this node records the first report, so the admission also resets the
+        // silence.
         let since_admission = Duration::from_millis(now_ms.saturating_sub(batch.admitted_at_ms));
         let silence = elapsed(silent_since).min(since_admission);
         let was_asked = driver.asked_at.is_some_and(|at| at.elapsed() < silence);

@@ -111,7 +111,7 @@ fn starting(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
     }
     let waits_for = match &observed.driver {
         None => return None,
-        // Its machine may be dead. A second driver does no harm, because only one is admitted.
+        // The driver's machine may be dead. A second driver does no harm, because only one is admitted.
         Some(DriverState::OutOfSight) => return (age > ADMISSION_TIMEOUT).then_some(Act::Launch),
         Some(
             DriverState::Ended(reason) | DriverState::Failed(reason) | DriverState::Gone(reason),
@@ -170,7 +170,7 @@ fn running(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
 pub(crate) fn is_leftover(driver: &ListedDriver, batch: Option<&BatchRecord>) -> bool {
     batch.is_some_and(|batch| {
         let present = batch_application_id(batch);
-        // The id ends with the number of restarts.
+        // An application id ends with the number of restarts.
         let parts = present
             .rsplit_once('-')
             .zip(driver.application.rsplit_once('-'));
@@ -206,7 +206,7 @@ pub(crate) fn next_launches<'a>(
         let is_queued = batch.state() == BatchState::Queued;
         if !is_queued || submitting.contains(&BatchId(batch.batch)) {
             contender.running = contender.running.saturating_add(1);
-            // The registry does not count it yet.
+            // The registry still shows a batch as queued during its submission, so `free` does not reflect it.
             free = free.saturating_sub(u32::from(is_queued));
         } else if contender.candidates.len() < free as usize {
             // A pool's next batch is always its oldest batch, so `job` and `oldest` are the same.

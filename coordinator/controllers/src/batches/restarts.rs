@@ -41,7 +41,7 @@ pub(super) async fn confirm_terminations(launches: &Launches) {
             let is_suspect = if runs_on_coordinator(&submission) {
                 launcher.state(&name, &submission).await != Some(DriverState::Running)
             } else {
-                // Drivers report to the leader. A last report has the exit code, so it is worth the wait.
+                // Only the leader gets reports. It waits for the driver's last report, which has the exit code.
                 let silent_since = service.last_batch_report(id).max(leads_since);
                 leads
                     && !submission.is_empty()
@@ -61,7 +61,8 @@ pub(super) async fn confirm_terminations(launches: &Launches) {
     }
 }
 
-/// The running batches, and the ended ones whose programs may still run, and have locks or suspend the coordinator cache.
+/// The batches whose termination is not confirmed yet: running ones, and ended ones that still hold locks or suspend
+/// the coordinator cache.
 fn awaiting_termination(registry: &Registry) -> Vec<Arc<BatchRecord>> {
     let owners = registry.lock_owners().map(|it| it.server.as_str());
     let owners: BTreeSet<_> = owners

@@ -57,7 +57,7 @@ pub(super) struct Observed {
     pub(super) silence: Option<Duration>,
     /// Why an elastic server runs nothing although its port is open.
     pub(super) defect: Option<Defect>,
-    /// For how long it has had such a defect, or has been unreachable; `None` = it works.
+    /// For how long the server has had a `defect`, or has been unreachable; `None` = the server works.
     pub(super) down: Option<Duration>,
 }
 
@@ -232,7 +232,8 @@ fn ready(server: &ServerRecord, observed: &Observed) -> Option<Act> {
         _ => {}
     }
     let is_cold = server.session_id.is_empty() && !server.warm;
-    // Without the id nobody could confirm its termination, and its locks would wait for an operator.
+    // Without a submission id, nobody could confirm the server's termination, and only an operator could free its
+    // locks.
     if is_cold && !observed.is_launcher_up && recorded_submission(server).is_empty() {
         return Some(Act::Replace(LOST_SUBMISSION));
     }

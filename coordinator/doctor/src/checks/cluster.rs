@@ -219,7 +219,8 @@ fn versions(facts: &Facts, findings: &mut Findings) {
             "finish the update: new features work only when all nodes run the new version",
         );
     }
-    // Nodes raise the level when they start. So it stays low if the last old node was removed instead.
+    // A node raises the feature level when it starts. So the level stays low if the last old node was removed, not
+    // updated.
     let lowest = facts.nodes.iter().map(|it| it.entry.feature_level).min();
     if let Some(level) = lowest.filter(|it| *it > facts.cluster.feature_level) {
         findings.add(

@@ -48,7 +48,7 @@ fn check_node(node: u64, report: &IssuerReport, readers: &[String], findings: &m
         );
     }
     if let Some(problem) = &report.url_problem {
-        // Catalogs may reach an address that the node cannot.
+        // If the catalogs accept the tokens, they can reach the URL although this node cannot.
         let is_accepted = report.trials.values().all(|it| *it == Trial::Accepted);
         add(
             if is_accepted { Note } else { Warning },

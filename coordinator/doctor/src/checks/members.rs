@@ -46,7 +46,7 @@ fn avoidable_settings(settings: &AvoidableSettings, findings: &mut Findings) {
 
 fn avoidable_limit(limit: &AvoidableLimit, findings: &mut Findings) {
     let (severity, who, remedy) = if limit.users.is_empty() {
-        // A pool that users only get by naming it can be an offer, such as a fast lane for short statements.
+        // A pool that users must choose by name may be optional by design, such as a fast lane for short statements.
         let severity = if limit.is_imposed {
             Severity::Warning
         } else {

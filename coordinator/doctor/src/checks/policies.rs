@@ -5,7 +5,7 @@ use libra_proto::types::EVERYONE;
 
 use super::{Check, Facts, Findings, Severity, listed};
 
-/// An older copy is a problem. It is three times the longest interval between polls.
+/// Maximum age of the copy of Ranger's policies: three times the longest polling interval.
 const MAX_AGE_MS: u64 = 900_000;
 
 pub(super) fn check(facts: &Facts, findings: &mut Findings) {

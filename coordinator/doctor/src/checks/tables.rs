@@ -59,7 +59,7 @@ fn abandoned_checkpoints(facts: &Facts, findings: &mut Findings) {
     }
 }
 
-/// Servers with the same limit share a finding.
+/// Reports guarantees that do not fully hold. Servers with the same reason share a finding.
 fn guarantees(facts: &Facts, findings: &mut Findings) {
     let mut servers: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for it in &facts.guarantees {
@@ -98,7 +98,7 @@ fn stuck_locks(facts: &Facts, findings: &mut Findings) {
         } else {
             format!(" of {}", listed(jobs))
         };
-        // Only a fixed server can come back under its name.
+        // A restart helps only a fixed server, because no other server comes back under the same name.
         let first_step = match location {
             _ if owner.starts_with("sc://") => {
                 "restart that Spark server (or make sure that its process has ended)".to_owned()

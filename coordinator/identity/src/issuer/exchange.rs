@@ -30,7 +30,8 @@ impl Exchanger {
         }
     }
 
-    /// Returns the provider's token. Spark uses it no longer than `own`, so that Libra checks the user as often.
+    /// Exchanges `own` for the provider's token. Spark may use that token no longer than `own`, so that Libra checks
+    /// the user just as often.
     ///
     /// # Errors
     /// `Refused` only if other nodes would be refused too. Users may see the message.

@@ -46,7 +46,7 @@ trait Key: Sized {
     const SETTING: &str;
     const ALLOWED: &str;
 
-    /// `None` if any key is not valid. Skipping it would let the next one sign.
+    /// Parses all keys. `None` if any is invalid, because skipping a key could make the next one the signing key.
     fn parse_all(text: &str) -> Option<Vec<Self>>;
 }
 
@@ -68,7 +68,7 @@ impl Key for TicketKey {
         "lines of at least 32 random characters in hex or Base64, as from `openssl rand -hex 32`";
 
     fn parse_all(text: &str) -> Option<Vec<Self>> {
-        // A comment must not become a key.
+        // Allow only hex and Base64 characters, so that a comment is not taken for a key.
         let is_encoded = |c: char| c.is_ascii_alphanumeric() || "+/=-_".contains(c);
         let key = |line: &str| {
             if line.len() < MIN_TICKET_KEY_CHARS || !line.chars().all(is_encoded) {
@@ -84,7 +84,7 @@ impl Key for TicketKey {
     }
 }
 
-/// The prefix keeps the id apart from the plain hash, which HMAC uses in place of a long key.
+/// Derives a key's id. The prefix makes it differ from the key's plain hash, which HMAC uses in place of a long key.
 fn key_id(key: &[u8]) -> String {
     let hash = digest(&SHA256, &[b"libra key id", key].concat());
     BASE64_URL_SAFE_NO_PAD.encode(&hash.as_ref()[..9])
@@ -217,7 +217,8 @@ impl IssuerKeys {
         .unwrap_or_default()
     }
 
-    /// Returns the claims of a ticket that one of the keys has signed. The caller decides whether it still counts.
+    /// Returns the claims of a ticket that one of the keys has signed. The caller checks whether the ticket is still
+    /// valid.
     pub fn verify_ticket<T: DeserializeOwned>(&self, ticket: &str) -> Option<T> {
         let mut validation = Validation::new(Algorithm::HS256);
         validation.required_spec_claims.clear();

@@ -1,4 +1,4 @@
-//! The cookie that stands for a ticket: its principal, its end, and a signature.
+//! The cookie that replaces a Kerberos ticket. It contains the principal, the expiry time and a signature.
 //!
 //! The signing key is derived from the key of the service that the ticket was for. So each node that would accept the
 //! ticket accepts the cookie, and the registry holds no secret. Whoever has that key could forge the ticket anyway.
@@ -19,14 +19,14 @@ impl Signer<'_> {
     /// `None` if there is no key of `service`.
     pub fn sign(&self, service: &str, principal: &str, ends_at_ms: u64) -> Option<String> {
         let keys = self.keys.iter().filter(|it| it.principal == service);
-        // The types from 17 to 20 are AES. RC4 has a higher number.
+        // Prefer AES (types 17 to 20) to RC4, although RC4 has a higher number.
         let key = keys.max_by_key(|it| (it.version, (17..=20).contains(&it.kind), it.kind))?;
         let content = [&ends_at_ms.to_be_bytes(), principal.as_bytes()].concat();
         let signature = hmac::sign(&self.derived(key), &content);
         Some(BASE64_URL_SAFE_NO_PAD.encode([signature.as_ref(), &content].concat()))
     }
 
-    /// The principal and the end of a cookie. `None` if none of the keys has signed it.
+    /// Returns a cookie's principal and expiry time. `None` if none of the keys has signed the cookie.
     pub fn verify(&self, cookie: &str) -> Option<(String, u64)> {
         let bytes = BASE64_URL_SAFE_NO_PAD.decode(cookie).ok()?;
         let (signature, content) = bytes.split_first_chunk::<32>()?;

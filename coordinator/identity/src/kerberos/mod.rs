@@ -27,7 +27,7 @@ use keytab::Key;
 
 /// A check of a ticket takes about a millisecond, so a few threads are enough.
 const MAX_CONCURRENT_LOGINS: usize = 4;
-/// Strangers can cause refusals. So each cause is logged at most once in this time.
+/// Each cause of a refusal is logged at most once in this interval, because anybody can trigger refusals.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Checks tickets and cookies with the keytab of this node.
@@ -36,7 +36,7 @@ pub struct Acceptor {
     cluster: String,
     keytab: PathBuf,
     data_dir: PathBuf,
-    /// The keys of the last keytab that could be read. Cookies go on while the file is being replaced.
+    /// The keys of the last readable keytab. They keep cookies working while the file is being replaced.
     keys: Mutex<Arc<Vec<Key>>>,
     logins: Arc<Semaphore>,
     logged_at: Mutex<HashMap<Cause, Instant>>,
@@ -91,12 +91,12 @@ impl Acceptor {
         ServiceKeys::open(&self.keytab, &self.data_dir)
     }
 
-    /// Checks a client's token with the keytab as it is now. The caller must refuse a replay.
+    /// Checks a client's token against the current keytab. The caller must refuse a replayed token.
     ///
     /// # Errors
-    /// What the client may know. The log has the details.
+    /// A cause that may be shown to the client. The log has the details.
     pub async fn accept(self: &Arc<Self>, token: Vec<u8>) -> Result<Accepted, Cause> {
-        // The permit goes with the work, which continues if the client leaves.
+        // The blocking task owns the permit, because it continues if the client disconnects.
         let (acceptor, permit) = (self.clone(), self.logins.clone().acquire_owned().await);
         let accepted = spawn_blocking(move || {
             let _permit = permit;
@@ -112,7 +112,7 @@ impl Acceptor {
                 .is_none_or(|it| it.elapsed() >= LOG_INTERVAL)
             {
                 logged_at.insert(error.cause, Instant::now());
-                // The client chooses a part of the detail.
+                // The detail is truncated, because the client controls a part of it.
                 let detail: String = error.detail.chars().take(300).collect();
                 tracing::warn!(?detail, "a Kerberos login is refused: {}", error.cause);
             }
@@ -130,7 +130,7 @@ impl Acceptor {
         names::user_of(principal, &self.security).inspect_err(log)
     }
 
-    /// Lends the signer of cookies.
+    /// Calls `work` with the cookie signer.
     pub fn with_signer<T>(&self, work: impl FnOnce(Signer<'_>) -> T) -> T {
         let keys = self.keys.lock().clone();
         work(Signer {

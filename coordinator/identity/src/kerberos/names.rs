@@ -27,8 +27,8 @@ pub fn user_of(principal: &str, security: &Security) -> Result<UserName, String>
     if name.contains('/') {
         return Err(refusal("has an instance"));
     }
-    // Active Directory gives a ticket in whichever case the user types. Each spelling would be another user, and a
-    // disabled one could come back.
+    // Active Directory issues a ticket in whichever case the user types. Each spelling would be a separate user, so a
+    // disabled user could log in again.
     if name.contains(char::is_uppercase) && !security.has_directory() {
         return Err(refusal(
             "contains uppercase letters, which Libra accepts only with an LDAP directory",

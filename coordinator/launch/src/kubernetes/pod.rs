@@ -154,7 +154,8 @@ impl Pod {
         set(&mut self.spec["serviceAccountName"], account);
         // Libra itself decides whether a driver may start again.
         self.spec["restartPolicy"] = "Never".into();
-        // With 0, a deleted pod would vanish before its processes have ended, and that counts as confirmed termination.
+        // With a grace period of 0, a deleted pod would vanish while its processes still run. Libra would take that as
+        // confirmed termination.
         if self.spec["terminationGracePeriodSeconds"] == 0 {
             self.spec["terminationGracePeriodSeconds"] = 1.into();
         }

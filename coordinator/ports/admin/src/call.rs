@@ -33,7 +33,7 @@ pub const HOPS: &str = "libra-hops";
 #[derive(Debug, Clone, Copy)]
 pub(super) enum CallKind {
     Reads,
-    /// Also a node without a leader answers.
+    /// A call that is answered even without a leader.
     Diagnoses,
     Changes,
     BacksUp,
@@ -134,7 +134,7 @@ impl Call {
         let access = middleware
             .access_for(purpose, operation, &client, credentials)
             .await;
-        // A call can be forwarded to another node, which would see only the credential.
+        // Acting as another user is refused, because a forwarded call would carry only the credential.
         let access = match [libra_middleware::USER, "doas"]
             .into_iter()
             .find_map(|it| Some((it, metadata.get(it)?)))

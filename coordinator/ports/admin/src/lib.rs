@@ -33,7 +33,7 @@ use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Service, http};
 use tonic::server::NamedService;
 
-/// Maximum size of a request. That of `apply_setup` has all grants and policies.
+/// Maximum size of a request. An `apply_setup` request contains all grants and policies.
 const MAX_REQUEST_BYTES: usize = 8 << 20;
 
 /// The services that this port uses.

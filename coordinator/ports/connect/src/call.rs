@@ -91,8 +91,8 @@ fn explain_loss(
     response.map_err(|failure| lost_writes::unanswered(failure, record.as_deref()))
 }
 
-/// Whether the server has survived a broken connection. It then answers a repeated request from the first response on,
-/// which the client may have released.
+/// Whether Spark no longer has the first responses of a repeated request. This happens if only the connection broke:
+/// Spark then replays from the first response, which the client may have released.
 fn has_lost_beginning(response: &Result<http::Response<Body>, Failure>) -> bool {
     let headers = response.as_ref().ok().map(http::Response::headers);
     let status = headers.and_then(Status::from_header_map);
@@ -215,7 +215,7 @@ impl Connect {
         };
         let response = Box::pin(response).await;
         if stream.is_some_and(|stream| stream.is_active()) && has_no_server(&response) {
-            // Clients give up after some errors, but they reattach for as long as it takes.
+            // Clients give up after a few errors, but they reattach indefinitely.
             return Ok(reattach_response());
         }
         Ok(until_sent(response?, held))
@@ -303,7 +303,7 @@ impl Connect {
                     return response;
                 }
                 if Instant::now() > until {
-                    // After Spark's own error, a client would never use its session again.
+                    // Spark's own error is replaced, because it would make the client abandon its session.
                     return Err(session_moves().into());
                 }
                 sleep(MOVE_PAUSE).await;
@@ -342,7 +342,8 @@ impl Connect {
         let connect = self.clone();
         Box::pin(async move {
             let id = call.ids.operation_id.as_deref().unwrap_or_default();
-            // A write is sent again only as a new attempt: its server may live, and may have forgotten the operation.
+            // A write is sent again only as a new attempt, because its server may still be alive and have forgotten the
+            // operation.
             if let Some(status) = lost_writes::unless_repeatable(&call.upstream, id).await {
                 return status.into_http();
             }
@@ -445,7 +446,7 @@ impl Connect {
             let frames = stream::iter(parts).map(Frame::data).map(Ok::<_, Status>);
             Ok(Some((frames, (None, rest, call))))
         });
-        // A bad message breaks the call to Spark, too. Its sender must not be told to repeat it.
+        // An invalid message also breaks the call to Spark. Keep its error, so that the client is not told to retry.
         let refusal = Arc::new(OnceLock::new());
         let first_error = Arc::clone(&refusal);
         let frames = messages.try_flatten().inspect_err(move |status: &Status| {

@@ -71,7 +71,7 @@ fn with_written(framed: &[u8], written: Written) -> Option<Vec<Bytes>> {
         .find(|it| it.number == ERRORS)?;
     let mut error = first.value.bytes()?.to_vec();
     let message = written.appended_to(str::from_utf8(only_bytes(&error, MESSAGE)?).ok()?);
-    // Of two values of a field, the last one counts.
+    // Appending is enough: if a protobuf field occurs twice, the last value wins.
     put_bytes(&mut error, MESSAGE, message.as_bytes());
     let mut changed = response[..first.range.start].to_vec();
     put_bytes(&mut changed, ERRORS, &error);

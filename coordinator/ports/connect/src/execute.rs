@@ -74,7 +74,8 @@ impl Connect {
         }
         let plan = call.with_spark_user(&message, Some(&operation_id))?;
         let kind = match execution.kind {
-            // The query may name what is lost. As a statement, it is refused with that reason.
+            // The query may refer to lost session state. As a statement, it is refused with an error that names the
+            // loss.
             Kind::Analysis if self.has_unreported_loss(&call) => Kind::Work,
             // The client repeats a request that has become a statement.
             Kind::Analysis | Kind::Housekeeping | Kind::Cleanup if !is_new => Kind::Work,
@@ -182,7 +183,7 @@ impl Connect {
             return Ok(());
         }
         let spark = upstream.spark();
-        // If an earlier attempt has found no server, this one has just started, and its first answer takes long.
+        // If an earlier attempt found no server, the current server has just started, and is slow to answer.
         let limit = if call.is_unsent {
             SERVER_CHECK_TIME
         } else {
@@ -296,7 +297,8 @@ impl Connect {
                 .operations
                 .begin_operation(&caller, operation)
                 .await?;
-            // Spark would run the plan although the statement has ended, or the plan's end would end the statement.
+            // The id belongs to a statement that Spark does not know as an operation. The plan could run after that
+            // statement has ended, or end it.
             if method == Method::ExecutePlan && is_unknown_to_spark(&record) {
                 let (id, allowed) = (&record.operation_id, "a new random UUID");
                 return Err(ServiceError::invalid("operation_id", id, allowed));
@@ -443,7 +445,7 @@ impl Connect {
             && !record.state().has_ended()
             && last_response.is_some_and(|id| queries.is_from_lost_server(job, id, &call.upstream))
         {
-            // A client that has got any response does not send its request again.
+            // This node sends the request again, because a client that has received a response does not.
             return self.execute(call.into_execution(), query).await;
         }
         let open_stream = || {
@@ -466,7 +468,7 @@ impl Connect {
                     return Err(status::session_changed(&call.ids.session_id).into());
                 }
                 if record.is_in_doubt() {
-                    // Its commit may still be found.
+                    // The write's commit may still be found, so the client must keep waiting.
                     let _connected = open_stream();
                     sleep(RECOVERY_PAUSE).await;
                     return Ok(reattach_response());
@@ -634,7 +636,7 @@ async fn end_without_request(upstream: &Upstream, record: &StatementRecord) -> S
             None,
         )
         .await;
-    // The registry corrects this end if the write has got a commit grant meanwhile.
+    // Read the outcome back: the registry corrects it if the write has got a commit grant meanwhile.
     let ended = upstream
         .statement(&record.operation_id)
         .filter(|it| it.state().has_ended());
@@ -708,7 +710,8 @@ impl Listener for Analysis {
                 tracing::debug!(%error, "cannot record a failed query in the history");
             }
         });
-        // Otherwise the client could close its session meanwhile, which then takes no statement.
+        // Hold the error back until Spark has given its causes. Otherwise the client could close its session before the
+        // statement is recorded.
         Some(asked.map(|_| None).boxed())
     }
 }

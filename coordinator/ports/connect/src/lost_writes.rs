@@ -24,8 +24,8 @@ const MAX_WAIT: Duration = Duration::from_mins(10);
 const PAUSE: Duration = Duration::from_millis(250);
 const BROKEN: &str = "the connection to Spark broke";
 
-/// Whether the registry has given up the attempt in the Spark session of `upstream`. While the server seems to be dying,
-/// this waits for that decision.
+/// Whether the registry has abandoned the operation's attempt in the Spark session of `upstream`. While the server
+/// seems to be dying, waits for the registry's decision.
 pub(super) async fn is_attempt_lost(upstream: &Upstream, operation: &str) -> bool {
     let until = Instant::now() + MAX_WAIT;
     let is_undecided = |it: Arc<StatementRecord>| {
@@ -41,13 +41,14 @@ pub(super) async fn is_attempt_lost(upstream: &Upstream, operation: &str) -> boo
     record.is_some_and(|it| !upstream.has_run(&it))
 }
 
-/// Whether the Spark session of `upstream` seems to be lost. If Spark confirms that, this asks the registry for another one.
+/// Whether the Spark session of `upstream` seems to be lost. If Spark confirms the loss, asks the registry for a new
+/// Spark session.
 async fn check_for_loss(upstream: &Upstream) -> bool {
     let spark = upstream.spark();
     if spark.has_context().await != Ok(true) {
         return true;
     }
-    // The context may be that of a new process at the same address.
+    // The Spark context may belong to a new process at the same address.
     match spark.keep_alive().await {
         Ok(()) => false,
         Err(error) if error.kind.is_session_lost() && upstream.is_current() => {
@@ -58,7 +59,7 @@ async fn check_for_loss(upstream: &Upstream) -> bool {
     }
 }
 
-/// The error for the client of an operation whose stream from Spark has broken. `None` if this call can send it again.
+/// The client's error after an operation's stream from Spark has broken. `None` if this call may resend the operation.
 pub(super) async fn unless_repeatable(upstream: &Upstream, operation: &str) -> Option<Status> {
     let record = upstream.statement(operation).filter(|it| !it.is_query())?;
     if !could_be_doubled(&record) {

@@ -249,7 +249,7 @@ impl Operations {
         });
     }
 
-    /// The error that the client of a write gets. `status` is Spark's, and `failure` is absent after a cancellation.
+    /// The error for the client of a write. `status` comes from Spark. `failure` is `None` after a cancellation.
     fn error_for_client(
         &self,
         status: &Status,
@@ -358,7 +358,7 @@ impl OperationStream {
         let is_cancelled = state == StatementState::Cancelled;
         let forwarded = record.forwarded.as_ref();
         let only_reads = forwarded.is_some_and(|forwarded| forwarded.only_reads);
-        // Such an operation can be left behind, and then its server may end together with it.
+        // Such an operation can be left behind by a move, and its server may stop as soon as the operation ends.
         let has_no_changes = forwarded.is_some_and(|it| it.leaves_session_unchanged);
         let may_change_session = upstream.keeps_state && !only_reads;
         let committed = tokio::spawn(async move {
@@ -429,7 +429,7 @@ impl OperationStream {
             if is_superseded() {
                 return Some(status::session_moves());
             }
-            // The gate can know that nothing was written, although Spark has not said so.
+            // The registry may know that nothing was written, although Spark has not said so.
             if let Some(ended) = upstream
                 .statement(id)
                 .filter(|it| is_unknown && it.written() == Written::No)

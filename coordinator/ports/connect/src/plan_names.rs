@@ -159,7 +159,7 @@ fn pipeline_step(command: &[u8]) -> Option<String> {
         2 => named("DefineOutput", text(step, &[2])),
         3 => named("DefineFlow", text(step, &[2])),
         4 => named("DropDataflowGraph", None),
-        // Clients do not send the name of a pipeline. Its storage is as unique.
+        // Clients do not send a pipeline's name, so its storage location identifies it.
         5 if is_dry() => named("StartRun (dry)", text(step, &[6])),
         5 => named("StartRun", text(step, &[6])),
         6 => named("DefineSqlGraphElements", text(step, &[2])),

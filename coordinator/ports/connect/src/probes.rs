@@ -13,7 +13,7 @@ use super::upstreams::Upstream;
 /// A longer request is not probed. It would cost much to send it twice.
 const MAX_PROBED_BYTES: usize = 2 << 20;
 
-/// Starts the probe of a statement if that waits for a slot. `request` has the parts of the message that Spark would get.
+/// Starts to probe a statement if it waits for a slot. `request` has the parts of the message that Spark would get.
 pub(super) fn probe_if_waiting(
     prober: &Prober,
     (upstream, access): (&Arc<Upstream>, StatementAccess),

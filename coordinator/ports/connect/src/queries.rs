@@ -1,4 +1,4 @@
-//! The requests of running queries and writes, so that they can run again when its Spark server is lost.
+//! Keeps the requests of running queries and writes, so that they can run again if their Spark server is lost.
 //!
 //! A client sends its request again by itself only if it has got no response at all. But Spark sends the schema and its
 //! progress long before the first row.
@@ -57,8 +57,8 @@ impl Queries {
         }
     }
 
-    /// The request of a query and its first upstream, if a client that reattaches after `last_response` has no row.
-    /// Otherwise forgets the query: the next stream begins in the middle of the result.
+    /// Returns a query's request and first upstream, if the client has no row up to `last_response`. Otherwise forgets
+    /// the query, because the next stream begins in the middle of the result.
     pub(super) fn before_rows(
         &self,
         job: JobId,

@@ -66,7 +66,8 @@ pub(super) fn ended(record: &StatementRecord) -> Status {
         None if record.state() == StatementState::Succeeded => of_spark(&ErrorClass::ResultLost.error(
             "the operation has succeeded, but its responses are lost because the session moved to another Spark server",
         )),
-        // Libra's errors can quote Spark. Clients search the whole message for these classes, and hide the real error.
+        // Libra's errors can quote Spark. A client that finds `INVALID_HANDLE.` anywhere in a message hides the real
+        // error.
         Some(error) if record.state() != StatementState::Cancelled => of_spark(&StatementError {
             message: error.message.replace("INVALID_HANDLE.", ""),
             ..error.clone()

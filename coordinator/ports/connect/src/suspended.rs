@@ -83,7 +83,7 @@ pub(super) async fn answer(
         Method::ReleaseExecute => {
             let statement = services.operations.client_operation(&id, &operation_id);
             if statement.is_some_and(|it| it.left_behind_in.is_some() && !it.state().has_ended()) {
-                // It still runs on an earlier server.
+                // The operation still runs on an earlier server.
                 return Ok(None);
             }
             let request = ReleaseExecuteRequest::decode(message.clone()).map_err(malformed)?;

@@ -203,7 +203,8 @@ impl Upstreams {
             .operations
             .client_operation(id, ids.operation_id.as_deref()?)?;
         let incarnation = statement.left_behind_in.as_deref()?;
-        // The server may be stopped once the operation has ended, and clients repeat a release that fails.
+        // The release of an ended operation skips the old server: it may have stopped, and clients retry a failed
+        // release.
         let servers = &self.services.core.options().servers;
         let has_server = matches!(servers.of_session(&statement.server), Ok(Some(_)));
         if (method == Method::ReleaseExecute || !has_server) && statement.state().has_ended() {
@@ -223,7 +224,7 @@ impl Upstreams {
         record: &SessionRecord,
         public_id: &str,
     ) -> Result<Arc<Upstream>, Failure> {
-        // After Spark's own error, a client would never use its session again.
+        // Spark's own error would make the client abandon its session, even one that can move.
         let changed = || {
             if record.keeps_state {
                 status::session_moves()

@@ -151,7 +151,7 @@ impl<L: Listener> WatchedBody<L> {
     }
 }
 
-/// Returns a body that this node reads on for a moment if its client leaves early.
+/// Wraps a body, so that this node briefly keeps reading it if the client disconnects early.
 ///
 /// ADBC closes its stream as soon as it has what it needs. If the node closed the stream from Spark too, Spark would
 /// cancel an operation whose work is done, and the body's listener would not learn that it has succeeded.

@@ -48,13 +48,13 @@ pub(super) struct Call {
     pub(super) cache: Option<bool>,
     /// The client's trace and span.
     pub(super) trace: Option<TraceContext>,
-    /// Whether the client reads the schema that comes with a prepared statement. Finding it costs a statement. ADBC
-    /// prepares every query and rarely reads that schema, so it gets one only if it asks with [`PREPARED_SCHEMA`].
+    /// Whether the client reads the result schema of a prepared statement, which takes an extra statement to find. ADBC
+    /// prepares every query and rarely reads the schema, so it must ask for it with [`PREPARED_SCHEMA`].
     pub(super) reads_prepared_schema: bool,
     /// Whether the client accepts -1 as the number of changed rows of a prepared statement.
     pub(super) accepts_unknown_count: bool,
-    /// Whether the client may be an ODBC driver. Its applications allocate a buffer of a column's length, and cut
-    /// longer values. But a `STRING` has no useful limit, and a `UNION` can exceed the length of a `VARCHAR`.
+    /// Whether the client may be an ODBC driver, which gets no column lengths. ODBC applications truncate values to
+    /// that length, but a `STRING` has no useful limit, and a `UNION` can exceed the length of a `VARCHAR`.
     pub(super) allocates_by_length: bool,
     /// Whether the client reads all endpoints of a result. Some clients read only the first one.
     pub(super) reads_all_endpoints: bool,

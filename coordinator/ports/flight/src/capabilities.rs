@@ -20,7 +20,7 @@ impl Call {
         &self,
         request: CommandGetSqlInfo,
     ) -> Result<RecordBatch, ServiceError> {
-        // A caller whom Spark may not be asked for must not use up the node's attempt.
+        // The node asks Spark only rarely, so a caller who may not run statements must not use up an attempt.
         if Vocabulary::is_in(&request.info) && self.caller.may_run().is_ok() {
             self.vocabulary.refresh(self.clone().built_in_names()).await;
         }

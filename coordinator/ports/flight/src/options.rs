@@ -78,7 +78,7 @@ pub(super) async fn set(call: &Call, body: &Bytes) -> Result<Vec<u8>, Failure> {
         };
         match call.result(SubmitRequest::sql(sql)).await {
             Ok(_) => {}
-            // Spark refuses the option. The result has no room for a text, so a key of Libra fails the whole call.
+            // Spark refuses the option. The result cannot carry a message, so a refused Libra key fails the whole call.
             Err(Failure::Status(_)) if why_own_key_is_refused(&name).is_none() => {
                 result.errors.insert(name, CANNOT_BE_SET);
             }

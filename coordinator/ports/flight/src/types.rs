@@ -34,7 +34,7 @@ enum Size {
     Decimal,
     /// The precision is the maximum length.
     Length,
-    /// The precision is the length of the text, which has so many characters before the fraction of the seconds.
+    /// The precision is the length of the value as text. The number is the length without fractional seconds.
     Clock(i32),
     /// Microseconds, and no precision.
     Seconds,

@@ -19,8 +19,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// Time between two attempts afterwards. Only an upgrade of Spark changes the answer.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// Each list, the plug-in's groups that belong to it, and the names that it has even without Spark. These functions are
-/// those of ODBC that all supported versions of Spark have.
+/// Each list, with the plug-in's groups that fill it, and the names that it has even before Spark answers. These
+/// default functions are the ODBC functions that all supported Spark versions have.
 const LISTS: [(SqlInfo, &[&str], &str); 5] = [
     (SqlInfo::SqlKeywords, &["keywords"], KEYWORDS),
     (

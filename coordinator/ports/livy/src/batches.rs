@@ -157,8 +157,7 @@ async fn find(call: &Call, named: &IdOrName) -> Result<Batch, ServiceError> {
     })
 }
 
-/// The number of the caller's newest batch with this name. Without one, the batches of others count if the caller
-/// sees them.
+/// The number of the caller's newest batch with this name. Falls back to other users' batches that the caller may see.
 async fn newest_with_name(call: &Call, name: &str) -> Result<Option<u64>, ServiceError> {
     for user in [Some(call.caller.user().to_string()), None] {
         let filter = BatchFilter {

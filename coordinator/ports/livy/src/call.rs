@@ -159,7 +159,7 @@ async fn handle(
         cache: wants_cache(headers)?,
         foreign_users: ForeignUsers::of(headers, uri),
     };
-    // The user of a POST is known only when its body or its session is.
+    // A POST is checked later, because its user comes from its body or its session.
     if request.method() != Method::POST || statement.is_some() {
         call.foreign_users.check(&call.caller)?;
     }

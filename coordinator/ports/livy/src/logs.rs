@@ -105,7 +105,7 @@ impl Logs {
 /// Why a batch has failed, as the last line of its log: Airflow shows nothing else.
 fn end_of(batch: &Batch) -> Option<String> {
     let error = batch.error.as_ref()?;
-    // The other lines are the end of the log itself.
+    // Only the first line is needed: the others repeat the end of the log.
     let reason = error.message.lines().next().unwrap_or_default();
     let reason = reason.trim_end_matches(':');
     Some(format!("[{}] {reason}", error.error_class))

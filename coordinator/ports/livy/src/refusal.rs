@@ -22,7 +22,7 @@ impl Refusal {
             // Clients retry a request after any status of 500 or above, even if the request runs a statement. So
             // clients must not see such a status if the request may have taken effect.
             _ if self.0.outcome_unknown => 409,
-            // Livy has deleted such sessions.
+            // Livy deletes such sessions, so clients expect 404.
             ErrorCode::SessionClosed | ErrorCode::SessionFailed => 404,
             code => code.kind().status,
         }

@@ -134,7 +134,7 @@ impl Resources {
                 continue;
             };
             match meaning(key, &value)? {
-                // A program may have a use for the keys of other servers.
+                // Only Livy's keys are dropped, because a program may read those of other gateways.
                 Meaning::Ignored if plain_key(key).starts_with("livy.") => {}
                 Meaning::User => check_same_user(key, &value, user)?,
                 _ => drop(conf.insert(key.clone(), value)),
@@ -162,7 +162,7 @@ impl Resources {
 pub(crate) struct OtherFields(BTreeMap<String, Value>);
 
 impl OtherFields {
-    /// Refuses a field that has a value, and is not in `harmless`. It may be a misspelled `proxyUser`.
+    /// Refuses any non-null field that is not in `harmless`, because it may be a misspelled `proxyUser`.
     pub(crate) fn check(&self, harmless: &[&str]) -> Result<(), ServiceError> {
         let mut fields = self.0.iter();
         let Some((name, _)) =

@@ -12,7 +12,7 @@ use serde_json::value::{RawValue, to_raw_value};
 use crate::call::Call;
 use crate::schema;
 
-/// Livy's default, too.
+/// Maximum number of rows in a result, as in Livy by default.
 const MAX_ROWS: u64 = 1_000;
 
 /// The columns and the first rows of a result. Both are empty if the statement has no result table.

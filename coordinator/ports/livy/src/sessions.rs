@@ -52,8 +52,8 @@ async fn visible(call: &Call) -> Result<Vec<SessionSnapshot>, ServiceError> {
     Ok(sessions)
 }
 
-/// Finds a session. A name means the caller's newest session with this name. Without one, the sessions of others count if
-/// the caller sees them.
+/// Finds a session. A name means the caller's newest session with this name, or else another user's session that the
+/// caller may see.
 pub(crate) async fn find(call: &Call, named: &IdOrName) -> Result<SessionSnapshot, ServiceError> {
     match named {
         IdOrName::Id(number) => with_number(call, *number).await,
@@ -61,7 +61,7 @@ pub(crate) async fn find(call: &Call, named: &IdOrName) -> Result<SessionSnapsho
             let sessions = visible(call).await?.into_iter();
             let found =
                 sessions.filter(|it| livy_of(&it.record).is_some_and(|it| it.name == *name));
-            // Of equal ones, this takes the last.
+            // In a tie, `max_by_key` takes the last session, which is the newest.
             let found = found.max_by_key(|it| is_own(call, &it.record));
             found.ok_or_else(|| unknown(named))
         }
@@ -147,7 +147,7 @@ pub(crate) async fn create(call: Call, Body(body): Body<NewSession>) -> Result<R
 }
 
 fn check(body: &NewSession) -> Result<(), ServiceError> {
-    // These only say how long an unused session lives.
+    // These fields are harmless: they only set how long an unused session lives.
     body.other
         .check(&["heartbeatTimeoutInSecond", "ttl", "idleTimeout"])?;
     let kind = body.kind.as_deref().unwrap_or("sql");
@@ -232,7 +232,7 @@ pub(crate) async fn close(call: Call, Path(named): Path<IdOrName>) -> Result<Jso
     let session = find(&call, &named).await?;
     let id = session.record.session_id.parse();
     let id = id.map_err(|_| unknown(&named))?;
-    // An administrator can also close the session of a user for whom nobody may act any more.
+    // An administrator can close a session even if nobody may act for its user any more.
     let call = match call
         .clone()
         .for_proxy_user(Some(&session.record.user))

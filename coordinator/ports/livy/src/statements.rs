@@ -52,7 +52,7 @@ pub(crate) async fn run(
         check_same_user(key, value, &record.user)?;
     }
     let of_session = record.client.as_ref().map(|client| client.pool.as_str());
-    // After a change of team, the session goes on in the new default pool.
+    // A user who may no longer use the session's pool, as after a change of team, gets the default pool.
     let of_session = of_session.filter(|pool| call.services.pools.may_use_pool(&call.caller, pool));
     let submission = Submission {
         session: record.session_id.parse().map_err(ServiceError::internal)?,
@@ -122,7 +122,7 @@ pub(crate) struct ListOrder {
     order: Option<String>,
 }
 
-/// The statements of a session. This is no `Value`, because that would round decimals.
+/// The statements of a session. A JSON `Value` is not used, because it would round decimals.
 #[derive(Debug, Serialize)]
 pub(crate) struct List {
     total_statements: usize,

@@ -57,8 +57,8 @@ impl Access {
         }
     }
 
-    /// The same request, for the user whom it names, such as with [`crate::named_user`]. If the name is not valid, or the
-    /// sender may not act for that user, there is no caller any more.
+    /// Makes the request act for the user `named`, for example from [`crate::named_user`]. If the name is invalid, or
+    /// the sender may not act for that user, [`Self::caller`] then fails.
     pub async fn acting_for(mut self, named: Result<Option<UserName>, ServiceError>) -> Self {
         if matches!(named, Ok(None)) {
             return self;
@@ -78,7 +78,7 @@ impl Access {
         self
     }
 
-    /// The same request. It has no caller any more if it would run as a proxy or an administrator, although `foreign` has
+    /// Makes [`Self::caller`] fail if the request would run as a proxy or an administrator, although `foreign` names
     /// another user. Call this after [`Self::acting_for`].
     pub fn refusing(mut self, foreign: &ForeignUsers) -> Self {
         let auth = &self.inner.middleware.auth;

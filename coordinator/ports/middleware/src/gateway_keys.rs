@@ -23,7 +23,7 @@ const WRAPPERS: [&str; 3] = ["spark.hadoop.", "spark.__livy__.", "spark."];
 const WRAPPED: [&str; 3] = ["hive.server2.", "kyuubi.", "livy."];
 const UNKNOWN: &str =
     "none; Libra does not know this key and cannot safely ignore it, so remove it";
-/// The ends of the keys with which a Spark application gets another user of Hadoop.
+/// Suffixes of the keys that make a Spark application log in to Hadoop as another user.
 const LOGIN_KEYS: [&str; 6] = [
     ".kerberos.keytab",
     ".kerberos.principal",
@@ -164,7 +164,7 @@ fn first_token(sql: &str) -> Option<(&str, &str)> {
     Some((&sql[token.start..token.end], &sql[token.start..]))
 }
 
-/// The text behind SET or RESET, if the statement is about settings. `SET VARIABLE` is not, and can run a query.
+/// The text after SET or RESET, if the statement is about settings. `None` for `SET VARIABLE`, which can run a query.
 fn after_command<'a>(sql: &'a str, commands: &[&str]) -> Option<&'a str> {
     let (command, text) = first_token(sql).filter(|it| is_one_of(it.0, commands))?;
     let (next, rest) = first_token(&text[command.len()..]).unwrap_or_default();

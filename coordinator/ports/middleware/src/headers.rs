@@ -180,8 +180,8 @@ pub fn parse_user(field: &str, name: &str) -> Result<UserName, ServiceError> {
         .map_err(|error: InvalidId| ServiceError::invalid(field, name, error.allowed))
 }
 
-/// The user in a gateway's field `field`. With authentication the name must be valid as it is: an adapted name could be
-/// another user's, and an empty one would mean the gateway's own account.
+/// Parses the user that a gateway names in `field`. With authentication, the name must be valid unchanged: a sanitized
+/// name could be another user's, and an empty one would mean the gateway's own account.
 ///
 /// # Errors
 /// When the name is not allowed.
@@ -218,7 +218,7 @@ pub fn check_query(uri: &Uri, known: &[&str]) -> Result<(), ServiceError> {
     Err(ServiceError::new(ErrorCode::InvalidRequest, message))
 }
 
-/// The names of users that a request has in places which Libra does not obey, each with its place.
+/// User names in headers and parameters that Libra does not obey, each with the name of its field.
 #[derive(Debug, Clone, Default)]
 pub struct ForeignUsers(Vec<(&'static str, String)>);
 

@@ -28,13 +28,13 @@ use super::{LEADER_WAIT, Middleware};
 
 /// Clients of HiveServer2 keep only the cookie of this name.
 const COOKIE: &str = "hive.server2.auth";
-/// A cookie no longer counts this long before its end. Otherwise it could end between the check of a request and that of
-/// its call, and a client logs in again only after the first kind of refusal.
+/// A cookie is refused this long before it expires. Otherwise it could expire between the check of the HTTP request and
+/// the check of the call in it. Clients log in again only if the first check fails.
 const COOKIE_MARGIN_MS: u64 = 5_000;
 /// The largest token of Active Directory has 48,000 bytes.
 const MAX_TOKEN_CHARS: usize = 64 << 10;
 
-/// The default of `krb5.conf`, which another node may have even if this one allows less.
+/// The default in `krb5.conf`. Another node may allow this skew even if this node allows less.
 const DEFAULT_CLOCK_SKEW: Duration = Duration::from_mins(5);
 
 /// The token in a header `Authorization`. `None` if it has another scheme. Hive JDBC puts a colon before the token.
@@ -62,7 +62,7 @@ pub fn ticket_cookie(headers: &HeaderMap) -> Option<&str> {
 
 /// A ticket or a cookie that is valid, with the headers for the answer.
 pub struct Negotiated {
-    /// The user, and the end of the login.
+    /// The user, and when the login expires.
     pub claims: Claims,
     cookie: Option<String>,
     reply: Option<HeaderValue>,
@@ -79,8 +79,8 @@ impl Negotiated {
     }
 }
 
-/// Tells the client of a refused request that it can send a ticket. It is the last challenge: clients of MCP read only
-/// the first one, and those of Hadoop only the last.
+/// Adds the `Negotiate` challenge to a 401 response. It comes last, because MCP clients read only the first challenge,
+/// and Hadoop clients only the last.
 pub fn add_challenge(response: &mut Response) {
     if response.status() == StatusCode::UNAUTHORIZED {
         let challenge = HeaderValue::from_static("Negotiate");
@@ -118,12 +118,12 @@ impl Middleware {
         leader_wait: Duration,
     ) -> Result<Accepted, ServiceError> {
         let accepted = self.acceptor()?.accept(token).await.map_err(refused)?;
-        // A principal that is no user must not fill the registry.
+        // Check the user first, so that principals without a user cannot fill the registry.
         let user = self.user_of_principal(&accepted.client)?;
         let caller =
             Caller::anonymous(Instant::now() + leader_wait).with_unchecked_name(Some(user));
-        // The client's clock may be ahead by the skew, another node's behind, and that node allows the skew again.
-        // It then may wait for a leader.
+        // Remember the token while any node could accept it: the client's clock may be ahead by the skew, another
+        // node's clock behind by the skew, and that node allows the skew again. It may also wait for a leader.
         let keep = 3 * accepted.allowed_skew.max(DEFAULT_CLOCK_SKEW) + 2 * LEADER_WAIT;
         let token = UseKerberosToken {
             principal: accepted.client.clone(),
@@ -197,7 +197,7 @@ impl Middleware {
         })
     }
 
-    /// `None` if there is no cookie, or it does not count any more. The client can then send a ticket.
+    /// `None` if the cookie is missing, invalid or about to expire. The client can then send a ticket.
     fn check_cookie(&self, headers: &HeaderMap) -> Option<Negotiated> {
         let cookie = ticket_cookie(headers)?;
         let (principal, end_ms) = self
@@ -226,7 +226,8 @@ impl Middleware {
             && !headers.contains_key(SEC_FETCH_SITE);
         let mut login = None;
         if is_open && authorization(headers).is_none_or(|it| negotiate_token(it).is_some()) {
-            // The cookie counts first: PyHive sends its first token with each call, and that is a replay.
+            // Check the cookie first: PyHive resends its first token with each call, which would be refused as a
+            // replay.
             login = match self.check_cookie(headers) {
                 Some(known) => Some(Ok(known)),
                 None => Box::pin(self.check_ticket(headers, leader_wait)).await,

@@ -130,8 +130,9 @@ impl Middleware {
         access.refusing(&ForeignUsers::of(headers, uri))
     }
 
-    /// Authenticates a request for the user `named`. That needs a leader, so this waits for one, for at most [`LEADER_WAIT`].
-    /// It can also wait for the identity provider, because a client takes a failed poll for a failed statement.
+    /// Authenticates a request for the user `named`, and waits up to [`LEADER_WAIT`] for a leader. With
+    /// `waits_for_provider`, also waits for the identity provider, because a client takes a failed poll for a failed
+    /// statement.
     pub async fn access_with_retries(
         &self,
         operation: &str,
@@ -150,7 +151,7 @@ impl Middleware {
                 it.code == ErrorCode::NoLeader
                     || it.code == ErrorCode::NoIdentityProvider && waits_for_provider
             });
-            // The check of a ticket has waited already, and is not repeated.
+            // A failed Kerberos login is not retried, because its check has already waited for a leader.
             let is_final = peer.kerberos.as_deref().is_some_and(Result::is_err);
             if !is_outage || is_final || Instant::now() >= until {
                 return access;

@@ -176,7 +176,7 @@ impl Transport {
             Err(End::Refused(error)) => Err(*error),
             Err(End::Closed) => return Err(End::Closed),
         };
-        // A refusal takes the way of all others, into the audit log.
+        // A refused login also goes through `log_in`, so that it reaches the audit log.
         self.sender.peer.kerberos = Some(Arc::new(login));
         self.sender.peer.record_request();
         self.holder = Some(self.thrift.log_in(&self.sender).await?.holder());
@@ -216,7 +216,7 @@ impl Transport {
         Ok(Claims {
             user: user.to_string(),
             groups: Vec::new(),
-            // A client cannot show a new ticket on an open connection.
+            // The login never expires, because a client cannot send a new ticket on an open connection.
             expires_at_ms: 0,
         })
     }

@@ -33,10 +33,10 @@ pub(crate) struct Thrift {
 #[derive(Clone, Default)]
 pub(crate) struct Sender {
     pub(crate) peer: Peer,
-    /// As in the header of HTTP.
+    /// The credential, in the format of the HTTP header `Authorization`.
     pub(crate) authorization: Option<Vec<u8>>,
-    /// The user for whom the sender wants to act, as the transport says it. An error fails each call and not the login,
-    /// because JDBC does not show the text of an HTTP error.
+    /// The user for whom the sender wants to act, as named in the transport. An error fails each call instead of the
+    /// login, because JDBC does not show the text of an HTTP error.
     pub(crate) named: Option<Result<UserName, ServiceError>>,
     pub(crate) foreign_users: ForeignUsers,
     /// The handles of the sessions that a binary connection has used. `None` for HTTP.
@@ -161,7 +161,7 @@ impl Failure {
                 let state = match error.code {
                     ErrorCode::Unauthenticated => "28000",
                     ErrorCode::Forbidden => "42501",
-                    // A pool of connections replaces a connection after an error of the class 08.
+                    // Connection pools replace a connection after an error of SQLSTATE class 08.
                     ErrorCode::SessionNotFound
                     | ErrorCode::SessionClosed
                     | ErrorCode::SessionFailed => "08003",

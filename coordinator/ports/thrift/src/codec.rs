@@ -55,7 +55,7 @@ pub enum Value<'a> {
     Number(i64),
     Binary(&'a [u8]),
     Struct(Vec<(i16, Value<'a>)>),
-    /// A list or a set. In a map, keys and values take turns.
+    /// A list, a set, or a map as alternating keys and values.
     List(Vec<Value<'a>>),
 }
 
@@ -153,7 +153,7 @@ pub fn read_frame<'a>(input: &mut &'a [u8]) -> Result<&'a [u8], ParseError> {
 /// # Errors
 /// When the message is incomplete, or says that the client gives up.
 pub fn read_sasl<'a>(input: &mut &'a [u8]) -> Result<&'a [u8], ParseError> {
-    // Clients disagree on the other statuses.
+    // Only BAD (3) and ERROR (4) are checked, because clients use the other statuses inconsistently.
     if matches!(input.try_get_u8()?, 3 | 4) {
         return Err(ParseError::Invalid("the client aborted the login"));
     }

@@ -147,7 +147,7 @@ pub(crate) fn rows(
     Ok(row_set(start, columns.collect::<Result<_, _>>()?))
 }
 
-/// A null has a value too, which clients ignore.
+/// Writes one value. A null needs a placeholder value, which clients ignore.
 fn write_value(out: &mut Vec<u8>, cells: &Cells<'_>, row: usize) -> Result<(), UnknownZone> {
     match cells {
         Cells::Boolean(array) => out.put_u8(array.value(row).into()),
@@ -155,7 +155,7 @@ fn write_value(out: &mut Vec<u8>, cells: &Cells<'_>, row: usize) -> Result<(), U
         Cells::Short(array) => out.put_i16(array.value(row)),
         Cells::Int(array) => out.put_i32(array.value(row)),
         Cells::Long(array) => out.put_i64(array.value(row)),
-        // Through its text, so that 0.1 stays 0.1.
+        // Convert to a double through text, so that 0.1 stays 0.1.
         Cells::Float(array) => {
             out.put_f64(array.value(row).to_string().parse().unwrap_or(f64::NAN))
         }

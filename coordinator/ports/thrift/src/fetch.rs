@@ -67,7 +67,7 @@ pub(crate) async fn results(call: &Call<'_>) -> Result<Fields, Failure> {
     }
     let (job, until) = (statement.job(), Instant::now() + LEADER_WAIT);
     if statement.is_past {
-        // This fails with the reason.
+        // Only the history still has the statement, so this call fails and says why.
         call.services
             .results
             .open_result(&session.caller, &statement)
@@ -98,7 +98,7 @@ async fn try_fetch(
 ) -> Result<Option<Fields>, Failure> {
     let services = call.services;
     let caller = || with_leader_wait(session.caller.clone());
-    // While the session stays with one binary connection, all its cursors have moved through this node.
+    // Only HTTP needs to catch up: on a binary connection, all cursor moves went through this node.
     if call.sender.sessions.is_none() {
         services.core.catch_up(&caller()).await?;
     }
@@ -140,7 +140,7 @@ async fn try_fetch(
     if is_at_end && reader.is_stored {
         *kept = None;
     }
-    // The first of them is recorded, because `FETCH_PRIOR` counts from the start of the last page.
+    // The first empty page is still recorded, because `FETCH_PRIOR` counts from the start of the last page.
     let is_current = next == last
         || is_at_end && last.start == last.end
         || services
@@ -201,7 +201,7 @@ fn response(rows: &Fields, has_more: bool) -> Fields {
         .nested(TFetchResultsResp::RESULTS, rows)
 }
 
-/// The warnings and errors of Spark's driver. Only a failed statement says why they are missing.
+/// The warnings and errors of Spark's driver. If they cannot be read, the reason is shown only for a failed statement.
 async fn driver_log(
     call: &Call<'_>,
     session: &Session,

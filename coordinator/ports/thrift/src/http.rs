@@ -29,7 +29,7 @@ async fn respond(State(thrift): State<Thrift>, request: Request) -> Response {
 async fn to_response(thrift: &Thrift, request: Request) -> Response {
     match read_and_answer(thrift, request).await {
         Ok(answer) => ([(header::CONTENT_TYPE, "application/x-thrift")], answer).into_response(),
-        // JDBC gives up after any status. But if the connection ends without one, it asks another node.
+        // Never answer: JDBC gives up after any error status, but tries another node if the connection just ends.
         Err(error) if error.code == ErrorCode::Draining => std::future::pending().await,
         Err(error) => {
             let status = StatusCode::from_u16(error.code.kind().status)

@@ -17,7 +17,7 @@ use crate::{fetch, operations, sessions};
 
 type Method = for<'a> fn(&'a Call<'a>) -> BoxFuture<'a, Result<Fields, Failure>>;
 
-/// A recently expired credential may call these, for the statements that it has submitted.
+/// The methods that a recently expired credential may still call, for statements that were submitted with it.
 fn method_for_statement(name: &str) -> Option<Method> {
     Some(match name {
         "GetOperationStatus" => |call| operations::status(call).boxed(),

@@ -24,7 +24,7 @@ use crate::settings;
 
 /// How long a poll waits. JDBC polls without a pause, and cannot cancel meanwhile.
 const JDBC_POLL: Duration = Duration::from_secs(1);
-/// Python's clients, which do not count their calls, sleep after a poll: dbt for 5 s.
+/// How long a poll of a Python client (sequence number 0) waits. These clients sleep between polls: dbt for 5 s.
 const PYTHON_POLL: Duration = Duration::from_secs(5);
 
 /// A response with the handle of a statement. It names the session too, because a restore can give the number of a
@@ -135,7 +135,7 @@ pub(crate) async fn list(call: &Call<'_>, kind: i32, what: &str) -> Result<Field
         description: Some(format!("Thrift: a client lists {what}")),
         ..SubmitRequest::sql(format!("{SHOW_METADATA}{listing}"))
     };
-    // Without its number, a repeated call gets a new statement, and not the cancelled one.
+    // The call number is 0, so that a repeated call gets a new statement instead of the cancelled one.
     let job = session.submit(call, 0, request, &[]).await?.job();
     let waiting = until_succeeded(call.services, job);
     let Some(outcome) = call.abandoned.run_until_cancelled(waiting).await else {
@@ -182,13 +182,14 @@ pub(crate) async fn status(call: &Call<'_>) -> Result<Fields, Failure> {
         .is_some_and(|it| it.error_class == ErrorClass::Timeout.name());
     let state = match record.state() {
         StatementState::Cancelled => TOperationState::CANCELED,
-        // Only clients that set a time limit know this state.
+        // Only clients that set a time limit understand `TIMEDOUT`.
         StatementState::Failed if has_timed_out && record.timeout_ms != 0 => {
             TOperationState::TIMEDOUT
         }
         StatementState::Failed => TOperationState::ERROR,
         _ if statement.is_readable() => TOperationState::FINISHED,
-        // Also while it is queued: the usual loop of PyHive ends at `PENDING`, and closing the cursor then cancels it.
+        // Queued statements too: PyHive's usual loop stops polling at `PENDING`, and closing the cursor then cancels
+        // them.
         _ => TOperationState::RUNNING,
     };
     let response = Fields::new()

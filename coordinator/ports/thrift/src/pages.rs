@@ -26,7 +26,7 @@ const PAGE_BYTES: usize = 8 << 20;
 /// Batches with the index of their first row.
 type Batches = BoxStream<'static, Result<(u64, RecordBatch), ServiceError>>;
 
-/// The place for the reader of one statement. A call locks it.
+/// Holds the reader of one statement. A call locks it while reading.
 pub(crate) type Place = Arc<tokio::sync::Mutex<Option<Reader>>>;
 
 /// The open readers of this node.

@@ -10,7 +10,7 @@ use tokio::task::spawn_blocking;
 use crate::call::invalid_request;
 use crate::codec::frame;
 
-/// A smaller buffer would be mostly signatures.
+/// Minimum buffer size. In smaller frames, signatures would take most of the space.
 const MIN_BUFFER_BYTES: u32 = 1_024;
 
 /// The bit of a protection in offer and choice.
@@ -22,8 +22,8 @@ fn bit(protection: Protection) -> u8 {
     }
 }
 
-/// The node's offer: its protections, and its buffer. That is as large as the field allows, because the limit for requests
-/// counts instead.
+/// The node's offer: its protections and its buffer size. The size is the largest possible, because the limit on
+/// request size applies instead.
 pub(crate) fn offer(offered: &[Protection]) -> Vec<u8> {
     let bits = offered.iter().fold(0, |bits, it| bits | bit(*it));
     let size = if bits == bit(Protection::Auth) {
@@ -83,7 +83,7 @@ pub fn read_choice<'a>(
     })
 }
 
-/// Signs or encrypts the frames of a connection. It goes on after the end of the ticket.
+/// Signs or encrypts the frames of a connection, even after the ticket has expired.
 pub(crate) struct Layer {
     context: Arc<Mutex<Context>>,
     is_secret: bool,

@@ -28,7 +28,7 @@ use crate::settings::{self, FETCH_SIZE, Opening};
 /// The first version with rows in columns.
 const OLDEST_VERSION: i32 = TProtocolVersion::V6;
 const NEWEST_VERSION: i32 = TProtocolVersion::V10;
-/// The session of a binary connection stays for this long after it, because some clients connect again.
+/// How long a session outlives its binary connection, because some clients reconnect.
 const RECONNECT_TIME: Duration = Duration::from_secs(30);
 /// Longer than any statement.
 const FOR_EVER: Duration = Duration::from_hours(365 * 24);
@@ -87,15 +87,16 @@ impl Session {
         Ok(session)
     }
 
-    /// The number by which a repeated call is recognized; 0 if there is none. Only clients of HTTP repeat calls. A client
-    /// that sends the same number with all calls does not mean that they are the same call.
+    /// The sequence number that identifies a repeated call; 0 if there is none. Only HTTP clients repeat calls. Some
+    /// clients send the same number with every call, so that number is ignored.
     pub(crate) fn call_number(&self, call: &Call<'_>) -> i32 {
         let is_counted =
             call.sender.sessions.is_none() && call.sequence != self.thrift.first_sequence;
         if is_counted { call.sequence } else { 0 }
     }
 
-    /// Submits a statement, once for each [call number](Self::call_number). `overlay` has the settings that count only for it.
+    /// Submits a statement, once for each [call number](Self::call_number). `overlay` has settings for this statement
+    /// only.
     pub(crate) async fn submit(
         &self,
         call: &Call<'_>,
@@ -104,7 +105,7 @@ impl Session {
         overlay: &[(&str, &str)],
     ) -> Result<StatementSnapshot, ServiceError> {
         if call.sender.sessions.is_none() {
-            // The SET before may have gone through another node.
+            // An earlier SET may have gone through another node.
             call.services.core.catch_up(&self.caller).await?;
         }
         let (state, has_pool) = (
@@ -174,7 +175,7 @@ fn remember(sender: &Sender, handle: Uuid, caller: &Caller) {
     }
 }
 
-/// The answer to the version that an `OpenSession` asks for. PyHive accepts only its own.
+/// The protocol version for the response to `OpenSession`. PyHive accepts only the version that it requested.
 pub(crate) fn protocol_version(request: &Value<'_>) -> i32 {
     let asked = request
         .field(TOpenSessionReq::CLIENT_PROTOCOL)
@@ -373,7 +374,7 @@ pub(crate) fn close_abandoned(services: &Services, sender: &Sender) {
     }
 }
 
-/// Returns false if the session must be looked at again.
+/// Returns false if the caller must try again later.
 async fn close_unless_it_writes(
     services: &Services,
     caller: &Caller,

@@ -53,7 +53,7 @@ pub(crate) struct Opening<'a> {
 impl<'a> Opening<'a> {
     pub(crate) fn of(map: &Value<'a>) -> Result<Self, ServiceError> {
         let (mut given, mut opening) = (entries(map)?, Self::default());
-        // As in Spark's Thrift Server, a variable counts before a setting of the same name.
+        // As in Spark's Thrift Server, a variable overrides a setting of the same name.
         given.sort_by_key(|(key, _)| (key.starts_with("set:hivevar:"), *key));
         for (key, value) in given {
             match plain_key(key) {
@@ -93,7 +93,7 @@ impl<'a> Opening<'a> {
     }
 }
 
-/// The settings with which a session has opened. The later one counts, so Libra's own come last.
+/// The settings with which a session was opened. Libra's own keys come last, so that they override the others.
 fn first_settings(conf: &BTreeMap<String, String>) -> Vec<(&str, String)> {
     let mut settings: Vec<_> = conf
         .iter()
@@ -103,8 +103,8 @@ fn first_settings(conf: &BTreeMap<String, String>) -> Vec<(&str, String)> {
     settings
 }
 
-/// The pool that a setting selects; `None` = the user's default pool. The other servers accept each name, and their pools
-/// may not exist here. Only Libra's own key must name a pool that exists.
+/// The pool that a setting selects; `None` = the user's default pool. Another gateway's key is ignored if its pool does
+/// not exist here, because those gateways accept any name. Libra's own key must name an existing pool.
 pub(crate) fn pool_named(
     key: &str,
     value: &str,
@@ -188,7 +188,7 @@ pub(crate) fn apply(
             Meaning::Ignored | Meaning::Spark => {}
         }
     }
-    // As in Spark's Thrift Server, the shorter of the two limits counts.
+    // As in Spark's Thrift Server, the shorter of the two limits applies.
     request.timeout_seconds = request
         .timeout_seconds
         .into_iter()

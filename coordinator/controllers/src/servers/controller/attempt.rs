@@ -21,7 +21,7 @@ const LOCAL_INTERVAL: Duration = Duration::from_millis(50);
 /// A launch that this node carries out and watches. Dropping it does not end the driver.
 pub(super) struct Attempt {
     process: watch::Receiver<Process>,
-    /// The start, or the last check at which the driver was waiting for a resource or had already reported.
+    /// When the launch began, or the last check at which the driver was waiting for a resource or had already reported.
     unblocked_since: Instant,
     _task: AbortOnDropHandle<()>,
 }
@@ -38,7 +38,7 @@ impl Attempt {
                 Ok(submission) => follow(&*launches.launcher, &spec.id, &submission, &sender).await,
                 Err(reason) => (true, reason),
             };
-            // The reason quotes Spark's log, and goes into Libra's.
+            // The reason quotes Spark's log and is logged by Libra, so secrets are removed.
             let reason = libra_proto::secrets::redact(&reason).into_owned();
             sender.send_modify(|it| it.exit = Some(Exit { is_refusal, reason }));
             exits.notify_one();

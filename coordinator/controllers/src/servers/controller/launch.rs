@@ -25,7 +25,7 @@ const OWN_JAVA_OPTIONS: &str = "--add-opens=java.base/java.nio=ALL-UNNAMED \
      --add-opens=java.base/sun.nio.ch=ALL-UNNAMED --add-opens=java.base/java.util=ALL-UNNAMED -XX:+ExitOnOutOfMemoryError";
 
 impl Controller {
-    /// Tells the registry with what this node would launch servers. Once all nodes agree, other servers are replaced.
+    /// Reports this node's launch hash to the registry. Once all nodes agree, servers with another hash are replaced.
     pub(super) async fn report_launch_hash(&self) {
         let is_news = self.launches.registry.view(|registry| {
             let node = registry.node(self.launches.registry.node_id());
@@ -103,7 +103,7 @@ fn server_conf(config: &Config, name: String, mut own: Conf, is_shared: bool) ->
         conf.entry(key.to_owned())
             .or_insert_with(|| value.to_owned());
     }
-    // The limits are about what one session may ask for.
+    // The limits apply to what one session may request, so shared servers are exempt.
     if !is_shared {
         spark.launch.apply_limits(&mut conf);
     }

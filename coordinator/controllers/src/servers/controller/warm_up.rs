@@ -16,11 +16,12 @@ use super::Controller;
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// After this many failed warm-ups, the start of an elastic server has failed.
 const ATTEMPTS: usize = 3;
-/// With 14 rounds, taking over a session costs less than a second. With 3 rounds, it costs twice as much.
+/// Number of warm-up rounds. After 14, a server takes over a session in under a second; after 3, it takes twice as
+/// long.
 const ROUNDS: usize = 14;
 
-/// Whether the warm-up of a server should go on. It would slow the statements of sessions, but an elastic server needs
-/// its first round to become ready.
+/// Whether a server's warm-up should continue. A warm-up slows users' statements, but an elastic server needs the first
+/// round to become ready.
 pub(super) fn is_wanted(registry: &Registry, id: &str) -> bool {
     registry.server(id).is_some_and(|it| {
         it.is_spare() || it.takes_sessions() && !(it.warm && registry.is_server_in_use(id))
@@ -28,12 +29,14 @@ pub(super) fn is_wanted(registry: &Registry, id: &str) -> bool {
 }
 
 impl Controller {
-    /// Begins the warm-up, unless it runs. Returns the change that marks the server as warm if it needs none.
+    /// Starts the warm-up, unless it is running. If the server needs no warm-up, returns the command that marks it as
+    /// warm.
     pub(super) fn warm_up(&mut self, server: &ServerRecord) -> Option<command::Kind> {
         let id = server.id.as_str();
         let has_executor = server.driver.as_ref().is_some_and(|it| it.executors > 0);
         if has_executor && self.launches.registry.view(|it| it.slots_taken(id) > 0) {
-            // Users already work on it. The warm-up could wait for their cores, and the group would not grow meanwhile.
+            // Users already work on the server. A warm-up could wait for their cores, and the group would not grow
+            // meanwhile.
             return Some(put_server(ServerRecord {
                 warm: true,
                 ..server.clone()
@@ -65,7 +68,8 @@ async fn run(
             .view(|it| it.server(&id).cloned())
             .filter(|it| it.session_id.is_empty())
     };
-    // Statements may wait for an additional server. A replacement has time, and then gets all sessions of the old server.
+    // An additional server is ready after one round, because statements may be waiting for it. A replacement runs all
+    // rounds first, because it then gets all sessions of the old server.
     let first_rounds = if record().is_some_and(|it| it.is_elastic() && it.replaces.is_empty()) {
         1
     } else {
@@ -98,7 +102,7 @@ async fn run(
         tracing::warn!(server = id, reason, "a new Spark server is not warm");
         sleep(RETRY_DELAY).await;
     }
-    // The first server of a group can have work already, and must not end under it.
+    // The first server of a group may already run statements. It must not be ended while they run.
     let is_idle = registry.view(|it| it.running_statements().all(|it| it.server != id));
     if let Some(record) = record().filter(|it| it.is_elastic() && is_idle) {
         let _ = registry.propose(end_failed_server(&record, &reason)).await;

@@ -63,10 +63,10 @@ impl Connection {
         }
     }
 
-    /// Waits for the client's first bytes. They are read again afterwards.
+    /// Returns the client's first `N` bytes without consuming them.
     ///
     /// # Errors
-    /// When the connection ends before.
+    /// When the connection ends before they arrive.
     pub async fn peek<const N: usize>(mut self) -> io::Result<(Self, [u8; N])> {
         let mut first = [0; N];
         self.read_exact(&mut first).await?;
@@ -196,7 +196,7 @@ async fn handshake(
     };
     let mut config = Arc::clone(config);
     if port.port == Port::Thrift {
-        // That port has no HTTP/2.
+        // The Thrift port must not offer HTTP/2.
         Arc::make_mut(&mut config).alpn_protocols.clear();
     }
     let stream = TlsAcceptor::from(config).accept(stream).await?;

@@ -115,7 +115,7 @@ async fn form(visit: &Visit) -> Result<Markup, ServiceError> {
                 pre #line-numbers aria-hidden="true" {}
                 div.field {
                     div.painted aria-hidden="true" { pre #colours {} }
-                    // `main.js` enables it. Text that was typed earlier would belong to no tab.
+                    // Disabled until `main.js` enables it, because text typed earlier would belong to no tab.
                     textarea #code disabled aria-label="SQL" wrap="off" spellcheck="false" autocapitalize="off"
                         aria-autocomplete="list" aria-controls="words"
                         placeholder="Ctrl+Enter runs the selection, or all statements. Ctrl+Space completes names." {}

@@ -188,7 +188,7 @@ async fn log_in(
     })
 }
 
-/// Asks the browser for a Kerberos ticket, and then takes it. A browser without one shows the page of the challenge.
+/// Asks the browser for a Kerberos ticket, and logs in with it. A browser without a ticket shows the login page.
 async fn log_in_with_ticket(
     State(api): State<Api>,
     mut credentials: RequestCredentials,

@@ -105,7 +105,7 @@ pub(super) fn unless_enforced(visit: &Visit) -> Markup {
     }
 }
 
-/// A table of grants. Each has a warning, and the path to return to if the user may revoke it.
+/// A table of grants. A row has the grant, an optional warning, and a return path if the user may revoke the grant.
 pub(super) fn grants<'a>(
     rows: impl Iterator<Item = (&'a GrantRecord, Option<&'a str>, Option<&'a str>)>,
 ) -> Markup {
@@ -312,7 +312,7 @@ pub(super) async fn show_user(uri: Uri, visit: Visit) -> Result<Response, Proble
         .await?;
     let title = format!("Privileges of {user}");
     let content = html! {
-        // Each refresh would search all catalogs again.
+        // `data-final` turns off refreshes, which would search all catalogs again.
         h1 data-final { (title) }
         section { (reasons(&privileges, &listing)) (listing.links(&uri, "privileges", privileges.reasons.len())) }
     };

@@ -162,7 +162,7 @@ fn sender(record: &StatementRecord) -> Markup {
     html! { div.about.sender { (facts(&known)) } }
 }
 
-/// Names the policies that applied, and shows what may be known of the usage.
+/// Lists the policies that applied, and the usage figures that reveal nothing about hidden rows.
 fn policies(statement: &StatementSnapshot) -> Markup {
     let mut known = vec![(
         "Applied",

@@ -46,7 +46,7 @@ pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
         .await?
         .batches;
     let content = html! {
-        // Each refresh would ask Spark's catalog again.
+        // `data-final` turns off refreshes, which would query Spark's catalog again.
         h1 data-final { (name) }
         (unless_enforced(&visit))
         (owners(&privileges))
@@ -92,7 +92,7 @@ fn owners(privileges: &ObjectPrivileges) -> Markup {
     }
 }
 
-/// `user` is a part of the names to show.
+/// Lists the readers whose names contain `user`.
 fn readers(privileges: &ObjectPrivileges, uri: &Uri, user: &str, listing: &Listing) -> Markup {
     let matching: Vec<_> = privileges
         .readers

@@ -83,7 +83,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     Ok(visit.page("Usage", "/usage", &content))
 }
 
-/// The starts of the days of a period that can have sums, and the end of the last one.
+/// The day boundaries of a period, limited to the days for which the history can have sums.
 fn midnights(period_ms: &Range<u64>, now_ms: u64) -> Vec<u64> {
     let end = period_ms.end.min(now_ms).div_ceil(DAY_MS);
     let start = (period_ms.start / DAY_MS).max(end.saturating_sub(MAX_DAYS));
@@ -130,7 +130,7 @@ fn title(word: &str) -> String {
     word.replace(',', " and ")
 }
 
-/// The page with the statements of a sum. No search finds those of a group.
+/// The URL that lists the statements behind a sum. `None` for a user group, which the search cannot filter by.
 fn statements_of(word: &str, by: Grouping, sum: &NamedUsage) -> Option<String> {
     match by {
         Grouping::UserGroup => None,

@@ -165,7 +165,7 @@ pub(super) async fn change(
     if !has_changed {
         return page(&visit, name, &["Nothing was changed.".to_owned()]).await;
     }
-    // A user who had nothing but a group is gone with it.
+    // A user who was known only as a group member no longer exists after leaving the group.
     Ok(match services.users.user(caller, name).await {
         Ok(_) => redirect_to(&format!("/users/{name}")),
         Err(_) => redirect_to("/users"),

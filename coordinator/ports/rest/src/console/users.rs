@@ -79,7 +79,7 @@ pub(super) fn links(names: &[String], link: fn(&str) -> Markup) -> Markup {
     } }
 }
 
-/// A use is recorded with a delay, so this does not say "never".
+/// The time of the last use. Shows "not seen" instead of "never", because uses are recorded with a delay.
 pub(super) fn last_use(at_ms: u64) -> Markup {
     html! { @if at_ms == 0 { span.muted { "not seen" } } @else { (time(at_ms)) } }
 }

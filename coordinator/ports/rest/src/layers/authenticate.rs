@@ -57,12 +57,13 @@ impl RequestCredentials {
         let peer = parts.extensions.get::<Peer>().cloned().unwrap_or_default();
         let sent = parts.headers.get(header::AUTHORIZATION);
         let cookie = browser::cookie(&parts.headers, browser::TOKEN, peer.has_tls);
-        // A browser's password does not count. It may be for a proxy, and is also added for pages of other web sites.
+        // A password from a browser is ignored: it may be meant for a proxy, and is also sent for pages of other web
+        // sites.
         let takes_password = cookie.is_none() && !browser::has_sent(&parts.headers);
         let header = sent.filter(|value| {
             bearer_token(value.as_bytes()).is_some() || (takes_password && peer.user().is_none())
         });
-        // A browser has one user, whom a reverse proxy may know by another name.
+        // User headers from a browser are not checked: it has one user, whom a reverse proxy may know by another name.
         let foreign_users = if takes_password {
             ForeignUsers::of(&parts.headers, &parts.uri)
                 .with_unused_login(sent.filter(|_| header.is_none()))
@@ -139,7 +140,7 @@ impl RequestCredentials {
     }
 }
 
-/// Lets programs log in with Kerberos. The console's pages need its own cookie, which a logout can end.
+/// Lets programs log in with Kerberos. Console pages need the console's own cookie instead, so that logout works.
 pub(crate) async fn negotiate<F: Future<Output = Response>>(
     api: &Api,
     request: Request,

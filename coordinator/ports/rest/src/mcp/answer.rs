@@ -22,7 +22,7 @@ pub(super) struct Answer {
 impl From<ServiceError> for Answer {
     fn from(error: ServiceError) -> Self {
         let message = match error.outcome_unknown {
-            // The usual message speaks of a header.
+            // The usual message mentions an HTTP header, which a model cannot set.
             true => {
                 "Libra's leader did not answer, but may have accepted the statement. An identical retry is safe: it \
                  never writes twice"
@@ -79,7 +79,7 @@ impl Answer {
         }
     }
 
-    /// The state or the rows of a statement cannot be read. The model must not take that for its failure.
+    /// The answer if a statement's state or rows cannot be read. The model must not conclude that the statement failed.
     pub(super) fn unavailable(bookmark: Bookmark, error: ServiceError) -> Self {
         let tool = if error.retry_after_seconds.is_some() {
             ": call result, the statement is not lost"

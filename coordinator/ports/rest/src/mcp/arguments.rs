@@ -10,8 +10,8 @@ use serde_json::{Map, Value};
 
 use crate::extract::body::parse;
 
-/// What client programs such as n8n add to each call, where the model cannot leave it out. Names are compared in lower
-/// case, and without signs.
+/// Arguments that clients such as n8n add to each call, outside the model's control. Names are compared in lower case,
+/// without punctuation.
 const CLIENT_ARGUMENTS: [&str; 16] = [
     "action",
     "callid",
@@ -30,7 +30,8 @@ const CLIENT_ARGUMENTS: [&str; 16] = [
     "toolcallid",
     "traceid",
 ];
-/// All tools refuse an unknown argument with one of these parts. It asks for another user, pool or table.
+/// All tools refuse an unknown argument whose name contains one of these words: it asks for another user, pool or
+/// table.
 const REFUSED_PARTS: [&str; 10] = [
     "user", "doas", "runas", "proxy", "role", "tenant", "pool", "catalog", "schema", "database",
 ];
@@ -116,7 +117,7 @@ impl Arguments {
                 table: required("table", self.table)?,
             },
             "execute" => {
-                // Some models fill in every argument.
+                // Some models fill in every argument, so `""` and `false` mean unset.
                 let again = self.again.filter(|it| *it != "" && *it != false);
                 let again = again.map(|it| job_id("again", Some(it))).transpose()?;
                 AgentWork::Execute {

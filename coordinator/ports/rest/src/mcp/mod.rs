@@ -130,8 +130,8 @@ async fn call_tool(
     ([(header::CONTENT_TYPE, JSON)], body).into_response()
 }
 
-/// The end of a response. The server asks for more only after it has taken `text` for a connection that is still open.
-/// Then the answer counts as sent.
+/// Streams `text` as the end of a response, then records the receipt. The HTTP server polls again only after it has
+/// accepted `text` for an open connection.
 fn last_part(text: String, answer: Answer) -> impl Stream<Item = Result<String, Infallible>> {
     let mut receipt = answer.receipt;
     let end = stream::poll_fn(move |_| {
@@ -175,7 +175,7 @@ async fn resume(State(api): State<Api>, parts: Parts) -> Result<Response, Proble
     ))
 }
 
-/// Finds the caller, and waits for a leader if that needs one. The inner error is for the model.
+/// Finds the caller, and waits for a leader if necessary. The inner error is shown to the model.
 ///
 /// # Errors
 /// When the endpoint is off, or the credential is missing or not valid.

@@ -27,8 +27,8 @@ pub(super) async fn document(State(api): State<Api>, parts: Parts) -> Result<Jso
     ))
 }
 
-/// The URL of the endpoint, if tokens may name it as their audience. The client chooses the host, so it counts only if the
-/// configuration has it. Otherwise a token for any other MCP server would be valid here.
+/// The endpoint's URL, if tokens may name it as their audience. The client chooses the host, so only a configured host
+/// is accepted. Otherwise a token for any other MCP server would be valid here.
 pub(super) fn audience(api: &Api, parts: &Parts) -> Option<String> {
     let (called, options) = (authority(parts)?, api.services().core.options());
     let own = options
@@ -53,7 +53,7 @@ pub(super) fn audience(api: &Api, parts: &Parts) -> Option<String> {
     url(parts, MCP_PATH).filter(|_| is_own || is_listed && has_known_port)
 }
 
-/// The refusal of a credential, with the place of the document.
+/// The error for a refused credential, with the URL of the resource metadata.
 pub(super) fn challenge(api: &Api, parts: &Parts, mut error: ServiceError) -> Problem {
     let document = issuer(api)
         .and(url(parts, RESOURCE_METADATA_PATH))

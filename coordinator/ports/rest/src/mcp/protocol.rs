@@ -21,7 +21,7 @@ const OLDEST: &str = "2025-06-18";
 const REVISIONS: [&str; 3] = [STATELESS, LAST_WITH_INITIALIZE, OLDEST];
 
 const REVISION_HEADER: &str = "mcp-protocol-version";
-/// An older client names itself only in `initialize`. It repeats this header, so the header carries the name.
+/// Carries the name of an older client, which sends its name only in `initialize`, but echoes this header.
 const SESSION_HEADER: &str = "mcp-session-id";
 const MAX_NAME_CHARS: usize = 64;
 /// The id of a request comes back in a header.
@@ -123,7 +123,7 @@ impl Message {
         let wanted = in_body
             .or(text_of(headers, REVISION_HEADER))
             .unwrap_or(OLDEST);
-        // A gateway may allow calls by these headers.
+        // A gateway may authorize calls by these headers, so they must match the body.
         for (name, expected) in [
             (REVISION_HEADER, wanted),
             ("mcp-method", &self.method),

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use libra_service::ResultSummary;
 use serde_json::value::RawValue;
 
-/// An answer has at most 32 KiB. The rest is for its first lines.
+/// An answer has at most 32 KiB, of which 1 KiB is left for the lines before the CSV.
 const MAX_CSV_BYTES: usize = 31 << 10;
 const MAX_CELL_CHARS: usize = 500;
 /// A cell of this length still fits into an answer if each character takes four bytes.
@@ -18,7 +18,7 @@ const NULL: &str = "NULL";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Source {
     Query,
-    /// Such as `DESCRIBE`. A model cannot apply `substr` to its result, so it gets longer cells.
+    /// A command such as `DESCRIBE`. Its cells may be longer, because a model cannot apply `substr` to them.
     Command,
 }
 
@@ -214,7 +214,7 @@ struct Field {
 }
 
 impl Field {
-    /// Quotes as RFC 4180 does, and also what could be taken for null.
+    /// Quotes a value as in RFC 4180, and also if it could be mistaken for null.
     fn new(value: &str, max_chars: usize) -> Self {
         let text = cut(value, max_chars);
         let needs_quotes = text.is_empty() || text == NULL || text.contains([',', '"', '\n', '\r']);

@@ -28,7 +28,7 @@ const CLIENT_TIMEOUT: Duration = Duration::from_secs(5);
 const LAST_READ: Duration = Duration::from_millis(500);
 /// Proxies, and the clients for JavaScript, give up after 50 or 60 s.
 const MAX_WAIT_SECONDS: u64 = 45;
-/// Of the list of tables: catalog, schema, name, type and comment. The other columns are always empty.
+/// The columns shown of the list of tables: catalog, schema, name, type and comment. The others are always empty.
 const COLUMNS_OF_TABLES: usize = 5;
 
 /// How far a call has come before its response begins.

@@ -90,7 +90,7 @@ fn full_document() -> openapi::OpenApi {
 /// Adds the parts that are not defined at the handler: common responses, formats and examples.
 fn complete(path: &str, method: &str, operation: &mut Operation) {
     let responses = &mut operation.responses.responses;
-    // A route that wants no body still reads it, to say that it wants none.
+    // Even a route without a body can return 413, because it reads the body to check that it is empty.
     let too_long = (method != "GET").then_some(("413", "Body too long"));
     let not_json = operation
         .request_body
