@@ -160,7 +160,8 @@ public final class BatchDriver {
     Outcome end;
     try {
       if (HadoopLogin.USER != null) {
-        // A program that runs already has tokens, and its end must not wait for new ones.
+        // If an earlier driver has started the program, it already has tokens. Do not wait for new
+        // ones then, because that could delay the report of its end.
         new TokenRenewal(
                 coordinators, path, name, file -> BatchProgram.writeTokens(directory, file))
             .start(() -> isStopped || program != null);

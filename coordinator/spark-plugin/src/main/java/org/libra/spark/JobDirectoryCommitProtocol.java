@@ -96,16 +96,19 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
   /** The lock on the changed directories. It is exclusive for a commit that deletes files. */
   private transient ClusterLock lock;
 
-  /** Is held as long as {@link #lock}. */
+  /** The commit's share of the {@link TableTurn}. It is held as long as {@link #lock}. */
   private transient TableTurn turn;
 
   /** The job's committer, if it is Hadoop's or Parquet's. */
   private transient FileOutputCommitter fileCommitter;
 
-  /** The statement of the job, or null. The threads of the commit check its locks. */
+  /**
+   * The statement that runs the job, or null. The commit's threads check that it still holds its
+   * locks.
+   */
   private final transient LockedCommand command = LockedCommand.current();
 
-  /** Null if Spark loads and adds the partitions itself. */
+  /** Loads and adds the written partitions at the commit; null if Spark does that itself. */
   private final transient WrittenPartitions partitions;
 
   /** Spark calls this constructor by reflection for each write job. */
@@ -281,7 +284,7 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
             : command.filesRead().stream().filter(it -> it.isCheckedBy(root)).toList();
     Set<Path> locked = new HashSet<>(changed);
     reads.forEach(it -> locked.addAll(it.directoriesToLock()));
-    // The root of a job of Hive's writer is only a staging directory.
+    // With Hive's writer, `root` is only a staging directory, so lock the overwrite's real target.
     Path lockedRoot = reads.isEmpty() ? root : reads.get(0).overwrite().directory();
     takeLock(lockedRoot, locked, isExclusive || !reads.isEmpty());
     try {
@@ -377,7 +380,10 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
     }
   }
 
-  /** Spark drops the summary and the marker of a dynamic overwrite with its staging directory. */
+  /**
+   * Returns whether to write Parquet's summary file. A dynamic overwrite gets none, because Spark
+   * would delete it with the staging directory.
+   */
   private boolean writesSummary(Configuration conf) {
     return fileCommitter instanceof ParquetOutputCommitter
         && !replacesPartitions
@@ -437,8 +443,8 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
         staged.addToTable(files);
       }
       if (fileCommitter == null) {
-        // An s3a committer completes its uploads itself. The tasks' messages name only files that
-        // have moved already.
+        // An s3a committer completes its uploads itself. Pass it no task messages, because they
+        // name only files that were already moved.
         files.beginFinalChange();
         super.commitJob(job, Plans.seq(List.of()));
       } else if (!replacesPartitions

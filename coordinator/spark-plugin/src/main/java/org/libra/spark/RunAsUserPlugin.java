@@ -56,8 +56,8 @@ public final class RunAsUserPlugin implements SparkPlugin {
   public ExecutorPlugin executorPlugin() {
     return new ExecutorPlugin() {
       /**
-       * An executor misses an update that is sent while it starts. So it asks before its first
-       * task.
+       * Fetches the tokens before the executor's first task, because an executor misses updates
+       * that are sent while it starts.
        */
       @Override
       public void init(PluginContext plugin, Map<String, String> settings) {

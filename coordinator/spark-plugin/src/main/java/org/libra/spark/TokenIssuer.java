@@ -94,7 +94,7 @@ public final class TokenIssuer {
   private final boolean hasYarn;
   private final List<URI> fileSystems = new ArrayList<>();
 
-  /** Null until the first login. A login that fails later leaves the ticket of the last one. */
+  /** Libra's own Kerberos login; null at first. If a later login fails, the previous one stays. */
   private UserGroupInformation libra;
 
   private TokenIssuer(String[] args) throws IOException {

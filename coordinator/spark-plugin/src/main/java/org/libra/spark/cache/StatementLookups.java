@@ -60,7 +60,7 @@ public final class StatementLookups {
 
   private record MetastoreName(String schema, String table) {}
 
-  /** Null if the answers are not kept. */
+  /** The request that the answers belong to; null if no answers are kept. */
   private final RequestContext request;
 
   private Map<Object, Object> answers = BoundedMaps.withMaxSize(MAX_ANSWERS);
@@ -101,11 +101,15 @@ public final class StatementLookups {
 
   private void clear() {
     ownerChanges = OWNER_CHANGES.get();
-    // A look-up in flight adds its answer to the old map.
+    // Replace the map instead of clearing it, so that a look-up in flight cannot add a stale
+    // answer.
     answers = BoundedMaps.withMaxSize(MAX_ANSWERS);
   }
 
-  /** Returns the rule that precedes the checks of the analysis. */
+  /**
+   * Returns the rule that prepares the look-ups before each analysis. It drops outdated answers,
+   * stops a cancelled request, and records whether the plan may change a table.
+   */
   public static PlanRule beforeAnalysis(SparkSession session) {
     return plan -> {
       SessionCatalog catalog = session.sessionState().catalog();
@@ -115,7 +119,8 @@ public final class StatementLookups {
       stopIfCancelled();
       beforeChecks();
       StatementLookups lookups = current();
-      // A command can analyze a plan, and then change what that analysis has loaded.
+      // Drop the answers when the SQL execution changes: a command can analyze a plan, and then
+      // change what that analysis has loaded.
       String id = DriverContext.localProperty(SQLExecution.EXECUTION_ID_KEY());
       if (!Objects.equals(id, lookups.executionId)) {
         lookups.executionId = id;
@@ -160,7 +165,7 @@ public final class StatementLookups {
     return answer;
   }
 
-  /** Begins a new statement, if a plan has run since the last call. */
+  /** Drops the previous statement's answers, if a plan has run since the last call. */
   public static void beforeChecks() {
     StatementLookups lookups = current();
     if (lookups.isRunning) {
@@ -223,7 +228,7 @@ public final class StatementLookups {
         answers.put(key, catalog.call());
       } catch (Exception error) {
         if (!Catalogs.mayExist(error)) {
-          // Another user can take a free name at any time.
+          // Do not remember "not found", because another user can create the object at any time.
           throw Errors.throwUnchecked(error);
         }
         answers.put(key, error);
@@ -273,8 +278,8 @@ public final class StatementLookups {
       StatementLookups lookups = current();
       Map<Object, Object> answers = lookups.answers;
       MetastoreName name = new MetastoreName(schema, table);
-      // Spark resolves the view that was checked. But it always loads a table, whose record must
-      // not be older than its version or its lock.
+      // Reuse a view's record, so that Spark resolves the view that was checked. Always reload a
+      // table's record, which must not be older than the table's version or lock.
       CatalogTable record =
           answers.remove(name) instanceof CatalogTable known
                   && known.viewText().isDefined()

@@ -34,7 +34,10 @@ final class PolicyReports {
 
   private PolicyReports() {}
 
-  /** Returns the reports, or a report that they are not ready. The next call then gets them. */
+  /**
+   * Returns the reports. If the check is slow, reports that instead, and a later call gets the
+   * result.
+   */
   static synchronized List<GuaranteeReport> get() {
     if (Grants.current().allPolicies.isEmpty()) {
       pending = null;

@@ -172,7 +172,8 @@ public final class UserCatalogChecks {
           + refusal.get().remedy();
     }
     String uri = settings.options().getOrDefault("uri", "");
-    // Only Iceberg's own client knows these ways, and which certificates it trusts.
+    // Skip a URI with variables or a proxy, and ignore TLS errors: only Iceberg's own client
+    // resolves those, and knows which certificates it trusts.
     if (!uri.startsWith("env:")
         && !uri.contains("${")
         && !settings.options().containsKey("rest.client.proxy.hostname")) {

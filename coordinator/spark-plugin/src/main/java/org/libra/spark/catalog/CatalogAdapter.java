@@ -180,7 +180,7 @@ public enum CatalogAdapter {
     return Stream.of(values()).filter(it -> it != ICEBERG_USER);
   }
 
-  /** Takes Iceberg's short name of a catalog, or the name of its class. */
+  /** Returns the adapter for an Iceberg catalog type, given as a short name or a class name. */
   private static CatalogAdapter ofIceberg(String type) {
     return switch (type) {
       case "hive",

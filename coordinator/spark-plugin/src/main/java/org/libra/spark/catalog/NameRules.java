@@ -32,7 +32,10 @@ public enum NameRules {
 
   private static final String NEVER = "|\\p{Cntrl}|^\\s|\\s$|^$";
 
-  /** False also if the catalog's server decides. A grant then covers only its exact spelling. */
+  /**
+   * Whether names are case-insensitive. False also if that depends on the catalog's server; a grant
+   * then covers only its exact spelling.
+   */
   public final boolean ignoresCase;
 
   private final Pattern ambiguousInSchema;

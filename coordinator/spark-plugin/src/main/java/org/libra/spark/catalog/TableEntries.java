@@ -23,7 +23,8 @@ import org.libra.spark.compat.TableFormats;
 import scala.Option;
 
 /**
- * Finds Spark's description of a file-based or Delta table. Not only the metastore has such tables.
+ * Finds the {@link CatalogTable} of a file-based or Delta table, in the metastore or in any other
+ * catalog.
  */
 public final class TableEntries {
   private TableEntries() {}
@@ -57,7 +58,8 @@ public final class TableEntries {
 
   /** Loads a table without the catalog's cache. */
   public static Table reload(TableCatalog catalog, Identifier name) throws NoSuchTableException {
-    // Iceberg passes the call on to Spark's own catalog, which rejects names such as hr.pay.files.
+    // Iceberg's session catalog forwards invalidateTable to Spark's own, which rejects names such
+    // as hr.pay.files.
     boolean isOnlyForIceberg = isIcebergSessionCatalog(catalog) && name.namespace().length != 1;
     (isOnlyForIceberg ? TableFormats.icebergPartOf(catalog) : catalog).invalidateTable(name);
     return catalog.loadTable(name);
@@ -87,7 +89,10 @@ public final class TableEntries {
     return names;
   }
 
-  /** Returns the description in a loaded table; null if it has none. */
+  /**
+   * Returns the {@link CatalogTable} of a loaded Delta or V1 table; null for other tables, and for
+   * a Delta table that is addressed by its path.
+   */
   public static CatalogTable of(Table table) {
     TableFormats.DeltaTable delta = TableFormats.deltaTable(table);
     if (delta != null) {
@@ -97,8 +102,8 @@ public final class TableEntries {
   }
 
   /**
-   * Returns the catalog of a table; empty if no catalog has it. A description that names no catalog
-   * may come from any of them, so this looks for the same data under the same name.
+   * Returns the catalog of a table; empty if no catalog has it. If the entry names no catalog, this
+   * searches all catalogs for the same data under the same name.
    */
   public static Optional<String> catalogOf(CatalogTable entry, SparkSession session) {
     TableIdentifier name = entry.identifier();

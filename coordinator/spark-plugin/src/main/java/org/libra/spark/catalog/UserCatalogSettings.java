@@ -26,7 +26,8 @@ public record UserCatalogSettings(String name, String className, Map<String, Str
     all.forEach(
         (key, value) -> {
           if (key.startsWith(name + ".")) {
-            // Spark takes either of two keys that differ only in case, so neither value may pass.
+            // Spark may take either of two keys that differ only in case. Join different values, so
+            // that the checks accept neither.
             options.merge(
                 key.substring(name.length() + 1),
                 value,

@@ -14,7 +14,7 @@ public final class UserCatalogs {
 
   /** Returns whether Spark calls this catalog as the user of each request. */
   public static boolean isUserCatalog(String name) {
-    // Spark ignores the case of this one name.
+    // Spark ignores case only in the name spark_catalog.
     boolean isOfSpark = Catalogs.SESSION_CATALOG.equalsIgnoreCase(name);
     return names().contains(isOfSpark ? Catalogs.SESSION_CATALOG : name);
   }

@@ -17,7 +17,7 @@ public final class BoundedMaps {
     return withMaxSize(maxSize, value -> false);
   }
 
-  /** Returns such a map that evicts the oldest entry that is not in use. */
+  /** Returns an empty, thread-safe, bounded map that never evicts an entry that is in use. */
   public static <K, V> Map<K, V> withMaxSize(int maxSize, Predicate<V> isInUse) {
     return Collections.synchronizedMap(
         new LinkedHashMap<K, V>() {

@@ -80,7 +80,8 @@ public record Hook(
         name,
         SparkSessionExtensions::injectHintResolutionRule,
         named(name, rule),
-        // A call after the resolution would come too late for these hooks.
+        // The stand-in reports only unresolved plans: a call after the resolution would be too
+        // late.
         witness -> reportingRule(witness, plan -> !plan.resolved()));
   }
 
@@ -187,7 +188,7 @@ public record Hook(
     return create(
         Point.EXECUTED_PLAN,
         name,
-        // Spark applies these rules in reverse order, so the first one has the last word.
+        // Spark applies these rules in reverse order, so the first one in the list runs last.
         (extensions, builder) -> PrivateMembers.columnarRules(extensions).prepend(builder),
         session -> afterTransitions(plan -> observer.accept(plan, session)),
         witness -> afterTransitions(plan -> witness.run()));

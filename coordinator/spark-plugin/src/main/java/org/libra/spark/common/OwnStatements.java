@@ -42,8 +42,8 @@ public final class OwnStatements {
   }
 
   /**
-   * Returns what a probe gets, because a planner may do the statement's work. For SHOW that is a
-   * metadata statement, and otherwise a command that no probe accepts.
+   * Returns a substitute plan for a probe, because the real planner may execute the statement. SHOW
+   * gets a metadata statement, and all others a command that no probe accepts.
    */
   private static LogicalPlan standIn(SqlTokens sql) {
     return sql.hasWords(0, "SHOW")

@@ -105,7 +105,7 @@ public final class ParallelCalls {
       startThread(work);
     }
     return () -> {
-      // This does nothing if the task has begun.
+      // Make the call here if no thread has started it. Otherwise run() does nothing.
       task.run();
       try {
         return task.get();

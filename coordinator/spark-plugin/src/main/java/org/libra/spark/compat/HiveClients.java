@@ -151,7 +151,7 @@ public final class HiveClients {
     try {
       Object retries = Proxy.getInvocationHandler(retrying);
       if (retries.getClass().getSimpleName().equals("SynchronizedHandler")) {
-        // The client of a remote metastore has this further layer.
+        // For a remote metastore, Hive adds a synchronizing proxy. Unwrap it.
         retries = Proxy.getInvocationHandler(field(retries, "client").get(retries));
       }
       Field base = field(retries, "base");

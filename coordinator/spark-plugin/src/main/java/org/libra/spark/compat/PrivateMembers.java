@@ -156,7 +156,8 @@ public final class PrivateMembers {
   }
 
   /**
-   * Switches a session's relation cache. Spark's setting for its size cannot change at run time.
+   * Turns a session's relation cache on or off. Spark's setting for its size cannot change at run
+   * time.
    *
    * @param substitute creates the cache that Spark uses while its own is off
    */

@@ -435,7 +435,7 @@ public final class TableFormats {
         : table.id();
   }
 
-  /** Returns whether the storage keys of an Iceberg table open the list of its present files. */
+  /** Returns whether an Iceberg table's storage keys give access to its current manifest list. */
   public static boolean canReadIcebergFiles(Table table) {
     Object snapshot = callGetterChain(table, "table", "currentSnapshot");
     if (snapshot == null) {

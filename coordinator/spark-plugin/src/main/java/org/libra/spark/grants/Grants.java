@@ -232,8 +232,8 @@ public final class Grants {
   }
 
   /**
-   * Returns a policy that restricts this user, and reads a table of this name that was another
-   * user's. Such a policy notices a replaced table only by its owner.
+   * Returns a policy that restricts this user, and whose subquery was bound to another user's table
+   * of this name. The policy detects a replaced table only by a change of owner.
    */
   public Optional<Policy> policyThatTrusts(Securable table, Caller user) {
     return allPolicies.stream()

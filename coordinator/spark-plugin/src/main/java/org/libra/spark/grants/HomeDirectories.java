@@ -44,7 +44,10 @@ public record HomeDirectories(String root, String problem) {
   /** Some readers take the names that they have listed for patterns, lists or URLs. */
   private static final String SPECIAL_CHARACTERS = "*?[]{}\\,:%#";
 
-  /** Some file systems ignore case, or a last dot. */
+  /**
+   * Matches the names that are safe as directory names. Some file systems ignore case, or a
+   * trailing dot.
+   */
   private static final Pattern PLAIN_NAME = Pattern.compile("[a-z0-9][a-z0-9._@-]{0,63}(?<!\\.)");
 
   /** Matches the settings of Spark and Hadoop that name a directory with the data of all users. */
@@ -182,7 +185,7 @@ public record HomeDirectories(String root, String problem) {
         .filter(names -> !names.contains(".."));
   }
 
-  /** Returns what a refusal says about the caller's home, with a last space; or nothing. */
+  /** Returns advice on the caller's home for a permission error, with a trailing space; or "". */
   public String advice(List<RequiredPrivilege> missing, Caller caller) {
     List<Securable> paths =
         missing.stream()

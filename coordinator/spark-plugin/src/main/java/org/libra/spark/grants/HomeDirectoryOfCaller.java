@@ -32,7 +32,10 @@ public final class HomeDirectoryOfCaller extends OwnExpression implements Serial
   /** Whether the analysis may evaluate the function, as for {@code IDENTIFIER}. */
   private final boolean isConstant;
 
-  /** Spark serializes tasks on its scheduler's thread, which has no caller. */
+  /**
+   * The caller at resolution. Spark serializes tasks on its scheduler's thread, which has no
+   * caller.
+   */
   private final Caller resolvedBy = Caller.current();
 
   public HomeDirectoryOfCaller(boolean isConstant) {

@@ -28,7 +28,9 @@ public final class RequestGrants {
 
   private RequestGrants() {}
 
-  /** Moves a request and its caller's groups to the latest state. */
+  /**
+   * Makes a request use the latest grants and policies, and updates its caller's groups to match.
+   */
   public static void advance(RequestContext request) {
     moveTo(Grants.current(), request);
   }

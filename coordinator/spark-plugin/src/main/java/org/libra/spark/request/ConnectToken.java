@@ -23,7 +23,7 @@ public final class ConnectToken {
     PrivateMembers.reader(conf).bind("libra", Map.of("token", token));
     conf.set(KEY, REFERENCE);
     if (!conf.get(Connect.CONNECT_AUTHENTICATE_TOKEN()).contains(token)) {
-      // The reference is public, so it must never become the token.
+      // Remove the setting, or the publicly known text of the reference would become the token.
       conf.remove(KEY);
       throw new IllegalStateException(
           "cannot hide the token: this version of Spark does not resolve a reference in " + KEY);

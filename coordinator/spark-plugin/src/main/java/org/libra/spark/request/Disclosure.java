@@ -8,12 +8,12 @@ import java.util.concurrent.ConcurrentHashMap;
  * that see policies and views report here.
  */
 public final class Disclosure {
-  /** Whether the owner of each view is known. An analysis can fail before that. */
+  /** For each view, whether its owner has been checked. An analysis can fail before that check. */
   private final Map<String, Boolean> views = new ConcurrentHashMap<>();
 
   private volatile boolean isRestricted;
 
-  /** Hides the messages for good. */
+  /** Permanently hides the messages of the request's causes and log lines. */
   public void restrict() {
     isRestricted = true;
   }
@@ -33,7 +33,7 @@ public final class Disclosure {
 
   /** Returns whether only the classes of causes and log lines may be shown. */
   public boolean isRestricted() {
-    // In this order, because checkView writes in the other one.
+    // Read `views` first, because checkView writes the two fields in the opposite order.
     return views.containsValue(false) || isRestricted;
   }
 }

@@ -81,7 +81,10 @@ public final class RequestContext {
     return callersByThread.getOrDefault(Thread.currentThread(), caller);
   }
 
-  /** Names the caller's groups that {@link #setOwnGroups} keeps. With null, no group changes. */
+  /**
+   * Sets the caller's external groups, which {@link #setOwnGroups} preserves. With null, the
+   * caller's groups never change.
+   */
   public void setExternalGroups(List<String> groups) {
     externalGroups = groups;
   }
@@ -95,7 +98,10 @@ public final class RequestContext {
     }
   }
 
-  /** Returns this request's user with other groups that Libra keeps. Other users stay as is. */
+  /**
+   * Returns {@code who} with its Libra-managed groups replaced, if it is this request's user.
+   * Otherwise returns it unchanged.
+   */
   public Caller withOwnGroups(Caller who, List<String> groups) {
     if (externalGroups == null || !who.name().equals(caller.name())) {
       return who;
@@ -123,12 +129,14 @@ public final class RequestContext {
     return ALL.values().stream().filter(it -> it.ticket != null && it.hasLiveThread());
   }
 
-  /** Call this before {@link #serve}. The repeated requests of an operation share one. */
+  /**
+   * Call this before {@link #serve}. The repeated requests of an operation share one disclosure.
+   */
   public void setDisclosure(Disclosure disclosure) {
     this.disclosure = disclosure;
   }
 
-  /** Returns the disclosure of this thread's request. Without a request, nobody reads it. */
+  /** Returns the disclosure of this thread's request. Without a request, returns a dummy. */
   public static Disclosure disclosureOfThread() {
     RequestContext context = ofThread();
     return context == null ? new Disclosure() : context.disclosure;

@@ -42,7 +42,8 @@ public record Ticket(String user, List<String> groups, boolean hasAllGroups, Str
     if (own != null) {
       return own;
     }
-    // RequestContext trusts each thread that runs Iceberg's code, and here all threads do.
+    // Check the stack here: RequestContext trusts any thread that runs Iceberg's code, and every
+    // caller of this method does.
     return CallStack.hasPropertiesOfItsOperation() ? of(RequestContext.ofThread()) : null;
   }
 

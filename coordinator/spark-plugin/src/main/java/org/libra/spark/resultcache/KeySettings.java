@@ -30,7 +30,7 @@ final class KeySettings {
               + "|sql[.]codegen[.]cache[.]maxEntries"
               + "|kubernetes[.](driver[.](pod[.]name|label[.].*)|executor[.]podNamePrefix)"
               + "|databricks[.]delta[.]lastCommitVersionInSession"
-              // The values of a pool count, but not which pool has them.
+              // A pool's values are part of the key, but the id of its settings is not.
               + "|libra[.]poolSettings"
               + "|.*Env[.]SPARK_LIBRA_SECRET"
               + "|yarn[.]app[.].*|.*AmIpFilter[.].*|local[.]dir|libra[.]resultCache[.]enabled)");

@@ -59,7 +59,10 @@ final class KeyedQuery {
    */
   private static final Map<String, Producer> PRODUCERS = BoundedMaps.withMaxSize(20_000);
 
-  /** The queries whose last run has met a change. A wait for their next run may be in vain too. */
+  /**
+   * The queries found not cacheable after their last run. Equal queries do not wait for them,
+   * because the next run may leave no result either.
+   */
   private static final Map<String, Boolean> UNSTABLE = BoundedMaps.withMaxSize(2_000);
 
   private final Request request;
@@ -294,7 +297,10 @@ final class KeyedQuery {
     }
   }
 
-  /** Two equal keys would miss a setting that was changed and changed back during the execution. */
+  /**
+   * Records a change of a setting. Comparing the two keys would miss one that is reverted during
+   * the execution.
+   */
   void onSettingChanged() {
     hasSessionChanged = true;
   }
@@ -326,7 +332,7 @@ final class KeyedQuery {
     return report;
   }
 
-  /** If the query has left no result, equal queries no longer wait for it. */
+  /** Stops equal queries from waiting for this one, unless it has left a result. */
   void release() {
     if (first != null) {
       PRODUCERS.remove(first.prefix(), asProducer(false));

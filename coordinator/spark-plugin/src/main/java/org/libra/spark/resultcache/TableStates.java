@@ -103,7 +103,8 @@ final class TableStates {
   }
 
   /**
-   * An unknown catalog may check each read, or give each user other rows. A path has no catalog.
+   * Refuses to cache a read of a catalog without an adapter, which may check each read or give each
+   * user other rows. A read by path has no catalog.
    */
   private static void requireAdapter(Option<CatalogAdapter> adapter) {
     if (adapter.contains(CatalogAdapter.NONE)) {
@@ -166,7 +167,8 @@ final class TableStates {
       return;
     }
     if (relation.timeTravelSpec().isDefined() && TableFormats.isIcebergTable(relation.table())) {
-      // Spark does not load such a table again for a temporary view. Its snapshot may have expired.
+      // Refresh the table, because its snapshot may have expired. Spark does not reload a table
+      // with time travel for a temporary view.
       TableFormats.refreshIcebergTable(relation.table());
     }
     String snapshot = TableFormats.icebergSnapshotVersion(relation.table());

@@ -96,8 +96,8 @@ final class VolatileExpressions {
 
   /**
    * Returns whether this is the present time, rounded down to a minute or more, such as {@code
-   * date_trunc('day', now())}. The key has its value. That never goes back, so if it is equal
-   * before and after a run, the run has seen it too.
+   * date_trunc('day', now())}. The key has its value. The value never decreases, so if it is equal
+   * before and after a run, the run has used the same value.
    */
   static boolean isRoundedClock(Expression expression) {
     if (expression instanceof TruncTimestamp rounded) {

@@ -165,8 +165,8 @@ final class CoreAccount {
    * @param pools all pools, including this one
    */
   boolean mayStart(int tasks, boolean areYoung, int freeCores, List<CoreAccount> pools) {
-    // An older statement goes on with the reservation if its pool gets no other core. Otherwise a
-    // query of 11 s would wait for the long tasks of other pools.
+    // A statement that is no longer young may still use the reservation if its pool gets no other
+    // core. Otherwise a query of 11 s would wait for the long tasks of other pools.
     boolean takesReservation =
         areYoung
             ? tasks <= unusedReservation(0, false)

@@ -241,8 +241,9 @@ final class CoreGate {
   }
 
   /**
-   * Forgets the guests that have ended. A loan that has far exceeded its budget becomes an ordinary
-   * task of its pool, so that the next free core refills the reservation.
+   * Removes the ended tasks from {@link #guests}. A task on a borrowed core that has far exceeded
+   * its budget becomes an ordinary task of its pool, so that the next free core refills the
+   * reservation.
    */
   private void removeGuests(long now) {
     for (var all = guests.iterator(); all.hasNext(); ) {
@@ -256,7 +257,10 @@ final class CoreGate {
     }
   }
 
-  /** Spark orders the pools by their numbers of running tasks, so these must allow for guests. */
+  /**
+   * Moves a guest from its own pool's count of running tasks to its heir's, if any. Spark orders
+   * the pools by these counts.
+   */
   private void moveInSparksCount(Guest guest, int tasks) {
     Pool own = guest.stage().parent();
     own.runningTasks_$eq(own.runningTasks() - tasks);
@@ -293,7 +297,8 @@ final class CoreGate {
         stages.addOne(stage);
       }
     }
-    // A statement waits for the inherited work now. But in a FIFO pool, it passes no other stage.
+    // Inherited stages go first, because a statement already waits for them. In a FIFO pool they go
+    // last.
     candidates.addAll(pool.account.turns == null ? candidates.size() : 0, pool.inherited);
     round.list(pool.account, candidates).forEach(claim -> stages.addOne(list(claim)));
     for (Claim<TaskSetManager> claim : candidates) {

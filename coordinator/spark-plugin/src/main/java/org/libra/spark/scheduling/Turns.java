@@ -39,7 +39,7 @@ final class Turns {
     /** Orders the contenders by how long they have waited without a core. It is not a time. */
     long waitsSince;
 
-    /** How much more core time this contender has had than the waiting one that has had least. */
+    /** This contender's core time, minus the lowest core time of any waiting contender. */
     private long leadNanos;
   }
 

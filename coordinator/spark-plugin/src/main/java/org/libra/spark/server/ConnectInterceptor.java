@@ -240,7 +240,8 @@ public final class ConnectInterceptor implements ServerInterceptor {
         RequestContext context = createContext();
         context.setTicket(ticket);
         if (revision != null) {
-          // Only then is the pushed state at least as new as the groups in the header.
+          // Only with a revision is the pushed state known to be at least as new as the header's
+          // groups.
           context.setExternalGroups(Caller.externalGroups(headers));
           RequestGrants.advance(context);
         }

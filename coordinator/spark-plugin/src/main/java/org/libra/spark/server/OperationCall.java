@@ -53,7 +53,8 @@ final class OperationCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
 
   /**
    * The operation of this request alone, if {@link JobGate} needs one, or the request has no id.
-   * Several requests can have the same id, but only that which has started a job decides on it.
+   * Requests can share an id, but whether a job is refused must depend only on the request that
+   * started it.
    */
   private volatile Operation unnamed = Operation.NONE;
 
@@ -90,7 +91,7 @@ final class OperationCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
     boolean isAnalysis = request instanceof AnalyzePlanRequest;
     boolean isReattach = request instanceof ReattachExecuteRequest;
     boolean forbidsJobs = headers.containsKey(Protocol.NO_JOBS_HEADER) && !isReattach;
-    // Only a request that starts an operation can take its id.
+    // Only a request that starts an operation claims its id for the user. A reattach does not.
     String sender = isReattach ? null : user;
     if (isNamed) {
       Operation opened = Operations.open(key, sender, () -> isOpen);
@@ -212,7 +213,7 @@ final class OperationCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
     }
     SessionHolder session = DriverContext.connectSession(key.sessionUser(), key.session());
     if (session != null && status.isOk()) {
-      // Something has swallowed the refusal, so the plan may be a substitute for the right one.
+      // Spark or a library has swallowed JobGate's refusal, so the plan may be a wrong fallback.
       ConnectOperations.clearPlanCache(session);
     }
     if (session != null && operation.isNamed()) {

@@ -81,7 +81,7 @@ public final class StreamStartCheck {
     try {
       command = ConnectPlans.commandOf(request.getPlan());
     } catch (IOException unreadable) {
-      // Such a plan needs the privilege CODE, and Spark cannot read it either.
+      // An unreadable plan needs the privilege CODE, and Spark will fail to read it too.
       return message;
     }
     if (!command.hasWriteStreamOperationStart()) {

@@ -139,7 +139,8 @@ public final class GlobalTempViewsByUser extends GlobalTempViewManager {
   /** Returns the caller's own view; otherwise the newest one, if the caller may see all views. */
   private Optional<Entry> visible(String name) {
     Caller caller = Caller.current();
-    // An administrator without a name restores the session of some user, or resolves a policy.
+    // The nameless administrator must not see all views: it restores a user's session, or resolves
+    // a policy.
     boolean seesAll = !areSeparated() || (caller.isAdmin() && !caller.name().isEmpty());
     return createdBy(caller.name(), name)
         .or(() -> seesAll ? named(name).stream().findFirst() : Optional.empty());

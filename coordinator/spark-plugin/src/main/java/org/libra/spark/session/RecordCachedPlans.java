@@ -14,7 +14,7 @@ public record RecordCachedPlans(SparkSession session) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    // A session that only renews an entry has not asked for it.
+    // Skip rebuilds and refreshes: the session that renews an entry has not asked to cache it.
     if (CallStack.isComputingCacheKey()
         && !RefreshStaleCacheEntries.isRebuilding()
         && !CallStack.isInRefreshTable()) {

@@ -64,7 +64,10 @@ final class SessionObjects {
    */
   private static final String CLASS_FUNCTION = "hive";
 
-  /** Follows the JSON of a setting that the user has not chosen. Other readers skip a blank. */
+  /**
+   * The suffix after the JSON of a setting that the user has not chosen. JSON parsers ignore the
+   * space.
+   */
   private static final String INHERITED = " ";
 
   /**
@@ -117,8 +120,8 @@ final class SessionObjects {
                     new Found(
                         value,
                         () -> Json.write(value.text()) + (value.isInherited() ? INHERITED : ""))));
-    // Each commit of Delta sets it. As a change of the session, it would keep the session's other
-    // lost writes from running again.
+    // Omit this key, which each Delta commit sets. If it were logged as a change, it would keep the
+    // session's other lost writes from running again.
     found.remove(List.of("setting", "spark.databricks.delta.lastCommitVersionInSession"));
     List<String> schema = Catalogs.currentSchema(session);
     found.put(List.of("schema", ""), new Found(schema, () -> Json.write(schema)));

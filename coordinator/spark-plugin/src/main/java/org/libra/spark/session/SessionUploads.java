@@ -93,8 +93,8 @@ final class SessionUploads {
         log.add(KIND, name, save(data), null);
         log.setLoss(KIND + " " + name, null);
       } catch (NoSuchFileException missing) {
-        // Libra can ask for changes during an upload. The loss keeps the session here until its
-        // end.
+        // The upload is still in progress. Marking it as not restorable keeps the session on this
+        // server until the upload ends.
         pending.add(name);
         log.setLoss(KIND + " " + name, "its upload to Spark is incomplete");
       } catch (IOException | GeneralSecurityException | RuntimeException error) {

@@ -125,7 +125,10 @@ public final class SharedCode {
       return own.uuid();
     }
 
-    /** Scala's default for the first argument of {@link #copy}, which is no use of the id. */
+    /**
+     * Scala's default for the first argument of {@link #copy}. Reading the id here does not end the
+     * sharing.
+     */
     @Override
     public String copy$default$1() {
       return own.uuid();

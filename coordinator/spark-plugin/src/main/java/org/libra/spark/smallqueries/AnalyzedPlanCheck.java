@@ -58,7 +58,8 @@ final class AnalyzedPlanCheck {
   /** Checks a plan with its subqueries. Throws {@link NotSmall}. */
   void check(LogicalPlan node) {
     long before = operators;
-    // The optimizer copies a CTE for each reference, so nested CTEs can double the plan each.
+    // The optimizer copies a CTE for each reference, so each level of nested CTEs can double the
+    // plan.
     operators +=
         node instanceof CTERelationRef use ? operatorsOfCtes.getOrDefault(use.cteId(), 1L) : 1;
     if (operators > 2 * PlanCheck.MAX_OPERATORS) {

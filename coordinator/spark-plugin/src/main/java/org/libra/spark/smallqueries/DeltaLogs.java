@@ -36,7 +36,7 @@ public final class DeltaLogs {
   /** The part of a log that one task replays. A log is <i>small</i> if it needs only one task. */
   static final long BYTES_PER_PARTITION = 1 << 20;
 
-  /** What opening a file counts for. One task opens its files one after the other. */
+  /** The cost of opening a file, in bytes. One task opens its files one after the other. */
   private static final long BYTES_PER_FILE = 16 << 10;
 
   private static final long UNKNOWN = Long.MAX_VALUE;

@@ -12,7 +12,10 @@ import org.libra.spark.catalog.system.SystemRelation;
 import org.libra.spark.smallqueries.expressions.ValueSizes;
 import scala.jdk.javaapi.CollectionConverters;
 
-/** The leaves of the small path. Cached data, JDBC, Hive's readers and RDDs are none. */
+/**
+ * Measures the leaves that the small path supports. That excludes cached data, JDBC, Hive's readers
+ * and RDDs.
+ */
 final class Inputs {
   /** The first answer counts. */
   private static final List<InputKind> KINDS =
@@ -38,7 +41,8 @@ final class Inputs {
     if (leaf instanceof OneRowRelationExec) {
       return Optional.of(new InputSize(0, 0, 1));
     } else if (SystemRelation.of(leaf) != null) {
-      // Only a statement may fetch the rows, and it gives up if there are many.
+      // The size is unknown, because only a statement may fetch a system table's rows. The small
+      // task gives up if there are many.
       return Optional.of(new InputSize(0, 1, 0));
     } else if (leaf instanceof RangeExec range) {
       return Optional.of(

@@ -107,7 +107,7 @@ final class PlanCheck {
     }
     CollectionConverters.asJava(node.children()).forEach(it -> checkOperator(it, leaves, found));
     if (SmallPlanner.readsRightSideTwice(node)) {
-      // So each level of a nested NOT IN doubles the plan.
+      // Count the right side twice, because each level of a nested NOT IN doubles the plan.
       checkOperator(node.children().last(), leaves, found);
     }
   }

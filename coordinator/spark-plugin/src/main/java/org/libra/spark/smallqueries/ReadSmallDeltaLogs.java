@@ -86,7 +86,10 @@ public record ReadSmallDeltaLogs(SparkSession session) implements PlanRule {
     return node instanceof Filter || node instanceof Project;
   }
 
-  /** A stream has no end, and so no budget. Only the optimizer can fix the current time. */
+  /**
+   * Excludes streams, which have no end and so no budget. Also excludes plans that read the current
+   * time, which only the optimizer can evaluate.
+   */
   private boolean mayTakeSmallPath(LogicalPlan plan) {
     return DriverContext.localProperty(DriverContext.STREAM_ID_PROPERTY) == null
         && NotSmall.reasonOf(() -> Settings.requireEnabled(session)).isEmpty()
@@ -95,8 +98,8 @@ public record ReadSmallDeltaLogs(SparkSession session) implements PlanRule {
   }
 
   /**
-   * Delta copies the user's conditions on partition columns into its query. This check also leaves
-   * alone the plan that parses the statistics, whose RDD Delta caches.
+   * Checks an expression, because Delta copies the user's partition conditions into its query. The
+   * check also rejects the plan that parses the statistics, whose RDD Delta caches.
    */
   private static boolean isBounded(Expression expression) {
     if (!expression.exists(TableFormats::isDeltaFileCounter)) {

@@ -85,7 +85,10 @@ public final class SchemaJobs {
     return results.isPresent();
   }
 
-  /** Any other request is sent again as a statement, so slots limit the number of these jobs. */
+  /**
+   * Returns whether this thread runs a statement. Other requests are resent as statements, so that
+   * slots limit the number of these jobs.
+   */
   private static boolean isStatement() {
     return !DriverContext.clientOperationId().isEmpty()
         && JobGate.requestWithoutStatement() == Operation.NONE

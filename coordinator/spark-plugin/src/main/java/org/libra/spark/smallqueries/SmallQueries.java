@@ -186,7 +186,8 @@ public final class SmallQueries {
       if (normal instanceof CommandResultExec) {
         return normal;
       } else if (needsNoTask(normal)) {
-        // The result of show() is local data too, and so is that of a query that a cache answers.
+        // Keep an earlier outcome, and ignore cache hits: their results, and that of show(), are
+        // local data too.
         boolean isSkipped =
             normal.output().exists(it -> it.name().startsWith(Protocol.SKIPPED_COLUMN_PREFIX));
         if (StatementPath.of(statement) == null && !isSkipped && isEnabled()) {
@@ -242,7 +243,10 @@ public final class SmallQueries {
       }
     }
 
-    /** Unlike the actions of a library, that of {@code show()} runs under no lock. */
+    /**
+     * Returns whether the current action is {@code show()}. Unlike a library's actions, it runs
+     * under no lock.
+     */
     private boolean isShown() {
       QueryExecution action = DriverContext.execution();
       return action != null

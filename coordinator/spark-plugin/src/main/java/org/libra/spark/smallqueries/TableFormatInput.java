@@ -17,7 +17,7 @@ final class TableFormatInput implements InputKind {
   public Optional<InputSize> measure(SparkPlan leaf) {
     if (leaf instanceof FileSourceScanExec scan
         && TableFormats.isPreparedDeltaScan(scan.relation())) {
-      // Selecting the files again can need a job, so a large scan is recognized without that.
+      // Check the total size first, because selecting the files again can need a job.
       boolean isLarge =
           scan.relation().location().sizeInBytes() > Settings.maxBytes(scan.session());
       return Optional.of(isLarge ? InputSize.UNBOUNDED : FileInput.sizeOf(scan));

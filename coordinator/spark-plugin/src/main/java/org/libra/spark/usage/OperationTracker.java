@@ -61,7 +61,7 @@ public final class OperationTracker extends SparkListener {
   /** Name of the queue in which Spark's events wait for the plug-in's listeners. */
   public static final String QUEUE = "libra";
 
-  /** The sessions in which a statement has run share its record. */
+  /** A statement's usage record. All sessions in which the statement has run share it. */
   private static final Attachment<Usage> USAGE = Attachment.keptFor(MAX_OPERATIONS);
 
   /**

@@ -89,7 +89,8 @@ public final class ProfileCollector extends SparkListener {
     static final Executions NONE = new Executions(Set.of(), false, false, null);
 
     Executions union(Executions others) {
-      // A user can take the id of an operation that has bypassed the coordinators.
+      // Never merge the plans of two users. A user can reuse the id of an operation that has
+      // bypassed the coordinators.
       if (others.user != null && !others.user.equals(user)) {
         return others;
       }

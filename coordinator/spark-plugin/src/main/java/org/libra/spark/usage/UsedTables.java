@@ -54,8 +54,8 @@ public final class UsedTables {
 
   private boolean addWrite(String table, LifecycleChange change) {
     LifecycleChange before = changes.get(table);
-    // A table that is created, filled and altered is still a new table. But any write shows that a
-    // dropped one exists.
+    // A later write or ALTER keeps the earlier change, so a new table stays new. The exception is
+    // DROP: any later write shows that the table exists.
     boolean isMinor = change == null || change.kind() == Kind.ALTER;
     LifecycleChange after =
         isMinor && before != null && before.kind() != Kind.DROP ? before : change;

@@ -57,9 +57,11 @@ public final class WriteAttempt {
   /** What the registry knows about the commit of a guarded write. */
   enum Grant {
     NONE,
-    /** It has the receipt of a commit whose outcome is not known here. */
+    /** The registry has the receipt of a commit whose outcome this server does not know. */
     WITH_RECEIPT,
-    /** It has the receipt of a successful commit, or a grant without one. */
+    /**
+     * The registry has the receipt of a successful commit, or has given a grant without a receipt.
+     */
     FINAL
   }
 
@@ -129,7 +131,7 @@ public final class WriteAttempt {
   /** The tables that the operation has created and not dropped again. Null if there was none. */
   private Set<String> createdTables;
 
-  /** Whether the coordinator has heard that nothing was changed. Then that must stay true. */
+  /** Whether the coordinator was told that nothing has changed. Later changes are then refused. */
   private boolean isSealed;
 
   /** Whether all commands so far change nothing but catalogs with the user's identity. */
@@ -170,7 +172,7 @@ public final class WriteAttempt {
             REGISTER_FUNCTION,
             REGISTER_TABLE_FUNCTION,
             REGISTER_DATA_SOURCE -> {}
-        // The start records its changes itself, once it has passed its checks.
+        // A stream's start records its changes itself, once it has passed its checks.
         case WRITE_STREAM_OPERATION_START -> {}
         case ML_COMMAND ->
             mayHaveChanged =
@@ -178,7 +180,7 @@ public final class WriteAttempt {
                   case FIT, EVALUATE, FETCH, READ, CREATE_SUMMARY, GET_MODEL_SIZE -> false;
                   default -> true;
                 };
-        // A run records its changes itself, once its privileges are checked.
+        // A pipeline run records its changes itself, once its privileges are checked.
         case PIPELINE_COMMAND ->
             mayHaveChanged =
                 switch (plan.getCommand().getPipelineCommand().getCommandTypeCase()) {
@@ -215,7 +217,10 @@ public final class WriteAttempt {
     return gates.putIfAbsent(user, new Gate(createdTable)) == null;
   }
 
-  /** Leaves {@code PLANNING}. Later calls come from nested commands, and do not count. */
+  /**
+   * Moves from {@code PLANNING} to {@code next}. Later calls come from nested commands, and are
+   * ignored.
+   */
   public synchronized void beginRunning(State next) {
     if (state == State.PLANNING) {
       enter(next);
@@ -282,7 +287,7 @@ public final class WriteAttempt {
     turnWait = turnWait.plus(time);
   }
 
-  /** Records the cancellation of a single write. Returns the state that it has met. */
+  /** Records the cancellation of a single write. Returns the write's state at that moment. */
   synchronized State cancel() {
     if (state != State.UNREGISTERED && cancelledAt == null) {
       cancelledAt = System.nanoTime();
@@ -346,14 +351,14 @@ public final class WriteAttempt {
     isInUnseenCommand = true;
   }
 
-  /** Keeps the record of a command's changes until Spark has made a physical plan. */
+  /** Defers an action that records a command's changes until Spark has made a physical plan. */
   public void recordAfterPlanning(Runnable record) {
     recordsAfterPlanning.add(record);
   }
 
   /** Runs the records of {@link #recordAfterPlanning}. They may wait for a grant, or throw. */
   public void runRecordsOfPlannedCommands() {
-    // Another thread must not begin its command while this thread still makes that record.
+    // Hold the lock, so that no other thread begins its command before its changes are recorded.
     synchronized (recordsAfterPlanning) {
       while (!recordsAfterPlanning.isEmpty()) {
         recordsAfterPlanning.peek().run();
@@ -381,7 +386,7 @@ public final class WriteAttempt {
     return undo;
   }
 
-  /** Returns an action that takes back all commits that begin from now on. */
+  /** Returns an action that resets the record of a begun commit to its present value. */
   public synchronized Runnable undoOfNextCommit() {
     boolean before = isInCommit;
     return () -> {

@@ -33,7 +33,7 @@ import org.slf4j.LoggerFactory;
  * begins in this class.
  */
 public final class WriteAttempts {
-  /** For a commit that no other server can look up. */
+  /** Makes an empty receipt, for a commit that no other server can look up. */
   public static final Callable<String> NO_RECEIPT = () -> "";
 
   private static final Logger LOG = LoggerFactory.getLogger(WriteAttempts.class);
@@ -141,13 +141,13 @@ public final class WriteAttempts {
 
   /** Returns null if this thread's operation is not guarded. */
   private static Gate gate() {
-    // The property keeps the gate closed if the attempt is no longer known.
+    // With GUARDED_PROPERTY, a write needs a grant even if its attempt is no longer known.
     return DriverContext.localProperty(DriverContext.GUARDED_PROPERTY) == null
         ? of(Operations.findOfThread()).gates.get(user())
         : stored().gates.computeIfAbsent(user(), it -> new Gate(null));
   }
 
-  /** Returns the argument of {@link #guard}. Only for the code that makes a receipt. */
+  /** Returns the table name that was passed to {@link #guard}. Call this only to make a receipt. */
   public static List<String> createdTable() {
     return gate().createdTable;
   }

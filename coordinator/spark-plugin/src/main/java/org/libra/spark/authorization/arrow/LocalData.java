@@ -58,7 +58,10 @@ public final class LocalData {
     }
   }
 
-  /** Only an upload that the session itself already has cannot change before Spark reads it. */
+  /**
+   * Reads an upload that this session already has. Any other upload could change between this check
+   * and Spark's read.
+   */
   private static void readUpload(String hash, SparkSession session, IOConsumer<InputStream> reader)
       throws IOException {
     CacheId id = new CacheId(session.sessionUUID(), hash);

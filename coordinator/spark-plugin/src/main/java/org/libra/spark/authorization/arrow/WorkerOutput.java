@@ -64,7 +64,7 @@ public final class WorkerOutput extends InputStream {
   /** Reads the number by which Spark's protocol announces the next section. */
   private InputStream nextSection() throws IOException {
     int marker = worker.readInt();
-    // The protocol has each section once.
+    // In valid output, each section occurs at most once.
     require(seenMarkers.add(marker), "it repeats a section");
     InputStream start =
         new ByteArrayInputStream(ByteBuffer.allocate(Integer.BYTES).putInt(marker).array());
@@ -73,7 +73,7 @@ public final class WorkerOutput extends InputStream {
     } else if (marker == SpecialLengths.PYTHON_EXCEPTION_THROWN()) {
       require(peekInt() <= MAX_TEXT_BYTES, "its error text has more than 16 MiB");
     } else if (marker == SpecialLengths.END_OF_DATA_SECTION()) {
-      // They are pickles, which the driver would keep and the client would load.
+      // Accumulator updates are pickles, which the driver would keep and the client would load.
       require(peekInt() == 0, "it updates an accumulator, which needs the privilege CODE");
     }
     return start;

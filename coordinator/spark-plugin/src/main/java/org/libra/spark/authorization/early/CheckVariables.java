@@ -26,7 +26,10 @@ import scala.Option;
  * runs, and a stored text may later be parsed for another user.
  */
 public final class CheckVariables {
-  /** Each parser of a chain may substitute once more, in the result of the one before it. */
+  /**
+   * How often to substitute. Each parser in a chain may substitute again in the previous one's
+   * result.
+   */
   private static final int MAX_SUBSTITUTIONS = 4;
 
   private static final List<String> PREFIXES_OF_SETTINGS =
@@ -84,7 +87,8 @@ public final class CheckVariables {
       reader.bind(
           prefix,
           name -> {
-            // A reference that comes from a setting may be the operator's.
+            // Quote the reference only if the user wrote it. One from a setting may be the
+            // operator's.
             String reference = "${" + prefix + ":" + name + "}";
             String where =
                 text.contains(reference)
@@ -100,7 +104,7 @@ public final class CheckVariables {
         result = reader.substitute(result);
       }
     } catch (IllegalArgumentException circular) {
-      // Its message can quote a value that Spark would redact.
+      // Do not pass the exception's message on: it can quote a value that Spark would redact.
       missing.addAll(Environment.missingToRead("a setting that refers to itself", caller));
     }
     return missing;

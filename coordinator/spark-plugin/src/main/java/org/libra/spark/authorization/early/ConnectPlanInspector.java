@@ -62,7 +62,7 @@ public final class ConnectPlanInspector {
                               "send a %s of the kind %s, which Libra does not know"
                                   .formatted(message.getDescriptorForType().getName(), kind))));
       if (message instanceof CommonInlineUserDefinedFunction call && call.hasPythonUdf()) {
-        // In each other place, such as foreachBatch, the same message needs CODE.
+        // Only here can PYTHON be enough. Elsewhere, as in foreachBatch, a Python UDF needs CODE.
         needs.addAll(PythonPrivileges.toSend(call.getPythonUdf().getEvalType(), caller));
         addParts(call.getPythonUdf(), open);
         open.push(call.toBuilder().clearPythonUdf().build());
@@ -82,7 +82,8 @@ public final class ConnectPlanInspector {
                         "use this local DataFrame", "Libra cannot validate its data: " + it + "."))
             .ifPresent(it -> needs.add(new RequiredPrivilege(caller, Privilege.OWN, it)));
       } else if (message instanceof ClearCache) {
-        // As a whole request it has become SQL, which leaves the entries of other users.
+        // A top-level clearCache was already rewritten to SQL that keeps other users' entries. A
+        // nested one would clear the whole cache.
         needs.add(RequiredPrivilege.ofAdministrator(caller, "use clearCache inside another plan"));
       } else if (message instanceof DropGlobalTempView drop) {
         SparkSession server = SparkSession.getDefaultSession().get();

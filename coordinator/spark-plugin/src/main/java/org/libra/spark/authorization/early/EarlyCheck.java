@@ -57,7 +57,7 @@ public record EarlyCheck(SparkSession session) implements PlanRule {
     }
     boolean mayRunCode = grants.allows(RequiredPrivilege.toRunCode(caller));
     if (mayRunCode && !views.isEmpty() && grants.protectsCatalogTokens()) {
-      // The reader's CODE must not count for the author of a view. This throws if it finds code.
+      // Code in a view needs its author's CODE, not the reader's. This throws if it finds code.
       new UnresolvedPlan(plan, userOf(views, grants), session);
     }
     if (caller.isAdmin() && !caller.hasReadOnlyToken()) {
@@ -85,7 +85,10 @@ public record EarlyCheck(SparkSession session) implements PlanRule {
     return plan;
   }
 
-  /** A user may have stored the function from a server of their own, where their CODE counts. */
+  /**
+   * Requires CODE for a function that is implemented by a class. Its creator may have stored it
+   * from a server of their own, where their grant of CODE is in effect.
+   */
   private void checkClassFunction() {
     Grants grants = Grants.current();
     Caller caller = Caller.current();
@@ -150,7 +153,8 @@ public record EarlyCheck(SparkSession session) implements PlanRule {
 
   /**
    * Makes Spark look for Python data sources without the session's uploads, which may be older than
-   * a REVOKE. Any unknown name starts that search, which imports modules. It runs only once.
+   * a REVOKE. Any unknown source name starts that search, which imports modules. Spark searches
+   * only once.
    */
   private void keepUploadsFromPython() {
     SparkContext context = session.sparkContext();
@@ -160,7 +164,10 @@ public record EarlyCheck(SparkSession session) implements PlanRule {
     }
   }
 
-  /** Runs that search now. Its result counts for all users, so it must precede an upload too. */
+  /**
+   * Makes Spark search for Python data sources now. All users share the result, so call this before
+   * an upload too.
+   */
   static void findDataSourcesWithoutUploads(SparkSession session) {
     JobArtifactSet.withActiveJobArtifactState(
         null, () -> session.sessionState().dataSourceManager().dataSourceExists(""));

@@ -25,8 +25,9 @@ record MlRequests(RequiredPrivileges needs, Caller caller) {
               + "\\.\\w+");
 
   /**
-   * Matches those of them whose files name the classes and directories of further stages. PySpark
-   * loads pipelines and tuned models stage by stage, so each stage is a request of its own.
+   * Matches Spark's algorithms whose saved files name the classes and directories of further
+   * stages. PySpark loads pipelines and tuned models stage by stage, so each stage is a request of
+   * its own.
    */
   private static final Pattern WITH_STAGES = Pattern.compile(".*\\.(RFormulaModel|OneVsRest\\w*)");
 

@@ -102,7 +102,8 @@ final class UnresolvedNames {
 
   /** Adds a name that a command describes or alters. For Delta, that reads the table's log. */
   void addMetadata(List<String> name, Privilege privilege) {
-    // Ranger has access types for commands that only the later check can tell apart.
+    // With Ranger, leave this to the check after the analysis: only that can tell which access type
+    // a command needs.
     if (!isTemporaryView(name) && !addIfDirectory(name) && grants.ranger == null) {
       addTable(name, privilege);
     }
@@ -207,7 +208,7 @@ final class UnresolvedNames {
   private boolean isTemporaryView(List<String> name) {
     AnalysisContext context = AnalysisContext.get();
     String text = String.join(".", name);
-    // A view sees only the temporary views that it saw when it was created.
+    // Inside a view, only the temporary views that it referred to at its creation are visible.
     return session.sessionState().catalog().isTempView(Plans.seq(name))
         && (context.catalogAndNamespace().isEmpty()
             || context

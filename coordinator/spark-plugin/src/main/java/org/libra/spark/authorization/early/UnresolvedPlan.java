@@ -63,7 +63,7 @@ final class UnresolvedPlan {
     names = new UnresolvedNames(user, session);
     functions = new FunctionArguments(user, session);
     add(plan, Privilege.SELECT);
-    // The refusal also names what the later check would ask for next.
+    // If a CREATE is refused anyway, also name the privilege that the later check would require.
     if (plan instanceof V2CreateTablePlan create
         && create.name() instanceof UnresolvedIdentifier table
         && Grants.current().isEnforcedFor(user)
@@ -80,7 +80,10 @@ final class UnresolvedPlan {
     return missing;
   }
 
-  /** No other check sees these files. So they also count in internal plans, as of a constraint. */
+  /**
+   * Returns whether the user may not read a file that a function's argument names. No other check
+   * sees such files, so this also applies to internal plans, such as a constraint's.
+   */
   boolean lacksFileOfFunction() {
     return !functions.missing().isEmpty();
   }

@@ -140,7 +140,7 @@ public record CatalogEntry(
     }
     if (recordId != null) {
       if (isView) {
-        // Otherwise the old owner would return if the record became invalid.
+        // Update the property too, or the old owner would return if Libra's record became invalid.
         TableFormats.setViewProperty(catalog, table, TableCatalog.PROP_OWNER, user);
       }
       RecordOwners.store(object, user, recordId);
@@ -160,8 +160,8 @@ public record CatalogEntry(
         setOwnerProperty(user, session);
       }
     } catch (NoSuchNamespaceException error) {
-      // A REST catalog that cannot alter schemas answers "not found". The check below tells which
-      // it is.
+      // A REST catalog also answers "not found" if it cannot alter schemas. The reload below tells
+      // that from a missing schema.
     } catch (AnalysisException dropped) {
       throw Errors.throwUnchecked(dropped);
     }
@@ -183,7 +183,8 @@ public record CatalogEntry(
     }
     TableFormats.setViewProperty(catalog, table, TableCatalog.PROP_OWNER, user);
     if (inMetastore != null) {
-      // See TableObjects.userOfView.
+      // A view's owner is trusted only if property and metastore agree: see
+      // TableObjects.userOfView.
       setOwnerInMetastore(inMetastore.identifier(), user, session);
     }
   }

@@ -58,7 +58,10 @@ import scala.jdk.javaapi.CollectionConverters;
  * has a user's privileges only if Libra has recorded that user for exactly this query.
  */
 public record IcebergViews(SparkSession session) implements PlanRule {
-  /** Marks the descriptions that this rule makes. No catalog stores the field that has the mark. */
+  /**
+   * Marks each CatalogTable that this rule creates. The mark is in {@code unsupportedFeatures},
+   * which no catalog stores.
+   */
   private static final String MARK = "libra.icebergView";
 
   private static final String ID = "libra.id";
@@ -171,7 +174,7 @@ public record IcebergViews(SparkSession session) implements PlanRule {
     properties.put(
         prefix + SQLConf.SESSION_LOCAL_TIMEZONE().key(), settings.sessionLocalTimeZone());
     Identifier name = Catalogs.identifier(object.name());
-    // Spark's identifier has no place for a nested schema, so the parts follow the mark.
+    // A TableIdentifier cannot hold a nested schema, so store the name's parts after the mark.
     List<String> markAndName = Stream.concat(Stream.of(MARK), object.name().stream()).toList();
     return CaseClass.create(
         CatalogTable.class,
@@ -224,7 +227,8 @@ public record IcebergViews(SparkSession session) implements PlanRule {
   static String userOf(CatalogTable description) {
     String user =
         Grants.current().recordedOwner(objectOf(description), description.properties().apply(ID));
-    // A plan from the time of another owner may have the reader's settings.
+    // If the owner has changed since planning, the plan may have the reader's settings. Then use
+    // the reader's privileges.
     return user.equals(description.properties().apply(USER)) ? user : "";
   }
 }

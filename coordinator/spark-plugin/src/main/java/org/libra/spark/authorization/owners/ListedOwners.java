@@ -51,7 +51,8 @@ public record ListedOwners(CatalogPlugin catalog, String user, SparkSession sess
     }
     if (adapter.tableOwners == CatalogAdapter.Owners.LIBRA) {
       open.values().removeIf(it -> !hasRecord(it));
-      // Elsewhere, only the table's id tells whether the record is that of an earlier table.
+      // The name is enough for JDBC. In other catalogs the table must be loaded, because only its
+      // id shows whether the record belongs to an earlier table.
       if (adapter == CatalogAdapter.JDBC) {
         return new HashSet<>(open.values());
       }

@@ -36,7 +36,7 @@ public final class OwnedObjects {
   /** What could not be searched, as sentences. */
   public final List<String> problems = new ArrayList<>();
 
-  /** The names of the views that the search has passed, whoever owns them. */
+  /** The names of all views that the search has seen, by owner. */
   private final Map<String, Set<String>> viewsByOwner = new TreeMap<>();
 
   private final String user;

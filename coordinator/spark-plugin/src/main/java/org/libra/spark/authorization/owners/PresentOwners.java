@@ -29,7 +29,8 @@ public final class PresentOwners {
   private PresentOwners() {}
 
   /**
-   * Runs a check for which the catalog's last answer counts while the catalog fails.
+   * Runs a check. While the catalog is unavailable, the check uses the owners that it last
+   * returned.
    *
    * @param lastAnswers the answers of earlier checks. The check adds its own
    */
@@ -69,7 +70,7 @@ public final class PresentOwners {
                     .owner()
                     .equals(planned.owner())
                 ? planned.owner()
-                // Either of the two may be the older one.
+                // The owners differ, and either may be outdated. So ask the catalog again.
                 : StatementLookups.once(
                     List.of("owner", planned),
                     session,
@@ -121,7 +122,8 @@ public final class PresentOwners {
         user,
         () -> {
           CatalogTable present = StatementLookups.record(planned.identifier(), session);
-          // The new owner has agreed only to the present query.
+          // Use the present owner only if the view still has the planned query. That owner has not
+          // agreed to an older one.
           return query(present).equals(query) ? TableObjects.userOfView(present) : user;
         });
   }

@@ -187,7 +187,8 @@ public record RecordOwners(SparkSession session) implements PlanRule {
       run(command);
       hasFailed = false;
     } finally {
-      // Without an id, a table that exists after a successful DROP is another user's new one.
+      // Restore the record only for the same table. If there is no id, a table that exists after a
+      // successful DROP is another user's new one.
       if (record.isPresent()
           && (hasFailed || !record.get().objectId().isEmpty())
           && CatalogEntry.find(table, session)

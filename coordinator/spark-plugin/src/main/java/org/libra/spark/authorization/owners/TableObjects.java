@@ -70,7 +70,7 @@ public final class TableObjects {
         "");
   }
 
-  /** Returns the table or view that Spark describes with this entry. */
+  /** Returns the table or view that a CatalogTable describes. */
   public static Securable of(CatalogTable entry, SparkSession session) {
     if (IcebergViews.isDescription(entry)) {
       return IcebergViews.objectOf(entry);
@@ -129,7 +129,8 @@ public final class TableObjects {
   }
 
   /**
-   * Returns what tells a table from an earlier one of its name; empty if the catalog has nothing.
+   * Returns an id that distinguishes a table from earlier ones of the same name; empty if there is
+   * none.
    */
   static String idOf(Table table) {
     CatalogTable entry = TableEntries.of(table);

@@ -21,9 +21,8 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 final class NewTableOwners {
   /**
-   * Iceberg gives this property no meaning when it creates a table, and refuses it when it alters
-   * one. So the run fails if another user creates the table first, and does not take that table
-   * over.
+   * A property that makes a write fail unless its table is new: Iceberg ignores it in a CREATE, and
+   * refuses it in an ALTER. So a run cannot take over a table that another user has created first.
    */
   private static final Map<String, String> ONLY_IF_NEW = Map.of("identifier-fields", "[]");
 
@@ -43,7 +42,7 @@ final class NewTableOwners {
   }
 
   private static boolean isNewInIcebergCatalog(TableIdentifier table, SparkSession session) {
-    // That catalog can also have tables of other formats, which would accept ONLY_IF_NEW.
+    // Skip spark_catalog: it can also have tables of other formats, which would accept ONLY_IF_NEW.
     if (table.catalog().forall("spark_catalog"::equalsIgnoreCase)) {
       return false;
     }

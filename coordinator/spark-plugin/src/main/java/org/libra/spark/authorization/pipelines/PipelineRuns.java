@@ -36,7 +36,7 @@ public final class PipelineRuns {
     try {
       command = ConnectPlans.commandOf(request.getPlan()).getPipelineCommand();
     } catch (IOException unreadable) {
-      // Such a plan needs the privilege CODE, and Spark cannot read it either.
+      // An unreadable plan needs the privilege CODE, and Spark will fail to read it too.
       return;
     }
     if (!command.hasStartRun()) {
@@ -112,7 +112,8 @@ public final class PipelineRuns {
             holder.session().sparkContext().cancelJobGroupAndFutureJobs(group, "the run has ended");
           }
           Option<PipelineUpdateContext> run = holder.getPipelineExecution(graphId);
-          // Spark refuses a second run of a graph. Its end must not stop the first one.
+          // Spark refuses a second run of a graph. The end of that refused request must not stop
+          // the first run.
           if (run.isDefined() && run.get().unresolvedGraph() == graph) {
             run.get().pipelineExecution().graphExecution().foreach(PipelineRuns::stopFlows);
           }

@@ -68,7 +68,9 @@ public final class UsesUnderPolicies {
     return overwrites ? "with an overwrite" : null;
   }
 
-  /** Returns the columns whose names a command frees. An empty path stands for all columns. */
+  /**
+   * Returns the columns that a command renames, drops or replaces. An empty path means all columns.
+   */
   public static List<List<String>> removedColumns(LogicalPlan command) {
     if (command instanceof ReplaceColumns) {
       return List.of(List.of());

@@ -59,7 +59,10 @@ public final class CatalogRules {
   private final Grants grants;
   private final RequiredPrivileges privileges;
 
-  /** The new names in catalogs that may tell case apart. A renamed object has its old name. */
+  /**
+   * The new names in catalogs that may be case-sensitive. Each maps to the old name of a RENAME, or
+   * to null.
+   */
   private final Map<Securable, Securable> newNames = new HashMap<>();
 
   private boolean createsIcebergView;
@@ -92,7 +95,10 @@ public final class CatalogRules {
     return onCatalog;
   }
 
-  /** Any name in such a catalog may mean the table of a policy, so each policy counts. */
+  /**
+   * Refuses a user whom any policy in a catalog without an adapter binds. There, any name may refer
+   * to the policy's table.
+   */
   private void refuseIfBound(Securable table, Caller user) {
     String catalog = table.name().get(0);
     if (grants.mayBind(user)
@@ -191,7 +197,7 @@ public final class CatalogRules {
             ? List.of()
             : new ObjectNames(session).spellings(object);
     if (spellings.contains(object)) {
-      // Usually Spark reports that the object exists.
+      // Spark usually reports an existing name itself. Refuse only the cases that it would miss.
       return wouldShareName(object, old != null)
           ? Optional.of("A table or view has this name.")
           : Optional.empty();

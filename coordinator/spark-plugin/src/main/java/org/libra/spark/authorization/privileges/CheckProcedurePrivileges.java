@@ -93,7 +93,8 @@ public record CheckProcedurePrivileges(SparkSession session) implements PlanRule
           table, READ_PROCEDURES.contains(name) ? Privilege.SELECT : Privilege.OWN, caller);
     }
     if (name.equals("remove_orphan_files") && catalog.isInUserCatalog()) {
-      // It commits nothing, so the catalog sees only a load. And it lists as Spark's own user.
+      // This procedure commits nothing, so the catalog would only authorize a load. It also lists
+      // files as Spark's own user.
       needs.refuse("remove orphan files in a catalog with identity: user", caller);
     }
     if (ANY_FILE_PROCEDURES.contains(name)

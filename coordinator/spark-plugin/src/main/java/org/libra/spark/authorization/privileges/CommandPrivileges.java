@@ -278,7 +278,8 @@ final class CommandPrivileges {
   }
 
   /**
-   * A restricted user could fill a table, give it away, and then rename it for a policy to read.
+   * Refuses to rename another owner's table to a name that a policy reads. Otherwise a restricted
+   * user could fill a table, give it away, and rename it to control the policy.
    */
   private void addNameInPolicy(Securable old, Securable next, Caller caller) {
     grants

@@ -92,7 +92,8 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
     return plan ->
         (plan instanceof ShowTablesCommand || plan instanceof ShowViewsCommand) && !seesAll()
             ? new FilterTableLists(session).filtered((RunnableCommand) plan)
-            // A command below other operators of a Spark Connect request is the root only now.
+            // Apply the rule again: a command nested in a Spark Connect request becomes a root only
+            // now.
             : new FilterTableLists(session).apply(plan);
   }
 
@@ -153,7 +154,7 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
   private LogicalPlan filtered(RunnableCommand command) {
     boolean withDetails = command instanceof ShowTablesCommand show && show.isExtended();
     if (command instanceof ShowTablesCommand show && show.partitionSpec().isDefined()) {
-      // Spark's error for a missing partition would tell which ones exist.
+      // Check first, because Spark's error for a missing partition would reveal which ones exist.
       TableIdentifier table =
           new TableIdentifier(show.tableIdentifierPattern().get(), show.databaseName());
       if (!new RequiredPrivileges(session, Grants.current()).areDetailsVisible(table)) {
@@ -268,7 +269,7 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
     return seesAll() || areDetailsVisible(catalog, table);
   }
 
-  /** Takes a table that the caller may see. */
+  /** Returns whether the caller may see a table's details. The table itself must be visible. */
   private boolean areDetailsVisible(CatalogPlugin catalog, Identifier table) {
     Grants grants = Grants.current();
     return catalog instanceof SystemCatalog

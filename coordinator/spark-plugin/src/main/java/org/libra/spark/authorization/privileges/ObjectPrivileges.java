@@ -130,7 +130,7 @@ final class ObjectPrivileges {
     CatalogTable table =
         CallStack.isInDeltaOrIceberg() ? null : TableObjects.inDirectory(directory, catalog());
     if (table != null) {
-      // A command on the directory leaves the table's definition as it is.
+      // A command on the directory cannot change the table's definition, so record at most MODIFY.
       privileges
           .lineage()
           .add(

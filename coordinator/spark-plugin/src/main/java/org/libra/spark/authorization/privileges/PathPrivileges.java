@@ -206,7 +206,8 @@ public final class PathPrivileges {
   }
 
   /**
-   * Spark asks whether {@code basePath} exists. Above one of the data's paths, that tells nothing.
+   * Requires PATH on {@code basePath}, because Spark checks whether it exists. An ancestor of a
+   * data path is exempt, since its existence reveals nothing.
    */
   public void addBasePath(java.util.Map<?, ?> options, List<String> data, Caller caller) {
     options.forEach(
@@ -265,7 +266,8 @@ public final class PathPrivileges {
         for (Securable object : sessionLocations().complete(root.toString())) {
           if (isRelative
               && !Grants.current().allows(new RequiredPrivilege(caller, Privilege.PATH, object))) {
-            // The full path would tell the server's working directory.
+            // Name only the relative path. The full path would reveal the server's working
+            // directory.
             privileges.need(
                 Privilege.OWN,
                 Securable.forbiddenAction(
@@ -288,8 +290,8 @@ public final class PathPrivileges {
   }
 
   /**
-   * Returns whether a directory in the caller's home has the log of a stream, which has got there
-   * past Libra. Already the analysis would open the files that the log names.
+   * Returns whether a directory in the caller's home has the log of a stream, which was put there
+   * without Libra. Even the analysis would open the files that the log names.
    */
   private boolean hasLogInHome(Path path, Caller caller) throws IOException {
     Path log = new Path(path, FileStreamSink.metadataDir());
@@ -409,7 +411,8 @@ public final class PathPrivileges {
     }
     String provider = like.provider().orElse(source::provider).getOrElse(() -> "hive");
     addExternalData(source, provider, "copy", caller);
-    // A copy in another format still has the password, and its owner could give it another URL.
+    // Check the source's format too: a copy in another format keeps the password, and its owner
+    // could give it another URL.
     addExternalData(source, source.provider().getOrElse(() -> "hive"), "copy", caller);
     // The entry of an Iceberg table has a placeholder for a format.
     if (provider.equalsIgnoreCase("hive")

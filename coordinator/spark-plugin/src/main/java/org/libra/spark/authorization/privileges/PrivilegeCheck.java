@@ -51,8 +51,7 @@ import org.sparkproject.connect.grpc.ServerCall;
  */
 public record PrivilegeCheck(SparkSession session) implements PlanRule {
   /**
-   * What authorization would refuse although no grant helps, as sentences. Only the mode report
-   * adds.
+   * The latest actions that the mode {@code report} has let through, and that no grant could allow.
    */
   private static final Map<String, Boolean> NOT_GRANTABLE = BoundedMaps.withMaxSize(10);
 
@@ -80,7 +79,8 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
     RequiredPrivileges needs = new RequiredPrivileges(session, grants);
     needs.add(plan, Caller.current());
     recordAndCheck(needs, grants);
-    // Only now, because this lists the catalog, and tells which names are taken.
+    // Check new names only after the privileges, because this lists the catalog and reveals which
+    // names exist.
     refuseOwnPlan(needs.catalogRules().takenNames(), grants, Caller.current());
     if (needs.runsCode() && !CallStack.isInDeltaOrIceberg() && !UserCode.mayRepeat(session)) {
       if (Caller.current().retriedAfterServerLoss()) {
@@ -170,7 +170,10 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
         PresentOwners.remembering(owners, () -> newRefusal(plan, session, before, callers));
   }
 
-  /** A check asks only for the owners that it needs. After a new policy, it needs more. */
+  /**
+   * Looks up the owners of all tables of a plan, and of their schemas. A check asks only for the
+   * owners that it needs, but after a new policy it needs more.
+   */
   private static Void lookUpOwners(LogicalPlan plan, SparkSession session) {
     RequiredPrivileges needs = new RequiredPrivileges(session, Grants.current());
     needs.add(plan, Caller.current());
@@ -181,7 +184,10 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
     return null;
   }
 
-  /** What the earlier grants refuse too is no reason, such as a setting of the session. */
+  /**
+   * Returns why the present grants forbid a plan. Ignores whatever the earlier grants refused too,
+   * such as a setting of the session.
+   */
   private static Optional<String> newRefusal(
       LogicalPlan plan, SparkSession session, Grants before, Function<Grants, Caller> callers) {
     Grants now = Grants.current();
@@ -244,7 +250,7 @@ public record PrivilegeCheck(SparkSession session) implements PlanRule {
     RequestContext request = RequestContext.ofThread();
     Grants last = RequestGrants.lastChecked();
     Grants latest = Grants.current();
-    // The usual case needs no look at the stack.
+    // In the usual case, skip the slow inspection of the call stack.
     boolean isUsual = last == latest && RequestContext.ownerOfThread() != null;
     if (request == null || (!isUsual && isInternalPlan())) {
       return last;

@@ -31,7 +31,8 @@ public record RecheckOwnership(SparkSession session) implements PlanRule {
     StatementLookups.forgetAll();
     RequiredPrivileges needs = new RequiredPrivileges(session, grants);
     needs.add(plan, caller);
-    // The query was checked before. It now has the tables of policies too, which need no grant.
+    // Check only ownership. The query was checked before, and now includes the tables that policies
+    // read, which need no grant.
     List<RequiredPrivilege> missing =
         needs.missing().stream()
             .filter(it -> it.privilege() == Privilege.OWN)

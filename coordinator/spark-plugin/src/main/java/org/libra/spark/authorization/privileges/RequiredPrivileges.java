@@ -398,8 +398,8 @@ public final class RequiredPrivileges {
       return;
     }
     if (plan instanceof PolicyBarrier barrier) {
-      // Spark's cache plans its entries again. The policies' own tables need no privilege of the
-      // reader.
+      // A plan has a barrier when Spark's cache plans an entry again. Require SELECT only on the
+      // protected table, not on the tables that its policies read.
       uses.harmless(() -> need(Privilege.SELECT, barrier.table(), caller));
       return;
     }

@@ -61,7 +61,10 @@ public final class TableUses {
   /** The columns that the command renames or drops. See {@link Bindings#dependsOn}. */
   private final List<List<String>> removedColumns = new ArrayList<>();
 
-  /** Why no table of the plan may have a policy; null if they may. */
+  /**
+   * The reason to refuse each read of a table with a policy in this plan; null if such reads are
+   * allowed.
+   */
   private String refusalOfAllReads;
 
   TableUses(SparkSession session, Grants grants) {
@@ -179,7 +182,7 @@ public final class TableUses {
           yield List.of("drop");
         }
         boolean replaces = CommandTable.named(use.command()).privilege() == Privilege.CREATE;
-        // Without a command, nothing tells what the owner's privilege is needed for.
+        // Without a command, the purpose of OWN is unknown, so require both alter and drop.
         yield replaces
             ? List.of("drop", "create")
             : use.command().isEmpty() ? List.of("alter", "drop") : List.of("alter");
@@ -231,7 +234,8 @@ public final class TableUses {
     String labels =
         Stream.concat(own.stream(), grants.allPolicies.stream())
             .filter(it -> Bindings.dependsOn(it, table, column))
-            // Otherwise each reader of a table could block its DDL, with a policy on another table.
+            // Policies on other tables block only their author and administrators. Otherwise any
+            // reader of a table could block its DDL.
             .filter(it -> own.contains(it) || caller.isAdmin() || it.author().equals(caller.name()))
             .map(Policy::label)
             .distinct()
@@ -379,7 +383,10 @@ public final class TableUses {
     return policies;
   }
 
-  /** Returns whether Libra's own policies on this table leave the user free. */
+  /**
+   * Returns whether the user owns the table or its schema, and so is exempt from Libra's own
+   * policies.
+   */
   public boolean isOwner(Caller user, Securable table) {
     RequiredPrivilege ownership =
         new RequiredPrivilege(user.withFullToken(), Privilege.OWN, withOwner(table, Privilege.OWN));

@@ -53,7 +53,10 @@ final class ViewPrivileges {
     return isInViewOfUserCatalog || isResolvingViewOfUserCatalog();
   }
 
-  /** During its analysis, the parts of a view are checked without a node for the view. */
+  /**
+   * Returns whether Spark is resolving a view of a catalog with the user's identity. The parts of a
+   * view are then checked without a View node above them.
+   */
   private static boolean isResolvingViewOfUserCatalog() {
     return ViewScope.current().stream()
             .anyMatch(
@@ -124,8 +127,8 @@ final class ViewPrivileges {
   }
 
   /**
-   * Libra does not know who has written such a view. So the view has only the reader's privileges,
-   * also inside the view of another owner.
+   * Adds a view of a catalog with the user's identity. Libra does not know its author, so the view
+   * has only the reader's privileges, also inside the view of another owner.
    */
   private void addViewOfUserCatalog(View view) {
     recordView(view, hasViewOfOthers);

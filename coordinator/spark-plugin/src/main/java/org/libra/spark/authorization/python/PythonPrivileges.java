@@ -89,7 +89,8 @@ public final class PythonPrivileges {
       return inSandbox(user);
     }
     List<RequiredPrivilege> needs = new ArrayList<>(toSend(function.evalType(), user));
-    // Both have code in the worker, which could keep or change the rows of another user.
+    // The function's user and the session's owner both have code in the worker, which could keep or
+    // change another user's rows.
     for (Caller author : List.of(user, ownerOfSession())) {
       if (!author.name().equals(Caller.current().name())) {
         needs.addAll(beyondSandbox("run a Python function in the query of another user", author));
@@ -151,7 +152,7 @@ public final class PythonPrivileges {
     return needCode(action, "The privilege PYTHON does not cover that", user);
   }
 
-  /** Only a user who has PYTHON needs to hear why it is not enough. */
+  /** Requires CODE. Only a user who has PYTHON is also told why PYTHON is not enough. */
   private static List<RequiredPrivilege> needCode(String action, String reason, Caller user) {
     List<RequiredPrivilege> needs = new ArrayList<>(List.of(RequiredPrivilege.toRunCode(user)));
     if (Grants.current().mode == Grants.Mode.ON

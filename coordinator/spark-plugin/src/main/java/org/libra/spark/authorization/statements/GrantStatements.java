@@ -126,7 +126,7 @@ public final class GrantStatements extends StatementParser {
       principals.add(principal());
     } while (skip(","));
     expectEnd();
-    // An administrator can still remove the grants from the time of the service identity.
+    // An administrator can still revoke grants from before the catalog had `identity: user`.
     if (!isRevoke || !Caller.current().isAdmin()) {
       refuseInUserCatalog(object);
     }

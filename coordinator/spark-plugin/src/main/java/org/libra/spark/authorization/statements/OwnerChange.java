@@ -48,7 +48,7 @@ final class OwnerChange {
 
   /** Gives one schema, table or view to the new owner. The rows are warnings. */
   String[] alter(Securable object) {
-    // Check before the lock too, so that a stranger cannot make others wait.
+    // Check before taking the lock too, so that an unauthorized user cannot make others wait.
     PrivilegeCheck.requireOwnership(object, session);
     checkNewOwner();
     AddTableLocks.runLocked(object.name(), session, () -> alterLocked(object));
@@ -157,7 +157,10 @@ final class OwnerChange {
     }
   }
 
-  /** After a typing error a user could not get the table back. An administrator can. */
+  /**
+   * Lets only administrators choose an unknown or disabled owner. After a typing error, another
+   * user could not get the table back.
+   */
   private void checkNewOwner() {
     Grants grants = Grants.current();
     boolean isDisabled = grants.isDisabled(newOwner);

@@ -111,7 +111,7 @@ public final class ShowGrants {
     return result(rows, COLUMNS.add("Reason", DataTypes.StringType));
   }
 
-  /** Returns what holds for a user on all objects. */
+  /** Returns the rows about a user that apply to all objects, such as being an administrator. */
   private List<Row> generalRows(Caller user) {
     String name = user.name();
     List<Row> rows = new ArrayList<>();

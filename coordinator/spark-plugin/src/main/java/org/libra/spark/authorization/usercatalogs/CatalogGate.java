@@ -26,7 +26,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * Libra checks no grants there, so any other login would open the catalog to all users.
  */
 public record CatalogGate(SparkSession session) implements PlanRule {
-  /** The catalogs that have passed. Weak keys are compared by identity. */
+  /** The catalogs that have passed the check. Weak keys are compared by identity. */
   private static final Set<CatalogPlugin> ADMITTED =
       Collections.newSetFromMap(new MapMaker().weakKeys().makeMap());
 
@@ -57,7 +57,7 @@ public record CatalogGate(SparkSession session) implements PlanRule {
   }
 
   private CatalogPlugin load(String name, Supplier<CatalogPlugin> bySpark) {
-    // Already the load sends a token to the catalog's address.
+    // Check first, because loading a catalog already sends a token to its address.
     checkSettings(name);
     return UserCatalogs.isUserCatalog(name) ? CatalogAnswers.load(name, bySpark) : bySpark.get();
   }

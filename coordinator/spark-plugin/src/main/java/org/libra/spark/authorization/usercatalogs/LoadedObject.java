@@ -53,8 +53,8 @@ record LoadedObject(LogicalPlan node, CatalogPlugin catalog, Identifier name, Ob
   }
 
   /**
-   * Returns such a catalog whose tables or views a plan has. Iceberg's data source also loads
-   * tables for which Spark names no catalog, or another one.
+   * Returns any catalog with the user's identity that the plan uses. Iceberg's data source also
+   * loads tables for which Spark names no catalog, or another one.
    */
   static Optional<String> anyCatalogIn(LogicalPlan plan, SparkSession session) {
     return nodesOf(plan).stream()
@@ -97,7 +97,7 @@ record LoadedObject(LogicalPlan node, CatalogPlugin catalog, Identifier name, Ob
     Set<Object> seen = Collections.newSetFromMap(new IdentityHashMap<>());
     Deque<Object> open = new ArrayDeque<>(List.of(plan));
     while (!open.isEmpty()) {
-      // The command of a result has already run.
+      // Skip a CommandResult, because its command has already run.
       if (open.pop() instanceof LogicalPlan node
           && !(node instanceof CommandResult)
           && seen.add(node)) {

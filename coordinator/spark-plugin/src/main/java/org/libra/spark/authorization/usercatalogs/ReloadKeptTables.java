@@ -32,7 +32,7 @@ import org.libra.spark.request.RequestContext;
  * views, change logs, time travel and cached tables, and keeps the old keys of an unchanged table.
  */
 public record ReloadKeptTables(SparkSession session) implements PlanRule {
-  /** The request that has got each answer. Weak keys are compared by identity. */
+  /** The request that has loaded each table or view. Weak keys are compared by identity. */
   private static final Map<Object, WeakReference<RequestContext>> LOADED_BY =
       new MapMaker().weakKeys().makeMap();
 
@@ -65,7 +65,8 @@ public record ReloadKeptTables(SparkSession session) implements PlanRule {
     Map<LogicalPlan, LogicalPlan> replacements = new IdentityHashMap<>();
     Map<Object, Table> reloaded = new IdentityHashMap<>();
     for (LoadedObject object : LoadedObject.allIn(plan, session)) {
-      // The statement that reads a cache entry is checked. Removing one must always work.
+      // Do not reload for Spark's cache manager: removing an entry must always work, and a
+      // statement that reads an entry has its own check.
       if (isKept(object) && CallStack.isInCacheManager()) {
         continue;
       }
@@ -103,7 +104,7 @@ public record ReloadKeptTables(SparkSession session) implements PlanRule {
         present.getClass() == kept.getClass()
             && Objects.equals(present.version(), kept.version())
             && Arrays.equals(present.columns(), kept.columns());
-    // The permission on a new table of the same name says nothing about the old one.
+    // Refuse a replaced table: permission on the new table says nothing about the old one.
     if (id == null ? !isEqual : !id.equals(present.id())) {
       throw Errors.raise(
           "INCOMPATIBLE_TABLE_CHANGE_AFTER_ANALYSIS.TABLE_ID_MISMATCH",

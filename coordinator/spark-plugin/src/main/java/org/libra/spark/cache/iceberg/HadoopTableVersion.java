@@ -44,7 +44,8 @@ final class HadoopTableVersion {
     List<FailableBooleanSupplier<IOException>> conditions = new ArrayList<>();
     // A table that was dropped and created again can have reached the same version.
     conditions.add(() -> isFromSameCommit(files, file, known));
-    // The next version may have been deleted as an old one. Then the hint has a later version.
+    // Compare the version hint too, because the next version's file may already have been cleaned
+    // up.
     conditions.add(() -> hintIn(files, directory).equals(String.valueOf(known.version())));
     // A commit writes the hint last, and succeeds without it.
     for (String ending : FILE_ENDINGS) {

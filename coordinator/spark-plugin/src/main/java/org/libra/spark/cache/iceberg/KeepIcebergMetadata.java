@@ -73,7 +73,7 @@ public final class KeepIcebergMetadata implements TableLoads.Interceptor {
         return Optional.of(known.newTable(catalog, name));
       }
     } catch (Exception error) {
-      // The ordinary load finds a replaced table, or fails with Iceberg's own error.
+      // Fall back to the ordinary load, which finds a replaced table or throws Iceberg's own error.
       LOG.debug("cannot use the known metadata of {}", name, error);
     }
     lastLoaded.invalidate(name);

@@ -189,8 +189,8 @@ public final class DirectoryLister {
 
   private Map<Path, FileList> listWithSpark(List<Path> roots) {
     long began = System.nanoTime();
-    // Without these options, Spark would read settings that the session can change meanwhile. An
-    // index with another pattern than this default never asks for a listing.
+    // Without these options, Spark would read settings that the session can change meanwhile. The
+    // pattern is Spark's default: an index with another one never asks for a listing.
     Map<String, String> options =
         Map.of(
             "ignoreMissingFiles",

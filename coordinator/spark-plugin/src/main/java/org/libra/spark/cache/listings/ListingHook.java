@@ -29,7 +29,10 @@ public final class ListingHook extends FileStatusCache {
   /** The listings of root directories, and how long they are valid. */
   public record Answer(Map<Path, FileList> files, Validity validity) {}
 
-  /** Gets the root that an index asks for. Returns null, or an answer that may have more roots. */
+  /**
+   * Lists the root that an index asks for, and perhaps other roots too. Returns null to let Spark
+   * list it.
+   */
   public interface Source extends Function<Path, Answer> {}
 
   private static final Source NO_SOURCE = root -> null;
@@ -95,7 +98,8 @@ public final class ListingHook extends FileStatusCache {
       hook.sourceOfRefresh =
           first -> {
             Map<Path, FileList> lists = StatementListings.list(lister, roots, validity);
-            // A later statement of the session may use the index too, so it must never get older.
+            // Never replace a listing with an older one, because a later statement of the session
+            // may use the index too.
             boolean isOlder =
                 roots.stream().anyMatch(it -> lists.get(it).listedAt() - listedAt.get(it) < 0);
             return new Answer(isOlder ? lister.list(roots) : lists, validity);
@@ -126,7 +130,10 @@ public final class ListingHook extends FileStatusCache {
     ofSpark.putLeafFiles(root, files);
   }
 
-  /** Each refresh begins here. One that Spark has started gets no earlier listing. */
+  /**
+   * Each refresh of the index calls this first. If Spark itself has started the refresh, no earlier
+   * listing is reused.
+   */
   @Override
   public synchronized void invalidateAll() {
     answer = null;

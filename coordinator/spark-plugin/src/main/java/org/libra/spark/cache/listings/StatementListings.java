@@ -11,7 +11,10 @@ import org.apache.hadoop.fs.Path;
 public final class StatementListings {
   private record Key(Object identity, Path directory, Validity validity) {}
 
-  /** The values are weak, because a pooled thread may analyze plans and never run one. */
+  /**
+   * The listings of this thread's statement. The values are weak, because a pooled thread may
+   * analyze plans and never run one.
+   */
   private static final ThreadLocal<Map<Key, FileList>> OF_THREAD =
       ThreadLocal.withInitial(() -> new MapMaker().concurrencyLevel(1).weakValues().makeMap());
 

@@ -19,7 +19,8 @@ import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.TableFormats;
 
 /**
- * Refuses a request that is no statement before {@link JobGate} could damage Spark's cache.
+ * Refuses a request without a statement early, if a job that {@link JobGate} refused later could
+ * damage Spark's cache.
  *
  * <p>All sessions share the physical plan of a cache entry, and that plan remembers a failed
  * broadcast or shuffle. Spark also removes an entry before it plans the entry again.

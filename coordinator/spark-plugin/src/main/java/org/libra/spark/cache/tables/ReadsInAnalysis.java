@@ -88,7 +88,8 @@ public final class ReadsInAnalysis {
     boolean isReadByPath = false;
     for (Read read : reads) {
       isReadByPath |= read.path() != null && isSpellingOf(read.path(), root);
-      // Any other read could reach the directory too, for example through a wildcard.
+      // Collect the options of all reads, because any of them could reach the directory, for
+      // example through a wildcard.
       if (read.path() != null || !read.options().isEmpty()) {
         possibleOptions.add(read.options());
       }

@@ -185,7 +185,8 @@ public final class RefreshFileLists implements PlanRule {
         continue;
       }
       references.forEach(it -> refreshIfOld(it, wanted, replacements));
-      // Spark has listed for some references itself, and a write came between.
+      // The references can have different files if Spark listed some itself, and a write came in
+      // between. Then list all of them again.
       if (references.stream()
           .anyMatch(it -> haveOtherFiles(listOf(it), listOf(references.get(0))))) {
         Validity now = Validity.unique();
@@ -269,8 +270,9 @@ public final class RefreshFileLists implements PlanRule {
   }
 
   /**
-   * Spark lists the target of an INSERT again after the commit. A client's next read passes this
-   * rule anyway. Only a program can have a planned DataFrame that relies on that listing.
+   * Skips Spark's listing of an INSERT's target after the commit, because this rule refreshes a
+   * client's next read anyway. Only a batch program can have a planned DataFrame that relies on
+   * that listing.
    */
   private static LogicalPlan withoutListingAfterInsert(LogicalPlan plan) {
     FileInsert insert = FileInsert.of(plan);

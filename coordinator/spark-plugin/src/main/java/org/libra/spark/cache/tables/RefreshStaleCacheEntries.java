@@ -97,8 +97,8 @@ public record RefreshStaleCacheEntries(SparkSession session) implements PlanRule
     }
 
     /**
-     * Spark plans the key of a new entry first, and then its rows. A policy can come or go between
-     * the two. So the first use of the entry must plan its rows again, from the key.
+     * Returns whether a policy may have been created or dropped after Spark planned the entry's
+     * key, and before it planned the rows. The entry's first use must then plan the rows again.
      */
     private boolean mayHaveOtherPoliciesThanKey() {
       return Grants.current().mode == Grants.Mode.ON

@@ -140,7 +140,10 @@ public final class StatementFileIndex extends CatalogFileIndex {
     return selected;
   }
 
-  /** The catalog can change between two downloads. Where they overlap, the earlier one counts. */
+  /**
+   * Makes a new list of partitions consistent with an earlier one, in case the catalog has changed.
+   * Where their conditions overlap, the earlier list wins.
+   */
   private List<PartitionPath> agreeWith(
       Expression earlier, List<PartitionPath> selected, Expression condition) {
     List<PartitionPath> before;
@@ -149,10 +152,12 @@ public final class StatementFileIndex extends CatalogFileIndex {
       before = matching(partitionsOf(earlier), condition);
       now = new HashSet<>(matching(selected, earlier));
     } catch (Exception error) {
-      // Spark would not have applied these conditions to these partitions.
+      // Ignore the error: plain Spark would not have evaluated these conditions on these
+      // partitions.
       return selected;
     }
-    // A metastore may compare values in another way than Spark, so a difference proves no change.
+    // A metastore may compare values differently from Spark. So on a difference, repeat the earlier
+    // request to see whether the catalog has really changed.
     return now.equals(new HashSet<>(before))
             || download(filtersOf.get(earlier)).equals(partitionsOf(earlier))
         ? selected

@@ -70,7 +70,10 @@ public final class TableVersions {
   private static final Cache<Question, Fact> FACTS =
       CacheBuilder.newBuilder().maximumSize(Condition.values().length * MAX_TABLES).build();
 
-  /** A value that is removed comes back as a new one. */
+  /**
+   * An operation's substitute version. Each of its writes removes the value, so the next read
+   * creates a new one.
+   */
   private static final Attachment<Validity> UNTIL_OWN_WRITE = Attachment.whileRunning();
 
   private TableVersions() {}
@@ -199,7 +202,7 @@ public final class TableVersions {
     return isListed && list.rootPaths().size() == 1 ? list.rootPaths().head() : null;
   }
 
-  /** Asks the registry whether file lists are cached. Other servers may have heard of it first. */
+  /** Asks the registry whether file lists are cached. The last answer may be outdated. */
   static boolean areInUse() {
     LockRegistryClient registry = LockRegistries.OF_PROCESS.current();
     if (registry != null) {
@@ -226,7 +229,7 @@ public final class TableVersions {
   public static Runnable beginChange(Set<Path> directories, Configuration conf) {
     boolean hasId = !DriverContext.clientOperationId().isEmpty();
     List<Operation> own = List.of(hasId ? Operations.ofThread() : Operation.NONE);
-    // A write without an id may belong to any request.
+    // A write without an operation id may belong to any request, so reset all open operations.
     Runnable forgetListings =
         () -> (hasId ? own : Operations.allOpen()).forEach(it -> it.attach(UNTIL_OWN_WRITE, null));
     LockRegistryClient registry =

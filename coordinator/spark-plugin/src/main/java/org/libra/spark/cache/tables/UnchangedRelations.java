@@ -97,7 +97,7 @@ final class UnchangedRelations extends PrivateMembers.SubstituteCache {
     }
     CatalogTable record = entry.relation.catalogTable().get();
     List<UnresolvedCatalogRelation> reads = readsInAnalysis(record.identifier());
-    // Spark also asks while it loads the record.
+    // `reads` is empty when Spark asks this cache while it is still loading the table's record.
     if (reads.isEmpty() || !reads.stream().allMatch(it -> it.options().isEmpty())) {
       return null;
     }

@@ -48,7 +48,10 @@ final class MetadataStatements {
     return CATALOG_CALLS.contains(call.getCatTypeCase().name());
   }
 
-  /** A statement that computes a name or a value does not count: that could take any time. */
+  /**
+   * Returns whether a parsed plan is a metadata statement. One that computes a name or a value is
+   * not, because that could take any time.
+   */
   static boolean includes(LogicalPlan parsed) {
     return COMMANDS.contains(parsed.nodeName())
         && !parsed.exists(

@@ -126,7 +126,8 @@ final class Probe {
     if (!JobGate.hasRefused(operation)) {
       return verdict;
     }
-    // Something has swallowed the refusal, so a cached plan may be a substitute for the right one.
+    // Spark or a library has swallowed JobGate's refusal, so the session may have cached a fallback
+    // plan.
     ConnectOperations.clearPlanCache(holder);
     return Verdict.NOT_SMALL;
   }

@@ -73,7 +73,7 @@ public record ProbeGuard(SparkSession session) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    // Delta Lake reads its log with functions of its own. No request can name a leaf of such a
+    // Allow Delta Lake's own functions in plans that read its log. No request can build such a
     // plan.
     if (JobGate.isProbe()
         && !plan.collectLeaves().exists(DeltaLogs::readsLog)

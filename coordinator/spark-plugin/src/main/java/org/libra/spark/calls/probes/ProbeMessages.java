@@ -30,7 +30,7 @@ public final class ProbeMessages {
     SMALL,
     @JsonProperty("not-small")
     NOT_SMALL,
-    /** The probe got no turn, ran out of time, or met an error that may pass. */
+    /** The probe got no turn, timed out, or met an error that may be temporary. */
     @JsonProperty("unknown")
     UNKNOWN
   }

@@ -102,7 +102,7 @@ final class ProbeTurns {
     if (free == 0 || started.size() >= MAX_STARTED) {
       return Optional.empty();
     }
-    // The last place is only for a user who has none.
+    // Keep the last free place for a user who holds no place yet.
     return waiting.stream()
         .filter(it -> countOf(it.user, started) < MAX_STARTED_PER_USER)
         .filter(it -> free > 1 || !hasPlace(it.user))

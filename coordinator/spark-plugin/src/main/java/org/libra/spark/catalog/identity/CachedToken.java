@@ -63,7 +63,7 @@ final class CachedToken {
       try {
         Token token = source.fetch();
         long lifetime = token.lifetime().toNanos();
-        // The last fifth is for the way to the catalog, and for its clock.
+        // Stop using the token after 4/5 of its lifetime, to allow for latency and clock skew.
         entry = new Entry(token, start + lifetime / 2, start + lifetime - lifetime / 5);
         lastFailure = null;
         return token;

@@ -66,7 +66,7 @@ public final class UserTokens {
     }
     for (String catalog : settings.catalogs()) {
       String prefix = "spark.sql.catalog." + catalog + ".";
-      // Another value stays, so that UserCatalogSettings refuses it.
+      // Do not overwrite a different value: UserCatalogSettings must see it and refuse it.
       context.conf().setIfMissing(prefix + IcebergAuth.TYPE_OPTION, IcebergAuth.MANAGER_CLASS);
       context.conf().setIfMissing(prefix + "cache-enabled", "false");
     }

@@ -18,7 +18,7 @@ import org.apache.spark.SparkContext$;
  *     meaning depends on the command and on the working directory, and it is refused
  */
 public record Locations(List<Path> bases, boolean takesRelative) {
-  /** For a command with {@code LOCAL}, which uses the disk of the driver. */
+  /** The locations of a command with {@code LOCAL}, which uses the driver's disk. */
   public static final Locations LOCAL = new Locations(List.of(new Path("file:///")), false);
 
   private static final Pattern SCHEME = Pattern.compile("[A-Za-z][A-Za-z0-9+.-]*:");
@@ -37,8 +37,8 @@ public record Locations(List<Path> bases, boolean takesRelative) {
   }
 
   /**
-   * Adds a session's default file system. Spark takes that one for most paths, but not for all, so
-   * a user needs the privilege in both.
+   * Adds a session's default file system. Spark uses it for most paths but not for all, so a user
+   * needs the privilege both there and in the original base.
    */
   public Locations and(String fileSystem) {
     return new Locations(
@@ -91,7 +91,7 @@ public record Locations(List<Path> bases, boolean takesRelative) {
   static String canonical(String file, URI defaultFileSystem) {
     Path path = new Path(file);
     String scheme = path.toUri().getScheme();
-    // Hadoop would add the default's host to a path of any other file system too.
+    // Qualify only paths of the default file system. Hadoop would add its host to other paths too.
     boolean isInDefault = scheme == null || scheme.equalsIgnoreCase(defaultFileSystem.getScheme());
     String url =
         (isInDefault ? path.makeQualified(defaultFileSystem, new Path("/")) : path).toString();

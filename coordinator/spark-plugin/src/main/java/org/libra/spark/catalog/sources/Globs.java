@@ -15,7 +15,7 @@ import org.apache.hadoop.fs.Path;
  * Finds the directories that contain all matches of a glob pattern, without listing any directory.
  */
 public final class Globs {
-  /** With more alternatives than this, the directory above them counts. */
+  /** If a pattern expands to more roots than this, their parent directory is used instead. */
   private static final int MAX_ROOTS = 10_000;
 
   private static final Pattern ESCAPE = Pattern.compile("(?s)\\\\(.)");

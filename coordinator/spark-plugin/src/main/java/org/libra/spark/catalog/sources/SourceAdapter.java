@@ -30,9 +30,8 @@ public enum SourceAdapter {
   ICEBERG {
     @Override
     public List<String> locations(String key, String value) {
-      // Without a slash, it is the name of a table, unless a catalog could make a path of it. The
-      // suffix selects a branch or a metadata
-      // table.
+      // A value without a slash is a table name, unless a catalog could turn it into a path. A
+      // suffix after # selects a branch or a metadata table.
       return key.equals("path")
               && (value.contains("/") || value.contains("`..`") || value.contains("${"))
           ? List.of(value.replaceFirst("#[^#/]*$", ""))

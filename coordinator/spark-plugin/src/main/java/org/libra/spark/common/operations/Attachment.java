@@ -26,7 +26,7 @@ public final class Attachment<T> {
   }
 
   /**
-   * Declares state for which coordinators or clients can ask after the end of its operation.
+   * Declares state that outlives its operation, so that coordinators or clients can still fetch it.
    *
    * @param endedOperations how many ended operations keep it. Running operations do not count
    */

@@ -38,7 +38,10 @@ public final class JobGate extends DAGSchedulerEventProcessLoop {
   /** The SQLSTATE of {@link #NEEDS_STATEMENT}. */
   public static final String SQL_STATE = "55000";
 
-  /** Other threads of a failed query can submit jobs after the end of its request. */
+  /**
+   * How long jobs are still refused after a request's end. Other threads of a failed query can
+   * submit them late.
+   */
   private static final Duration LATE_JOBS = Duration.ofMinutes(1);
 
   private enum Ban {

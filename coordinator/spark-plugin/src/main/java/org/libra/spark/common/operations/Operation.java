@@ -132,7 +132,10 @@ public final class Operation {
     attachments = Map.copyOf(changed);
   }
 
-  /** Lets the operation run at least until a condition is first false, also if it had ended. */
+  /**
+   * Keeps the operation open at least until {@code isActive} first returns false. Reopens an ended
+   * operation.
+   */
   public void runWhile(BooleanSupplier isActive) {
     synchronized (Operations.LOCK) {
       if (this != NONE) {

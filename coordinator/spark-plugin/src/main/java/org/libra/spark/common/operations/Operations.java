@@ -105,14 +105,17 @@ public final class Operations {
     return Operation.NONE;
   }
 
-  /** Returns the operation of this thread, or {@link Operation#NONE}. Use it to read. */
+  /**
+   * Returns the operation of this thread, or {@link Operation#NONE}. Use it to read attachments.
+   */
   public static Operation findOfThread() {
     return find(Key.of(DriverContext::localProperty));
   }
 
   /**
    * Returns the operation of this thread, and creates it if no request has opened it, as in a batch
-   * program. Use it to attach. Returns {@link Operation#NONE} if the thread has no operation id.
+   * program. Use it to set attachments. Returns {@link Operation#NONE} if the thread has no
+   * operation id.
    */
   public static Operation ofThread() {
     return findOrCreate(Key.of(DriverContext::localProperty));

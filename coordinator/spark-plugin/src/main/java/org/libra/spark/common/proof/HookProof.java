@@ -135,7 +135,7 @@ public final class HookProof {
     runOfThread.set(run);
     try {
       SQLConf settings = session.sessionState().conf();
-      // The query alone would not show it: a dual run takes only a sample of the plans.
+      // Check the settings too. The query could miss a dual run, which samples only some plans.
       Optional<UnprovenHooks> ofSetting = SinglePassAnalyzer.checkInitialSettings(settings);
       if (ofSetting.isPresent()) {
         return ofSetting;

@@ -32,7 +32,7 @@ public record SinglePassAnalyzer(SparkSession session) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    // These commands open nothing, and they are the remedy.
+    // Allow SET and RESET: they open no table or file, and users need them to undo the setting.
     if (plan instanceof SetCommand || plan instanceof ResetCommand) {
       return plan;
     }

@@ -53,12 +53,12 @@ public final class DeltaSnapshot {
     return List.of(
         callGetterChain(metadata, "id"),
         callGetterChain(metadata, "createdTime"),
-        // The metadata of a field is no part of it, because an identity column counts there.
+        // Omit the fields' metadata, because an identity column keeps its counter there.
         Reflection.<StructType>callGetterChain(metadata, "schema").catalogString(),
         callGetterChain(metadata, "partitionColumns"));
   }
 
-  /** Makes the table's log read the commits since. This snapshot stays as it is. */
+  /** Makes the table's DeltaLog load newer commits. This snapshot does not change. */
   public void updateLog() {
     Reflection.call(log, "update", false, Option.empty(), Option.empty());
   }

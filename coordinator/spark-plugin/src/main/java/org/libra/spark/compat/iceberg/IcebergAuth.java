@@ -137,7 +137,10 @@ public final class IcebergAuth {
 
   private IcebergAuth() {}
 
-  /** Runs the action if this thread sees an Iceberg that lacks the manager. Others wait for it. */
+  /**
+   * Runs the action if this thread sees an Iceberg that lacks the manager. Other threads wait until
+   * the action has ended.
+   */
   public static void ifMissing(Runnable action) {
     Class<?> parent = find(PARENT_CLASS, Utils.getContextOrSparkClassLoader());
     if (parent != null) {
@@ -174,7 +177,7 @@ public final class IcebergAuth {
             manager.getField("handleIn").set(null, handleIn);
             manager.getField("token").set(null, token);
           } catch (CompileException | ReflectiveOperationException | RuntimeException error) {
-            // Only the catalogs that need the manager fail.
+            // Only log the error, so that just the catalogs that need the manager fail.
             LoggerFactory.getLogger(IcebergAuth.class)
                 .error("`identity: user` does not support this version of Iceberg", error);
           }
@@ -192,7 +195,10 @@ public final class IcebergAuth {
     }
   }
 
-  /** Iceberg creates a table's FileIO from this map. That of a view is immutable, and has none. */
+  /**
+   * Adds the handle to the config from which Iceberg creates a table's FileIO. A view has no
+   * FileIO, and its config is immutable.
+   */
   private static void putHandle(Map<String, String> config, String handle) {
     if (config instanceof HashMap) {
       config.put(HANDLE_PROPERTY, handle);

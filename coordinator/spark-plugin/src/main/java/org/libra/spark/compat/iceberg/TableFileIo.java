@@ -17,14 +17,18 @@ record TableFileIo(String catalog, Map<String, String> options) {
   private static final String OPTION = "io-impl";
   private static final String PLANNING = "scan-planning-mode";
 
-  /** If an answer of the catalog has a table, this names the FileIO in it. Returns the answer. */
+  /**
+   * If the catalog's response is a loaded table, sets the FileIO class in its config. Returns the
+   * response.
+   */
   Object choose(Object answer) {
     if (!RestRequests.typeOf(answer).equals("LoadTableResponse")) {
       return answer;
     }
     Map<String, String> config =
         new HashMap<>(Reflection.<Map<String, String>>callGetterChain(answer, "config"));
-    // Such a scan creates another FileIO, from the catalog's options alone.
+    // A scan that the catalog's server plans creates another FileIO, from the catalog's options
+    // alone.
     if ("server".equalsIgnoreCase(config.getOrDefault(PLANNING, options.get(PLANNING)))
         && mayUseHadoop(options.get(OPTION))) {
       throw refuse(

@@ -51,7 +51,9 @@ public final class WorkerInternals {
 
   private WorkerInternals() {}
 
-  /** Returns whether this JVM has a source, which may be from another class loader. */
+  /**
+   * Returns whether this JVM has a source of worker factories, perhaps from another class loader.
+   */
   public static boolean hasFactorySource(SparkEnv env) {
     return InterceptedMap.isInstance(factories(env));
   }

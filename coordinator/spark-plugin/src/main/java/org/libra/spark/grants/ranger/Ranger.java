@@ -42,7 +42,7 @@ public final class Ranger {
   private String engineProblem = "";
   private boolean hasSchedules;
 
-  /** A user for each user and group that the copy names. */
+  /** One sample caller for each user and group that Ranger's policies name. */
   private final Set<Caller> namedUsers = new LinkedHashSet<>();
 
   private Ranger(RangerCopy copy) {
@@ -88,7 +88,7 @@ public final class Ranger {
     Set<Policy> policies = new LinkedHashSet<>();
     for (Caller user : namedUsers) {
       policies.addAll(filterAndMasks(user, table, columns));
-      // A column that is merely not allowed stays hidden under a new name.
+      // Ignore columns that are only denied by default: they stay hidden after a rename.
       List<Policy> denied =
           hiddenColumns(user, table, columns).stream()
               .filter(it -> !it.name().equals(DEFAULT_DENY))

@@ -64,7 +64,7 @@ final class RangerPolicies {
     return removeConditions(item) || item.toString().contains(EXPRESSION);
   }
 
-  /** Returns whether there were any. */
+  /** Removes a node's conditions, and returns whether there were any. */
   private static boolean removeConditions(JsonNode node) {
     JsonNode conditions = ((ObjectNode) node).remove("conditions");
     return conditions != null && !conditions.isEmpty();

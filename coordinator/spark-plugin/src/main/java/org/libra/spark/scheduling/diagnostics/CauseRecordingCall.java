@@ -64,7 +64,8 @@ public final class CauseRecordingCall<Q, A> extends SimpleForwardingServerCall<Q
       return;
     }
     Throwable error = record(info);
-    // A session can tell Spark not to keep its errors. Then it is unknown what has failed.
+    // A session can tell Spark not to keep its errors. The cause is then unknown, so hide it if a
+    // policy may apply.
     if (error == null && diagnostics != null && Grants.current().hasPolicyFor(diagnostics.caller)) {
       diagnostics.disclosure.restrict();
     }
@@ -105,7 +106,8 @@ public final class CauseRecordingCall<Q, A> extends SimpleForwardingServerCall<Q
       String id = info.getMetadataOrDefault(ERROR_ID, "");
       Throwable error = session == null ? null : session.errorIdToError().getIfPresent(id);
       if (error != null && error.getCause() != null) {
-        // Such an error comes before any rule could see that a policy applies.
+        // An error from before the optimizer may precede the rule that detects policies, so assume
+        // that one applies.
         if (Grants.current().hasPolicyFor(diagnostics.caller)
             && CallStack.isBeforeOptimizer(error)) {
           diagnostics.disclosure.restrict();

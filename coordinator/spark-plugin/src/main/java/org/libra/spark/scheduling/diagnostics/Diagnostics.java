@@ -66,8 +66,9 @@ public final class Diagnostics {
   static Diagnostics begin(Operation operation, RequestContext context) {
     Diagnostics fresh = new Diagnostics(operation, context);
     Operation.Key key = operation.key();
-    // A user can have an operation evicted, and then repeat its request. Spark sends the old error
-    // again, but no rule runs that would see its policies and views.
+    // Restrict an operation that Spark already knows. A user can get its record evicted and repeat
+    // the request. Spark then resends the old error, but no rule runs that would detect policies
+    // and views.
     if (Grants.current().hidesDataFrom(fresh.caller)
         && DriverContext.connectExecution(key.sessionUser(), key.session(), key.id()) != null) {
       fresh.disclosure.restrict();

@@ -125,7 +125,10 @@ final class Daemons implements WorkerInternals.FactorySource {
         "LIBRA_PYTHON_SANDBOX_UNAVAILABLE", "55000", "Python code cannot be confined: " + reason);
   }
 
-  /** Such workers run on the driver, and get no task properties. */
+  /**
+   * Returns whether the key is for planning workers, which run on the driver and get no task
+   * properties.
+   */
   private static boolean isForPlanning(FactoryKey key) {
     return key.workerModule().startsWith("pyspark.sql.worker.");
   }

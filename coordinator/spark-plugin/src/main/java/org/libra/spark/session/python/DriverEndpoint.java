@@ -25,7 +25,9 @@ import scala.runtime.BoxedUnit;
 final class DriverEndpoint implements RpcEndpoint {
   private static final String NAME = "libra-python";
 
-  /** An executor repeats its problem for as long as both exist. */
+  /**
+   * How long a reported problem is kept. An executor repeats its report while the problem lasts.
+   */
   private static final long PROBLEM_LASTS_NANOS = TimeUnit.MINUTES.toNanos(1);
 
   private record Report(String executor, long atNanos) {}

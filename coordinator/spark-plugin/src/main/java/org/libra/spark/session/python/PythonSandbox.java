@@ -31,7 +31,10 @@ public final class PythonSandbox {
    */
   public static final String SESSION_VARIABLE = "PYTHON_SANDBOX_SESSION";
 
-  /** No worker starts with this variable. It marks a function whose task would not validate it. */
+  /**
+   * Marks a function whose task would not validate the worker's output. No worker starts if this
+   * variable is set.
+   */
   public static final String UNVALIDATED_VARIABLE = "PYTHON_SANDBOX_UNVALIDATED";
 
   private static final Logger LOG = LoggerFactory.getLogger(PythonSandbox.class);

@@ -59,7 +59,7 @@ final class ExtensionKeys {
           .flatMap(key -> prefixes(key).stream())
           .collect(Collectors.toUnmodifiableSet());
 
-  /** Each covers a key and all keys below it, in lower case. */
+  /** The namespaces of the extensions, in lower case. Each covers a key and all keys below it. */
   private final Set<String> namespaces = new HashSet<>();
 
   /** Reads the jars of the server's extensions. */

@@ -35,7 +35,8 @@ public final class OperatorSession {
         latest.put(key, pair.getValue());
       }
     }
-    // A session that has chosen its own default catalog is not sent the operator's.
+    // Ignore a missing default catalog in the comparison: coordinators omit it for a session that
+    // has chosen its own.
     Map<String, String> known = new HashMap<>(settings);
     if (!latest.containsKey(DEFAULT_CATALOG)) {
       known.remove(DEFAULT_CATALOG);

@@ -100,7 +100,7 @@ public final class PoolSettings {
     return BY_ID.isEmpty();
   }
 
-  /** Returns those that the session has now. They may be empty. */
+  /** Returns the pool settings that the session has now. They may be empty. */
   public static PoolSettings of(SparkSession session) {
     String id = session.sessionState().conf().settings().get(ID_KEY);
     return id == null ? NONE : BY_ID.getOrDefault(id, NONE);

@@ -71,8 +71,8 @@ public record PoolSettingsCall(ServerCall<?, ?> call, Metadata headers) {
   }
 
   /**
-   * Returns the request for Spark. {@link #changeOrFail} unsets keys in its place, so that the
-   * pool's values are never missing. Spark keeps those that it refuses.
+   * Returns the request to pass to Spark. An Unset keeps only the keys that Spark refuses. {@link
+   * #changeOrFail} unsets the others, so that the pool's values are never missing.
    */
   public static ConfigRequest forSpark(ConfigRequest request) {
     if (!request.getOperation().hasUnset() || PoolSettings.areUnused()) {

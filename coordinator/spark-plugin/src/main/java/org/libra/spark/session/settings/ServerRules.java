@@ -88,7 +88,7 @@ final class ServerRules {
     String name = SettingRules.withoutHadoopPrefix(key);
     for (Choice choice : choices) {
       if (choice.keys().matcher(key).matches() || choice.keys().matcher(name).matches()) {
-        // Privileges depend on the locks of rules.txt, so no list lifts them.
+        // The operator's lists cannot lift a lock of rules.txt, because privileges depend on those.
         return hasRule && choice.verdict() != BY_OPERATOR ? ofLibra : choice.verdict();
       }
     }

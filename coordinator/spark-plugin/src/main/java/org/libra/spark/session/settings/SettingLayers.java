@@ -41,10 +41,10 @@ public final class SettingLayers {
   /** The keys that the user has set, and not reset since. */
   private final Set<String> chosen = new HashSet<>();
 
-  /** What the session has below each value of the pool; null for nothing. */
+  /** The session's values that the pool's values have replaced; null if a key was unset. */
   private final Map<String, String> covered = new HashMap<>();
 
-  /** What the pool has put in their place. */
+  /** The values that the pool has put in place of {@link #covered}. */
   private final Map<String, String> covering = new HashMap<>();
 
   private PoolSettings pool = PoolSettings.NONE;
@@ -119,7 +119,7 @@ public final class SettingLayers {
     synchronized (settings) {
       boolean isCovered = !covering.isEmpty() && settings.containsKey(PoolSettings.ID_KEY);
       if (wanted == pool && (pool == PoolSettings.NONE || isCovered)) {
-        // A SET may have passed its check just before its key was locked.
+        // Restore the locked values, because a SET may have passed its check just before the lock.
         chosen.stream().filter(covering::containsKey).forEach(it -> put(it, covering.get(it)));
         return false;
       }
@@ -149,8 +149,9 @@ public final class SettingLayers {
   }
 
   /**
-   * Call this before Spark runs its own RESET. It may only explain it, so the keys that it would
-   * remove stay chosen. Without a value that has no effect.
+   * Call this before Spark runs its own RESET. Keys that RESET would remove stay in {@link
+   * #chosen}, because the command may only be explained. A chosen key without a value has no
+   * effect.
    */
   void beforePlainReset(Predicate<String> keys) {
     synchronized (settings) {

@@ -49,7 +49,10 @@ public final class BoundedExpressions {
   private static final Entry UNLISTED = new Entry(Kind.EXCLUDED, 0);
   static final Map<String, Entry> ENTRIES = Errors.orThrow(BoundedExpressions::read);
 
-  /** Besides comparisons and arithmetic, these do not need to know that an argument is constant. */
+  /**
+   * The expressions that can take a {@link Parameter} in place of a literal, besides comparisons
+   * and arithmetic.
+   */
   private static final Set<String> TAKE_PARAMETERS =
       Set.of(
           "AddMonths",
@@ -184,7 +187,7 @@ public final class BoundedExpressions {
    * of literals, and with a {@link SizeCheck} on each argument that could make a call slow.
    */
   public static Expression forTask(Expression parent) {
-    // Some functions evaluate a constant argument on the driver.
+    // Leave constants unchanged, because some functions evaluate them on the driver.
     if (parent.children().isEmpty() || parent.foldable()) {
       return parent;
     }

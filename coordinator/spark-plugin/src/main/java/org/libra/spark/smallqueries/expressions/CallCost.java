@@ -43,7 +43,10 @@ record CallCost(double factor, int degree) {
     return new CallCost(factor * other.factor, degree + other.degree);
   }
 
-  /** The matcher tries each position for each wildcard, except for a wildcard at the end. */
+  /**
+   * Returns the cost of a LIKE. The matcher tries each position for each wildcard, except for a
+   * trailing one.
+   */
   static CallCost ofLike(String pattern) {
     int wildcards = 0;
     for (int i = 0; i < pattern.length() - 1; i++) {

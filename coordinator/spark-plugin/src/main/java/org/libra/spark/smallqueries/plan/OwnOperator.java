@@ -31,8 +31,8 @@ public abstract class OwnOperator extends SparkPlan {
   }
 
   /**
-   * Without a link, Spark does not apply adaptive execution to the plan. Nor does it shuffle the
-   * inputs of a join because of their estimated size.
+   * Returns no link to a logical plan, so that Spark does not apply adaptive execution to the plan.
+   * Nor does it shuffle the inputs of a join because of their estimated size.
    */
   @Override
   public final Option<LogicalPlan> logicalLink() {

@@ -80,7 +80,10 @@ public final class SmallQueryExec extends OwnOperator {
     return Plans.seq(List.of(normal == null ? small : normal));
   }
 
-  /** Spark has no hook after the rule that adds the stages, but that rule calls this method. */
+  /**
+   * Also replaces the stages of generated code. Spark has no hook after the rule that adds them,
+   * but that rule calls this method.
+   */
   @Override
   public SparkPlan withNewChildrenInternal(IndexedSeq<SparkPlan> children) {
     return new SmallQueryExec(SmallStageExec.replaceStages(children.head()), attempt);

@@ -46,7 +46,10 @@ public final class TaskMemory extends TaskMemoryManager {
     return row;
   }
 
-  /** Rows that the task keeps only to save time leave half of the room to those that it needs. */
+  /**
+   * Returns whether the task may keep rows only to save time. Half of the limit is reserved for
+   * rows that it needs.
+   */
   boolean hasRoomForOptionalRows() {
     return keptBytes < MAX_KEPT_BYTES / 2;
   }

@@ -111,7 +111,8 @@ public final class FilesRead {
     return commands.stream()
         .map(FileOverwrite::of)
         .filter(it -> it != null && !it.readsIn(plan).isEmpty())
-        // The jobs of Hive's writer cannot be told apart. Its locks exclude other writers anyway.
+        // Skip Hive's writer in a multi-table INSERT, where its jobs cannot be told apart. Its
+        // locks exclude other writers anyway.
         .filter(it -> !it.usesHiveWriter() || commands.size() == 1)
         .distinct()
         .map(it -> new FilesRead(session, it, plan))

@@ -18,8 +18,8 @@ import org.libra.spark.common.ParallelCalls;
 import org.libra.spark.storage.Directories;
 
 /**
- * The files that the tasks of a job have written, and their way into the table. The result is that
- * of Hadoop's and Spark's commit, but the calls of each directory level run in parallel.
+ * Moves the files that a job's tasks have written into the table. The result is the same as with
+ * Hadoop's and Spark's commit, but the calls of each directory level run in parallel.
  */
 public final class StagedFiles {
   /** A staged file or directory, and where it belongs. */
@@ -123,8 +123,8 @@ public final class StagedFiles {
    */
   public void replacePartitions(UndoableFiles files) throws IOException {
     createParents(regular.stream().map(Move::target).toList(), files);
-    // An object store cannot undo a delete. If it refuses all copies, only the first partition
-    // loses its rows, as in plain Spark.
+    // An object store cannot undo a delete, so replace one partition first. If the store refuses
+    // all copies, only that partition loses its rows, as in plain Spark.
     int alone = Directories.hasAtomicRename(fs) ? 0 : Math.min(1, regular.size());
     replace(regular.subList(0, alone), files);
     replace(regular.subList(alone, regular.size()), files);
@@ -175,8 +175,8 @@ public final class StagedFiles {
   }
 
   /**
-   * Takes the moves to one target. Returns false if their entries must move one by one. The target
-   * is then a directory.
+   * Tries to perform the moves that share one target. Returns false if the target is a directory
+   * into which their entries must move one by one.
    */
   private boolean tryToPublish(List<Move> moves, UndoableFiles files) throws IOException {
     Move last = moves.get(moves.size() - 1);

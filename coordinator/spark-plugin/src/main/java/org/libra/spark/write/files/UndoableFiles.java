@@ -36,7 +36,7 @@ import org.slf4j.LoggerFactory;
 public final class UndoableFiles {
   private static final Logger LOG = LoggerFactory.getLogger(UndoableFiles.class);
 
-  /** A rename that is not confirmed has failed, and may still have had its effect. */
+  /** One rename. If it is not confirmed, the call has failed, but may still have taken effect. */
   private record Rename(Path hidden, boolean isConfirmed) {}
 
   private final FileSystem fs;

@@ -22,8 +22,8 @@ import scala.Tuple2;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Keeps the partitions of one INSERT in a Hive metastore, in place of Spark. Spark loads all
- * partitions before the job, to find custom locations. This loads only the written ones, at the
+ * Loads and adds the partitions of one INSERT in a Hive metastore, in place of Spark. Spark loads
+ * all partitions before the job, to find custom locations. This loads only the written ones, at the
  * commit.
  */
 public final class WrittenPartitions {

@@ -87,7 +87,8 @@ public final class DeltaCommits {
             ? List.of()
             : List.of(Errors.orThrow(() -> ClusterLock.take(name, true)));
     try {
-      // Delta writes the file unconditionally, so a late request would overwrite the next commit.
+      // Keep the lock for a while if this process dies: Delta writes the file unconditionally, so a
+      // late request would overwrite the next commit.
       if (!name.startsWith("file:")) {
         ClusterLock.inRegistry(locks)
             .forEach(it -> it.outlastTerminationBy(Receipt.lateRequestMs(file)));

@@ -77,9 +77,10 @@ record DeltaReceipt(
         return createdTable.isEmpty() ? Lookup.FOUND : findInCatalog(session);
       }
     } catch (FileNotFoundException missing) {
-      // The same check follows as for the file of another writer.
+      // Treat a missing file like the file of another writer.
     }
-    // Delta deletes old commit files in order. So with its predecessor, the file would be there.
+    // Delta deletes old commit files in order. So if the predecessor still exists, this commit's
+    // file cannot have been cleaned up.
     boolean isSameLog =
         version == 0
             ? fs.exists(new Path(log))
@@ -105,8 +106,9 @@ record DeltaReceipt(
   }
 
   /**
-   * Takes the version with an empty commit. A writer that wakes up needs a new grant for its next
-   * try. On other file systems it would overwrite that barrier, so only its death helps.
+   * Blocks the commit by writing an empty commit with its version. A writer that wakes up then
+   * needs a new grant. Without atomic file creation the writer would overwrite that barrier, so
+   * this requires the writer's termination instead.
    */
   @Override
   public boolean block(SparkSession session, Long deadForMs) throws IOException {

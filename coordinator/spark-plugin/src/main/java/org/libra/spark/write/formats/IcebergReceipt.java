@@ -29,7 +29,7 @@ import org.libra.spark.write.locks.ClusterLock;
  */
 record IcebergReceipt(
     List<String> table,
-    // Receipts are stored in the registry, so the field keeps its first name.
+    // Receipts are stored in the registry, so the JSON field keeps its original name.
     @JsonProperty("folder") String directory,
     String uuid,
     String branch,

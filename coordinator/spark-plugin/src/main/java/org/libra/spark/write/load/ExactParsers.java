@@ -43,7 +43,7 @@ final class ExactParsers {
           "([-+]?\\d{4,7})-(\\d\\d?)-(\\d\\d?)"
               + "(?:[T ](\\d\\d?):(\\d\\d?)(?::(\\d\\d?)(?:[.](\\d{1,6})0*)?)? ?([-+A-Z].*)?)?");
 
-  /** A zero stands for any digit. */
+  /** The usual form of a timestamp. A zero stands for any digit. */
   private static final String USUAL_FORM = "0000-00-00 00:00:00";
 
   private static final int DATE_LENGTH = 10;
@@ -166,7 +166,10 @@ final class ExactParsers {
         : Decimal.apply(rounded, type.precision(), type.scale());
   }
 
-  /** Refuses a finite number that would become infinite, and any other than zero that would not. */
+  /**
+   * Parses a float or a double. Returns null if a finite number would overflow to infinity, or a
+   * nonzero one would underflow to zero.
+   */
   private static Object floatingPoint(String text, boolean isFloat) {
     // Java also accepts suffixes such as 1d, and hexadecimal numbers.
     if (!StringUtils.containsOnly(text, "0123456789.-+eE")) {

@@ -77,7 +77,10 @@ final class InferredNumber {
     return true;
   }
 
-  /** Each type holds such a number, so it needs none of the costlier checks. */
+  /**
+   * Returns whether the text is an integer that all candidate types hold, so that the costlier
+   * checks can be skipped.
+   */
   private static boolean isSmallPositiveInteger(String text) {
     boolean isSmall = !text.isEmpty() && text.length() <= DIGITS_OF_DOUBLE && text.charAt(0) != '0';
     for (int i = 0; isSmall && i < text.length(); i++) {

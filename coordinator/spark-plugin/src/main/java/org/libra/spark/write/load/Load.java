@@ -38,7 +38,9 @@ final class Load {
   private final SparkSession session;
   private final StoredRows disk;
 
-  /** By name and types, because Spark can analyze a statement more than once. */
+  /**
+   * The files already read, by name and column types. Spark can analyze a statement more than once.
+   */
   private final Map<List<?>, Stored> files = new HashMap<>();
 
   private Load(SparkSession session) {

@@ -66,7 +66,8 @@ final class ParquetRows implements FileRows {
                   read,
                   Plans.seq(List.of()),
                   Plans.map(Map.of(FileFormat.OPTION_RETURNING_BATCH(), "false")),
-                  // Nothing has checked the session's settings yet.
+                  // Use the server's configuration, because the session's settings are not checked
+                  // yet.
                   new Configuration(session.sparkContext().hadoopConfiguration()));
       long length = Files.size(file);
       rows =

@@ -13,7 +13,10 @@ import java.nio.file.Path;
 final class TextFile extends Reader {
   private static final int MAX_RECORD_CHARACTERS = 4_000_000;
 
-  /** No text has this character. An error of the decoder would come lines too early. */
+  /**
+   * Replaces invalid UTF-8; no valid text has this character. The decoder reads ahead, so its own
+   * error would be reported for an earlier line.
+   */
   private static final char MALFORMED = '\uffff';
 
   private final Reader decoded;

@@ -19,7 +19,10 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.MayBeAbsent;
 
-/** Fetches files from the coordinator that runs a statement. It keeps asking what is wanted. */
+/**
+ * Fetches files from the coordinator that runs a statement. The coordinator polls for the next part
+ * that the statement wants.
+ */
 public final class Transfers {
   /** The part of a file that an operation waits for. */
   public record Wanted(String name, long offset) {}
@@ -27,7 +30,7 @@ public final class Transfers {
   /** Length and hash are those of the whole file. The hash is empty if there is no such file. */
   public record Part(String name, long offset, byte[] data, long length, byte[] sha256) {}
 
-  /** A coordinator's question, with its answer to the last {@link Wanted}. */
+  /** A coordinator's poll. It carries the part that the last {@link Wanted} asked for. */
   public record Exchange(String session, String operation, @MayBeAbsent Part part) {}
 
   private record Request(Wanted wanted, CompletableFuture<Part> answer) {}

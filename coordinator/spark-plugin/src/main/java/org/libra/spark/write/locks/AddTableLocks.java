@@ -258,7 +258,8 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
       addTable(new TableIdentifier(table.table(), schema), true, locked);
     }
     for (ResolvedIdentifier resolved : fields(command, ResolvedIdentifier.class)) {
-      // Nobody has checked the user yet, and the catalog drops a table atomically.
+      // Take no lock in such a catalog: the user is not authorized yet, and the catalog drops a
+      // table atomically.
       if (UserCatalogs.isUserCatalog(resolved.catalog().name())) {
         continue;
       }

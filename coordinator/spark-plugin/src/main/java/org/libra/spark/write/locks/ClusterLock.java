@@ -31,7 +31,10 @@ public final class ClusterLock implements AutoCloseable {
   /** The most directories that one commit locks. With more, it locks their parents. */
   static final int MAX_DIRECTORIES = 32;
 
-  /** With so many locks in this process, a commit takes only one. A batch may report 1,000. */
+  /**
+   * Once this process has this many locks, each commit takes only one. A batch may report at most
+   * 1,000.
+   */
   private static final int MANY_LOCKS = 400;
 
   private InProcessLocks.Request inProcess;

@@ -12,7 +12,10 @@ import org.libra.spark.usage.OperationTracker;
  * it.
  */
 final class InProcessLocks {
-  /** Usage reports read it without this object's monitor. */
+  /**
+   * The requests in order. Copy-on-write, because usage reports read it without this object's
+   * monitor.
+   */
   private final List<Request> queue = new CopyOnWriteArrayList<>();
 
   /** Asks for all these names at once, without waiting. The caller must release the request. */

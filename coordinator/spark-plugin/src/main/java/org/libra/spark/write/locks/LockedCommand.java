@@ -137,7 +137,10 @@ public final class LockedCommand implements Plans.Wrapper {
     isNeededByCommit = true;
   }
 
-  /** Returns the list itself. The planning of the statement fills it, and its commits check it. */
+  /**
+   * Returns the mutable list of the statement's reads of its own targets. Planning fills it, and
+   * the commits check it.
+   */
   public List<FilesRead> filesRead() {
     return filesRead;
   }

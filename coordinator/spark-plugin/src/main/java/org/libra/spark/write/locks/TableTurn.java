@@ -14,8 +14,8 @@ import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.WriteScope;
 
 /**
- * The turn of a table, which a write takes after it has lost a conflict, so that it does not lose
- * again. It is a lock that this write holds exclusively, and that each commit shares.
+ * A table's <i>turn</i> is a lock that keeps a write from losing a second conflict. A write that
+ * has lost one holds the lock exclusively while it runs again. Each other commit takes it shared.
  *
  * <p>The turn only saves work, because each commit makes its own check for conflicts. So it gets no
  * commit grant, a dead server loses it by a timeout, and a commit may go on without it.

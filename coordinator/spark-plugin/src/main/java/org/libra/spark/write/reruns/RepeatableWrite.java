@@ -77,8 +77,8 @@ public final class RepeatableWrite extends LogicalPlan implements RunnableComman
   }
 
   /**
-   * The plans that a wrapper runs are exempt from the check of privileges. The first run needs
-   * that: its plan has been checked, and now has the tables of policies too.
+   * Runs the plan inside a wrapper, which exempts it from the privilege check. The first run needs
+   * that: its plan was already checked, and now includes the tables that policies read.
    */
   private void runCheckedPlan() {
     Plans.Wrapper wrapper =

@@ -65,7 +65,7 @@ sealed interface WriteTarget {
     try {
       return ofObject(((TableCatalog) name.catalog()).loadTable(name.identifier()));
     } catch (Exception missingOrBroken) {
-      // The statement can replace such a table all the same.
+      // A statement can replace a missing or broken table, so this is no error.
       return null;
     }
   }

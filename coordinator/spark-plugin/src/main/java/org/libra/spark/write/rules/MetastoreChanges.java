@@ -44,7 +44,10 @@ final class MetastoreChanges {
   /** What the requests of one call have done, in rising order. */
   private enum Effect {
     NONE,
-    /** Mostly a refusal, but also a rename that has failed halfway. Spark's error tells which. */
+    /**
+     * Usually a refusal, but it can also be a rename that has failed halfway. Spark's error tells
+     * which.
+     */
     INVALID_OPERATION,
     POSSIBLE_CHANGE
   }
@@ -77,7 +80,8 @@ final class MetastoreChanges {
       return call.run();
     }
     if (name.equals("createDatabase") && arguments[0] instanceof CatalogDatabase schema) {
-      // Spark reads before each other change. So an outage ends the statement before its request.
+      // Read first, as Spark does before all other changes. An outage then fails the statement
+      // before any change is sent.
       catalog.databaseExists(schema.name());
     }
     boolean movesFiles = name.startsWith("load");

@@ -135,7 +135,7 @@ public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
   private CatalogTable leavePartitionsToCommit(
       InsertIntoHadoopFsRelationCommand write, CatalogTable table) {
     LockedCommand command = LockedCommand.current();
-    // A static overwrite loads only the partitions that it replaces.
+    // A static overwrite gains nothing, because Spark loads only the partitions that it replaces.
     boolean loadsOtherPartitions =
         (write.mode() == SaveMode.Append || write.dynamicPartitionOverwrite())
             && !write.ifPartitionNotExists()

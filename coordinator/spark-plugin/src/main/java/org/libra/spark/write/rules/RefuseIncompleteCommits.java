@@ -58,9 +58,10 @@ public final class RefuseIncompleteCommits implements PlanRule {
   }
 
   /**
-   * Returns whether Spark only inspects the plan. For example, a write to another table rebuilds
-   * the cache entries that join both tables, and must not fail after its commit. And Spark would
-   * hide an error of schema inference behind its own; the query itself fails afterwards.
+   * Returns whether Spark only inspects the plan, which is then not refused. For example, a write
+   * to another table rebuilds the cache entries that join both tables, and must not fail after its
+   * commit. And Spark would hide an error of schema inference behind its own; the query itself
+   * fails afterwards.
    */
   private static boolean isInspecting() {
     return DriverContext.isInExplain()

@@ -59,7 +59,7 @@ public final class VerifyExecutedWrites {
         || !CallStack.isPreparingRootOfExecution()) {
       return;
     }
-    // The plug-in's rules have checked the normalized plan, if that is still a command.
+    // Prefer the normalized plan, which the plug-in's rules have checked, if it is still a command.
     List<LogicalPlan> commands = Plans.commands(execution.normalized());
     if (commands.isEmpty()) {
       commands = Plans.commands(execution.logical());

@@ -97,7 +97,8 @@ public record ManagedCheckpoints(SparkSession session, Supplier<String> user) im
             ? Optional.of(idForClaim(stream.catalogTable().get(), root, query))
             : idOf(table);
     if (id.isEmpty()) {
-      // Spark asks for a checkpointLocation.
+      // Without a table id there is no managed checkpoint. Spark then asks for a
+      // checkpointLocation.
       return stream;
     }
     Path directory = new Path(root, id.get());

@@ -90,7 +90,8 @@ final class ProgressReader {
     } else if (query.trigger() instanceof RealTimeTrigger trigger) {
       triggerMs = trigger.batchDurationMs();
     }
-    // Without input, Spark reports less often than it looks.
+    // An idle query checks for input at each trigger, but reports progress at most once per no-data
+    // interval.
     return Math.max(
         triggerMs,
         query.sparkSessionForStream().sessionState().conf().streamingNoDataProgressEventInterval());

@@ -66,7 +66,8 @@ public final class StreamWatcher {
   /** Gives a new query of the current caller its check. */
   public interface PrivilegeRecheck {
     /**
-     * Returns a function that says why a change since its argument forbids the plan, if it does.
+     * Returns a function that takes earlier grants, and says why the present ones newly forbid the
+     * plan, if they do.
      */
     Function<Grants, Optional<String>> of(LogicalPlan plan, SparkSession session);
   }
@@ -147,7 +148,8 @@ public final class StreamWatcher {
       }
     }
     try {
-      // Only a temporary checkpoint is deleted, and no other query knows that.
+      // Only a temporary checkpoint is deleted on stop. It needs no lock, because no other query
+      // knows its path.
       if (!plan.deleteCheckpointOnStop()) {
         lock.take(checkpoint);
       }
@@ -208,7 +210,8 @@ public final class StreamWatcher {
   /** Waits a moment. Returns false if the query does not run, and never will. */
   private boolean awaitStart() throws InterruptedException {
     Thread.sleep(START_POLL_MS);
-    // In the other order, the query could start between the two looks.
+    // Check the starting thread first. In the other order, a query that starts between the two
+    // checks would be missed.
     boolean mayStart = !isStartOver && CallStack.mayBeStartingStream(starter);
     return findQuery() || mayStart;
   }
@@ -223,7 +226,7 @@ public final class StreamWatcher {
     try {
       lock.checkStillHeld();
     } catch (IOException lost) {
-      // An operator took this process for dead.
+      // The lock is lost, because an operator took this process for dead.
       stop(lost);
       return true;
     }

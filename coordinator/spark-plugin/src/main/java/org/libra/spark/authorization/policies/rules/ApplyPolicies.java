@@ -39,8 +39,9 @@ import scala.collection.immutable.Seq;
  * Replaces each relation on which a policy binds the user with its {@link VisibleRows}, below a
  * {@link PolicyBarrier}. Refuses the plan if its thread or session could get around the policy.
  *
- * <p>The rule runs before each execution. After the analysis, a DataFrame would keep an old policy.
- * In the optimizer, Spark would already have replaced the relation with its cached rows.
+ * <p>The rule runs before each execution. If it ran only at the end of the analysis, a DataFrame
+ * would keep the policies of that moment. If it ran in the optimizer, Spark would already have
+ * replaced the relation with its cached rows.
  */
 public record ApplyPolicies(SparkSession session) implements PlanRule {
   private static final Logger LOG = LoggerFactory.getLogger(ApplyPolicies.class);
@@ -97,7 +98,8 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
     if (!hidden.isEmpty() && !hasPoliciesOfItsOwnUser()) {
       hidden.forEach(it -> it.begin(session));
     }
-    // The check of privileges does not look into each part of a plan, such as a command's target.
+    // The privilege check skips some parts of a plan, such as a command's target. Collect the uses
+    // of those parts now.
     boolean isUnknown =
         (node instanceof View || VisibleRows.isRelation(node))
             && Plans.allNodes(node).stream().allMatch(it -> known.tableOf(it).isEmpty());
@@ -128,8 +130,9 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
   }
 
   /**
-   * Returns whether Spark plans again what has passed this rule before. A cache entry is rebuilt on
-   * the thread of whoever wrote the table, and must keep the policies of the user who cached it.
+   * Returns whether Spark is replanning a plan whose policies were already applied. A cache entry
+   * is rebuilt on the thread of whoever wrote the table, and must keep the policies of the user who
+   * cached it.
    */
   private static boolean hasPoliciesOfItsOwnUser() {
     return RefreshStaleCacheEntries.isRebuilding()

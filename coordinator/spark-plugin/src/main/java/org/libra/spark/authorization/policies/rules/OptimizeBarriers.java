@@ -43,7 +43,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * and fields, and pushes filters down. The rule only saves time: a session may exclude it.
  */
 public final class OptimizeBarriers implements PlanRule {
-  /** Spark's default limit for a broadcast. The reader's own setting must not count. */
+  /** Spark's default limit for a broadcast. The reader's own setting must have no effect here. */
   private static final long MAX_BROADCAST_BYTES = 10 << 20;
 
   @Override
@@ -77,7 +77,10 @@ public final class OptimizeBarriers implements PlanRule {
     return node;
   }
 
-  /** The table of a mask's subquery has hidden rows. Spark may have made a join of it already. */
+  /**
+   * Returns whether a policy below the barrier has a subquery, whose table has hidden rows. Spark
+   * may already have rewritten the subquery as a join.
+   */
   private static boolean hasSubquery(PolicyBarrier barrier) {
     return VerifyBarriers.isRequired(barrier) || barrier.exists(it -> it instanceof Join);
   }

@@ -65,7 +65,7 @@ final class PolicyExpressions {
 
   private static SparkSession cleanSession;
 
-  /** The session whose catalogs the clean one has. */
+  /** The {@link OperatorSession} at the time when the clean session was created. */
   private static SparkSession ofOperator;
 
   private PolicyExpressions() {}
@@ -152,7 +152,10 @@ final class PolicyExpressions {
             part -> withValueOfServer(part, session)));
   }
 
-  /** Spark's optimizer would take these values from the reader's session. */
+  /**
+   * Replaces the current time zone, schema or catalog with the server's value. Spark's optimizer
+   * would take it from the reader's session.
+   */
   private static Expression withValueOfServer(Expression part, SparkSession session) {
     String value = null;
     if (part instanceof CurrentTimeZone) {
@@ -176,7 +179,8 @@ final class PolicyExpressions {
     require(!(node instanceof UnresolvedWith), "WITH");
     require(!UploadedFiles.isCall(node), "an uploaded file");
     if (node instanceof RelationTimeTravel version) {
-      // The analysis would run the subquery, with the author as its current_user().
+      // Refuse a subquery here, because the analysis would run it with the author as
+      // current_user().
       require(
           !Plans.hasExpression(node, SubqueryExpression.class::isInstance),
           "a subquery in TIMESTAMP AS OF");

@@ -142,7 +142,8 @@ final class PolicyNames {
       return;
     }
     for (Expression it : CollectionConverters.asJava(node.expressions())) {
-      // A column that a star merely passes on does not count, so that its table can grow.
+      // Ignore columns that a projection only passes on, as for *, so that their table can get new
+      // columns.
       if (!(node instanceof Project && it instanceof Attribute)) {
         use(it);
       }
@@ -174,7 +175,8 @@ final class PolicyNames {
   }
 
   /**
-   * A wider number keeps a policy's meaning. A text in its place, or another collation, does not.
+   * Returns the family of a type. A change within a family, such as to a wider number, keeps a
+   * policy's meaning. A change to a string or to another collation does not.
    */
   private static String familyOf(DataType type) {
     if (type instanceof ArrayType it) {
@@ -216,8 +218,8 @@ final class PolicyNames {
   }
 
   /**
-   * Nobody reviews a policy that preceded its tables, so their creators must not decide its
-   * meaning.
+   * Checks a policy that was created before its tables. Nobody reviews such a policy again, so the
+   * creators of the tables must not be able to decide its meaning.
    */
   void requireResolvable() {
     refuseAmbiguousNames();

@@ -61,7 +61,10 @@ public record ReadUnderPolicies(
     }
   }
 
-  /** If this is a new DataFrame on an RDD, records that it may run the request's scans of ML. */
+  /**
+   * If the plan is a new DataFrame on an RDD, records that the RDD may run the scans that ML has
+   * planned in this request.
+   */
   public static void recordRdd(LogicalPlan plan, SparkSession session) {
     RDD<?> rdd = rddOf(plan instanceof SerializeFromObject it ? it.child() : plan);
     ScansOfMl reads = rdd == null ? null : RequestContext.attachmentOfThread(ScansOfMl.class);

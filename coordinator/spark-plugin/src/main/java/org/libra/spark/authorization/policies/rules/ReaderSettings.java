@@ -80,8 +80,8 @@ final class ReaderSettings {
   }
 
   /**
-   * Returns the keys that matter and that the session must reset. No other request can then change
-   * the answer, until this one ends.
+   * Returns the selected settings that the session has overridden, and so must reset. No other
+   * request can change them until this request ends.
    */
   static List<String> overridden(Predicate<String> matters, SparkSession session) {
     StableSettings.beforeRead(session, matters);
@@ -101,7 +101,10 @@ final class ReaderSettings {
     return List.copyOf(keys);
   }
 
-  /** Returns whether the server or the coordinators have this value. Null means Spark's default. */
+  /**
+   * Returns whether the operator has set this value, on the server or the coordinators. Null means
+   * Spark's default.
+   */
   static boolean isValueOfOperator(String key, String value) {
     ConfigEntry<?> entry = SQLConf$.MODULE$.getConfigEntry(key);
     String ofSpark = entry == null ? "" : entry.defaultValueString();
@@ -124,7 +127,7 @@ final class ReaderSettings {
         || !(files.fileFormat() instanceof TextBasedFileFormat || parsesTimestamps(node))) {
       return node;
     }
-    // This option is locked, so no user's scan has it.
+    // Add an option that users may not set, so that no user's scan equals this one.
     var options = new HashMap<>(CollectionConverters.asJava(files.options()));
     options.put("hadoop.libra.policy", "true");
     return CaseClass.copy(

@@ -41,7 +41,10 @@ final class RedactedErrors {
 
   private static final Pattern ERROR_CLASS = Pattern.compile("\\[([A-Z][A-Z_.\\d]++)]");
 
-  /** The others are the stack trace, and the id with which a client can fetch the causes. */
+  /**
+   * The error's fields that the user sees. This omits the stack trace, and the id with which a
+   * client can fetch the causes.
+   */
   private static final Set<String> SHOWN_FIELDS =
       Set.of("classes", "errorClass", "sqlState", "messageParameters");
 

@@ -136,7 +136,10 @@ final class SafeExpressions {
     return withoutErrors(expression, List.of());
   }
 
-  /** An aggregate finds its grouping keys by their form, so each use of a key must get the same. */
+  /**
+   * Makes the parts that can fail give NULL. Spark matches an aggregate's grouping keys by their
+   * form, so each use of a key must be rewritten in the same way.
+   */
   private static Expression withoutErrors(Expression expression, List<Expression> keys) {
     if (keys.stream().anyMatch(expression::semanticEquals)) {
       return withoutErrors(expression);
@@ -152,7 +155,7 @@ final class SafeExpressions {
     return readsRow(expression) ? new NullOnError(inSeparateParts(expression, keys)) : expression;
   }
 
-  /** Protects the parts that Spark computes apart from the expression around them. */
+  /** Wraps the parts that Spark evaluates separately from the enclosing expression. */
   private static Expression inSeparateParts(Expression expression, List<Expression> keys) {
     if ((expression instanceof Attribute || expression instanceof GetStructField)
         && expression.dataType() instanceof VariantType
@@ -175,7 +178,7 @@ final class SafeExpressions {
     return node.mapExpressions(it -> withoutErrors(it, keys));
   }
 
-  /** Returns whether Spark's planner must find this expression in its place. */
+  /** Returns whether an expression must not be wrapped, because Spark's planner matches on it. */
   private static boolean mustStayOutside(Expression expression) {
     return expression instanceof NamedExpression
         || expression instanceof SortOrder

@@ -56,7 +56,7 @@ public final class StableSettings {
       beforeChange(session, set.kv().get()._1(), set.kv().get()._2().get());
     } else if (plan instanceof ResetCommand reset
         && reset.config().forall(ReaderSettings.TIME_ZONE::equals)) {
-      // Of the values to which RESET returns, only a pool's time zone is not safe for a policy.
+      // RESET restores values that are safe for a policy, except for a pool's time zone.
       String zone = PoolSettings.of(session).config().get(ReaderSettings.TIME_ZONE);
       if (zone != null) {
         beforeChange(session, ReaderSettings.TIME_ZONE, zone);

@@ -49,7 +49,10 @@ public final class VerifyBarriers {
     }
   }
 
-  /** A copy of a scan keeps its tags or the ids of its columns, but not always both. */
+  /**
+   * Marks a scan that needs a barrier. Its column ids are recorded too, because a copy of a scan
+   * may keep only one of the two.
+   */
   private static final TreeNodeTag<Mark> TAG = new TreeNodeTag<>("libra.needsBarrier");
 
   private static final Map<ExprId, Mark> BY_COLUMN =

@@ -93,7 +93,8 @@ final class VisibleRows {
   private Expression resolve(Restriction restriction, DataType type, PolicyNames names) {
     Expression expression = PolicyExpressions.resolve(restriction.policy(), clear, type, names);
     expressions.add(expression);
-    // A later rule does the same for the reader, in the whole plan.
+    // Evaluate current_user() for a view's owner now. For the reader, InlineCurrentUser does it
+    // later.
     return restriction.user().equals(Caller.current())
         ? expression
         : InlineCurrentUser.asSeenBy(restriction.user(), expression);
@@ -173,7 +174,7 @@ final class VisibleRows {
             .filter(i -> clear.apply(i).name().toLowerCase(Locale.ROOT).equals(name))
             .toArray();
     if (positions.length == 0) {
-      // By these words, `libra admin apply` finds the line of the mistake.
+      // `libra admin apply` matches this message to find the line with the mistake.
       throw new IllegalArgumentException("the table has no column " + name);
     }
     for (int i : positions) {
@@ -202,7 +203,8 @@ final class VisibleRows {
     } else if (other.equals(restriction.user())) {
       throw new IllegalArgumentException("the column " + column + " has two masks");
     } else if (!InlineCurrentUser.asSeenBy(other, present).semanticEquals(mask)) {
-      // Each of the two masks may show what the other one hides.
+      // Hide the column: the two users have different masks, and each may show what the other
+      // hides.
       String refusal =
           "%s may not read the column %s of %s through a view of %s, because it has different masks for %s and for that owner. Name the other columns, or ask for SELECT on the table."
               .formatted(
