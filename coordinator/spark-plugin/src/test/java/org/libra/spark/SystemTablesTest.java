@@ -300,6 +300,8 @@ class SystemTablesTest {
     assertEquals("[system,pools,false]", eve.run("SHOW TABLES IN libra.system LIKE 'p*'"));
     assertEquals(
         "[information_schema,views,false]", eve.run("SHOW TABLES IN information_schema LIKE 'v*'"));
+    assertEquals("", eve.run("SHOW VIEWS IN libra.system"));
+    assertEquals("", eve.run("SHOW VIEWS IN information_schema"));
     Stream.of(
             "DESCRIBE libra.system.pools",
             "DESCRIBE EXTENDED libra.system.pools",

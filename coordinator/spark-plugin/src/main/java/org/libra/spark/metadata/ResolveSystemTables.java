@@ -13,8 +13,10 @@ import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedTableOrView;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.LeafNode;
+import org.apache.spark.sql.catalyst.plans.logical.LocalRelation$;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.ParsedStatement;
+import org.apache.spark.sql.catalyst.plans.logical.ShowViews;
 import org.apache.spark.sql.catalyst.plans.logical.SubqueryAlias$;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.Identifier;
@@ -84,6 +86,10 @@ public record ResolveSystemTables(SparkSession session) implements PlanRule {
       return findTable(node).map(ResolveSystemTables::describe).orElse(node);
     } else if (SCHEMA_DESCRIPTIONS.contains(node.nodeName())) {
       return node.mapChildren(child -> resolveSchema(child, node));
+    } else if (node instanceof ShowViews views
+        && findSchema(nameIn(views.namespace())).isPresent()) {
+      // A system schema has no views, and Spark would refuse the command for its catalog.
+      return LocalRelation$.MODULE$.apply(views.schema());
     } else if (node instanceof Command
         || node instanceof ParsedStatement
         || node instanceof RelationTimeTravel) {
