@@ -75,7 +75,7 @@ def differences(run, table, columns, entries):
 def users_do_some_work_in_a_pool():
     TOKENS["admin_as_reader"] = shell(f"libra admin tokens create --user {admin.call('GET', 'me')['user']} --role reader").split()[-1]
     add_user("auditor", "--role viewer")
-    admin.call("PUT", "pools/work", {"weight": 1, "maxRunning": 5, "maxCoreSecondsPerDay": 100000, "users": ["alice", "bob"]})
+    admin.call("PUT", "pools/work", {"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "maxRunning": 5, "maxCoreSecondsPerDay": 100000, "users": ["alice", "bob"]})
     admin.sql(f"CREATE SCHEMA {SCHEMA}")
     admin.sql(f"GRANT CREATE ON SCHEMA {SCHEMA} TO alice")
     for sql in [
@@ -137,7 +137,8 @@ def many_rows_can_be_joined_and_stored():
     wide = f"FROM {STATEMENTS} JOIN {SCHEMA}.pay ON id = attempts WHERE array_contains(query_tags, 'wide')"
     statement = alice.run(f"SELECT count(*), min(length(statement_text)) > 800000 {wide}")
     equal(alice.rows_of(statement), [[4, True]])
-    assert "too many rows of a system table" in alice.path_of(statement)["reason"]
+    path = alice.path_of(statement)
+    assert "too many rows of a system table" in path["reason"], path
     alice.sql(f"CREATE TABLE {SCHEMA}.copied USING parquet AS SELECT statement_text {wide}")
     equal(alice.sql(f"SELECT count(DISTINCT statement_text) FROM {SCHEMA}.copied"), [[4]])
 

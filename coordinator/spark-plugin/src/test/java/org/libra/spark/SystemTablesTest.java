@@ -57,7 +57,14 @@ class SystemTablesTest {
   @BeforeAll
   static void start(@TempDir Path directory) {
     Map<String, String> settings =
-        ConnectServer.withOwnSettings(Map.of("spark.libra.load.maxBytes", "8m"));
+        ConnectServer.withOwnSettings(
+            Map.of(
+                "spark.libra.load.maxBytes",
+                "8m",
+                "spark.sql.codegen.wholeStage",
+                "true",
+                "spark.sql.codegen.factoryMode",
+                "FALLBACK"));
     server = new ServerWithAuthorization(directory, settings);
     leader.setDaemon(true);
     leader.start();

@@ -54,7 +54,10 @@ final class VolatileExpressions {
   /** The time zones in which the plan can read today's date. A view can have its own zone. */
   private final Set<String> zones = new TreeSet<>();
 
-  /** BETWEEN and some functions refer to their arguments by these ids. */
+  /**
+   * The expressions that Spark's {@code With} nodes define, by id. BETWEEN and some functions refer
+   * to their arguments by such an id.
+   */
   private final Map<CommonExpressionId, Expression> definitions = new HashMap<>();
 
   private boolean parsesTimestamps;

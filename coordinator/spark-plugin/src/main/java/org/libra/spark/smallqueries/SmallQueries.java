@@ -52,7 +52,10 @@ public final class SmallQueries {
   private final LargeShapes largeShapes = new LargeShapes(System::nanoTime);
   private final SharedReaders readers = new SharedReaders();
 
-  /** Returns the strategy of a session. It must precede the strategies that observe whole plans. */
+  /**
+   * Returns the planner strategy that puts a session's small queries on the small path. Register it
+   * before the hooks of {@code Hook.afterOptimization}, which are planner strategies too.
+   */
   public SparkStrategy strategy(SparkSession session) {
     return new Strategy(session);
   }

@@ -105,8 +105,8 @@ public final class OnePartitionExec extends OwnOperator {
 
   @Override
   public RDD<InternalRow> doExecute() {
-    SystemRelation table = SystemRelation.of(child);
-    if (table != null && !table.hasFewRows()) {
+    // The scan can be inside a stage of generated code.
+    if (mode == Mode.CONCATENATE && child.exists(OnePartitionExec::scansManySystemRows)) {
       throw new GiveUp(GiveUp.Reason.LARGE_INPUT);
     }
     RDD<InternalRow> rows = child.execute();
@@ -121,6 +121,11 @@ public final class OnePartitionExec extends OwnOperator {
     return child instanceof BatchScanExec
         ? map(all, input -> toUnsafe(input, schema), InternalRow.class)
         : all;
+  }
+
+  private static boolean scansManySystemRows(SparkPlan operator) {
+    SystemRelation table = SystemRelation.of(operator);
+    return table != null && !table.hasFewRows();
   }
 
   @Override

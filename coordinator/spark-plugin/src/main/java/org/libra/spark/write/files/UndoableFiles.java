@@ -272,7 +272,10 @@ public final class UndoableFiles {
     }
   }
 
-  /** Paths of equal depth are independent. Goes on after a failure, and then returns false. */
+  /**
+   * Applies a step to each path, one depth at a time. Paths of equal depth are handled in parallel.
+   * A failed step does not stop the others, and makes this method return false.
+   */
   private boolean undoAll(
       Set<Path> paths, Comparator<Integer> depthOrder, FailableConsumer<Path, IOException> step) {
     Map<Integer, List<Path>> byDepth = paths.stream().collect(Collectors.groupingBy(Path::depth));
