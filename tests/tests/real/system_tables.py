@@ -75,7 +75,8 @@ def differences(run, table, columns, entries):
 def users_do_some_work_in_a_pool():
     TOKENS["admin_as_reader"] = shell(f"libra admin tokens create --user {admin.call('GET', 'me')['user']} --role reader").split()[-1]
     add_user("auditor", "--role viewer")
-    admin.call("PUT", "pools/work", {"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "maxRunning": 5, "maxCoreSecondsPerDay": 100000, "users": ["alice", "bob"]})
+    pool = {"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "maxRunning": 5, "maxCoreSecondsPerDay": 100000}
+    admin.call("PUT", "pools/work", pool | {"users": ["alice", "bob"]})
     admin.sql(f"CREATE SCHEMA {SCHEMA}")
     admin.sql(f"GRANT CREATE ON SCHEMA {SCHEMA} TO alice")
     for sql in [
