@@ -23,6 +23,7 @@ import org.apache.spark.storage.BlockId;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.operations.Attachment;
+import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
 import org.libra.spark.common.operations.StoredRows;
@@ -49,6 +50,8 @@ final class Load {
   }
 
   static Load ofThread(SparkSession session) {
+    // A probe would count the error below as a quick failure, and so its statement as small.
+    JobGate.refuseProbe();
     RequestContext request = RequestContext.ownerOfThread();
     if (request == null || DriverContext.operationId().isEmpty()) {
       throw Transfers.unavailable("only a running SQL statement can use uploaded_file()");
