@@ -30,6 +30,7 @@ import org.libra.spark.ServerWithAuthorization.Session;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
+import org.libra.spark.common.operations.StatementPath;
 import org.libra.spark.metadata.CoordinatorTable;
 import org.libra.spark.metadata.RowsMessages.Answer;
 import org.libra.spark.metadata.RowsMessages.Request;
@@ -156,6 +157,25 @@ class SystemTablesTest {
           });
     } catch (Exception error) {
       return "ERROR " + error;
+    } finally {
+      isRunning.set(false);
+      Operations.endFinished();
+    }
+  }
+
+  /** Runs a query with a job group, which the small path needs. Returns the reason for its path. */
+  private static String reasonForPath(Session user, String sql) {
+    String id = UUID.randomUUID().toString();
+    AtomicBoolean isRunning = new AtomicBoolean(true);
+    Operations.open(new Operation.Key("", "", id), user.user(), isRunning::get);
+    try {
+      return user.as(
+          () -> {
+            DriverContext.setLocalProperty(DriverContext.OPERATION_ID_PROPERTY, id);
+            DriverContext.setLocalProperty(DriverContext.JOB_GROUP_PROPERTY, id);
+            user.spark().sql(sql).collectAsList();
+            return StatementPath.of(id).reason();
+          });
     } finally {
       isRunning.set(false);
       Operations.endFinished();
@@ -495,6 +515,19 @@ class SystemTablesTest {
     assertEquals(3, requests.size());
     rowsOfLeader = 5 * PAGE_ROWS;
     assertFails("spark.libra.load.maxBytes", run(eve, sql.formatted(rowsOfLeader)));
+  }
+
+  @Test
+  void aQueryWithManyRowsDoesNotKeepOneWithFewOffTheSmallPath() {
+    String all = "SELECT statement_text FROM " + STATEMENTS;
+    rowsOfLeader = 2 * PAGE_ROWS;
+    String ofMany = reasonForPath(eve, all);
+    assertTrue(ofMany.contains("too many rows of a system table"), ofMany);
+
+    // The leader applies the condition, so both plans have the same operators.
+    rowsOfLeader = 1;
+    String ofFew = reasonForPath(eve, all + " WHERE statement_id = 'job-1'");
+    assertFalse(ofFew.contains("same shape"), ofFew);
   }
 
   @Test

@@ -39,11 +39,12 @@ final class LargeShapes {
   }
 
   /**
-   * An error depends on the literals, and is not recorded. Too much elapsed time can be the fault
-   * of the machine, so it counts only the second time in a row.
+   * An error depends on the literals, and is not recorded. Nor are too many rows of a system table:
+   * a shape has neither the table's size, nor the conditions that its scan applies. Too much
+   * elapsed time can be the fault of the machine, so it counts only the second time in a row.
    */
   void recordFailure(Shape shape, Reason reason) {
-    if (reason != Reason.ERROR) {
+    if (reason != Reason.ERROR && reason != Reason.LARGE_INPUT) {
       boolean isConclusive = reason != Reason.ELAPSED_TIME || recentFailure(shape) != null;
       failures.put(shape, new Failure(clockNanos.getAsLong(), isConclusive));
     }
