@@ -199,8 +199,9 @@ impl Watcher {
             let has_ended = state != StreamState::Running;
             return Ok(has_ended.then_some((StatementState::Cancelled, None)));
         }
-        // The status `Succeeded` could be that of a poison, which has the same id. This watcher poisons only after
-        // `STOP_WITHIN`. An earlier watcher can have done so only if the stop was requested before this one began.
+        // The status `Succeeded` could be that of a poison: a harmless query that takes the operation's id. This
+        // watcher sends a poison only after `STOP_WITHIN`. An earlier watcher can have sent one only if the statement
+        // was cancelled or timed out before this watcher started.
         let first = &self.statement;
         let is_unpoisoned = since.elapsed() < STOP_WITHIN
             && first.cancel_requested_at_ms == 0

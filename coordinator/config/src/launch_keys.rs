@@ -2,7 +2,7 @@
 //! cluster.
 //!
 //! **Rule:** a setting is ignored if Libra decides it, or if it is for another cluster manager. It is refused only if
-//! it would bypass a limit or a privilege. It is allowed if it gives the program no extra rights.
+//! it would bypass a limit or a privilege. It is allowed if it gives the program no extra privileges.
 
 use super::hadoop::SPARK_LOGIN_KEYS;
 use super::launch::{Launch, Manager, is_own_key, matches};

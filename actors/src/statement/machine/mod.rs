@@ -380,7 +380,7 @@ impl Machine {
         self.intents.any().then_some(End::Cancelled)
     }
 
-    /// Like [`Self::requested_end`], for an operation that Spark does not have. `cancelled` promises that nothing was
+    /// Like [`Self::requested_end`], for an operation that Spark does not have. `cancelled` means that nothing was
     /// written, so a write gets it only if it provably never ran, as for a resend.
     fn requested_end_of_missing(&self, now: Now) -> Option<End> {
         self.requested_end()

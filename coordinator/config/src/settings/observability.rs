@@ -113,7 +113,7 @@ pub struct Telemetry {
     pub otlp_endpoint: Option<String>,
     /// Share of traces that are kept, 0 to 1; a request's traceparent header overrides it.
     ///
-    /// In thousandths.
+    /// The field holds the configured value in thousandths: 0.1 is stored as 100.
     #[key(name = "sampling-ratio", default = "1", one = ratio)]
     pub sampled_in_1000: u16,
 }

@@ -86,7 +86,8 @@ async fn answer(
         ..RowsAnswer::default()
     };
     match read_page(service, server, &request).await {
-        Ok(page) => (answer.rows, answer.next) = (page.rows, page.next),
+        Ok(Some(page)) => (answer.rows, answer.next) = (page.rows, page.next),
+        Ok(None) => return request.id,
         Err(error) if error.code == ErrorCode::NoLeader => return request.id,
         Err(error) => answer.error = error.message,
     }
@@ -96,17 +97,21 @@ async fn answer(
     request.id
 }
 
+/// Returns `None` while the request belongs to no running statement.
 async fn read_page(
     service: &BackgroundService,
     server: &str,
     request: &RowsRequest,
-) -> Result<Page, ServiceError> {
-    let caller = reader::caller_of(service, server, request).await?;
-    match request.table.as_str() {
+) -> Result<Option<Page>, ServiceError> {
+    let Some(caller) = reader::caller_of(service, server, request).await? else {
+        return Ok(None);
+    };
+    let page = match request.table.as_str() {
         "statements" => statements::read(service, &caller, request).await,
         "sessions" => sessions::read(service, &caller, request).await,
         "pools" => pools::read(service, &caller, request).await,
         "daily_usage" => daily_usage::read(service, &caller, request).await,
         other => Err(page::unknown("table", other)),
-    }
+    };
+    page.map(Some)
 }

@@ -5,10 +5,12 @@ use libra_proto::registry::{StatementRecord, StatementState};
 use libra_raft::registry::Registry;
 use tokio::time::Instant;
 
-use crate::caller::{credential_number, forbidden};
+use crate::caller::credential_number;
 use crate::{BackgroundService, Caller, Identity, READER, Role, ServiceError};
 
 /// Returns the caller as whom a request reads: the user of the statement that runs as its operation on `server`.
+/// `None` if no such statement runs. It may start later, because a query can reach Spark before its statement is
+/// committed or has a slot.
 ///
 /// The user and the role come from the registry, because the code of a user can run in Spark. The request can only
 /// lower the role.
@@ -16,7 +18,7 @@ pub(super) async fn caller_of(
     service: &BackgroundService,
     server: &str,
     request: &RowsRequest,
-) -> Result<Caller, ServiceError> {
+) -> Result<Option<Caller>, ServiceError> {
     let node = service.caller(Instant::now());
     service.catch_up(&node).await?;
     let found = service.view(|registry| {
@@ -25,10 +27,11 @@ pub(super) async fn caller_of(
             .find(|it| it.state() == StatementState::Running && it.server == server)?;
         Some((statement.clone(), has_reader_token(registry, statement)))
     });
-    let (statement, has_reader_token) =
-        found.ok_or_else(|| forbidden("the request belongs to no running statement".to_owned()))?;
+    let Some((statement, has_reader_token)) = found else {
+        return Ok(None);
+    };
     if !service.auth.requires_authentication() {
-        return Ok(node);
+        return Ok(Some(node));
     }
     // The registry keeps no access of an operation that a client has sent to Spark itself.
     let access = statement.access.as_deref().cloned();
@@ -39,7 +42,7 @@ pub(super) async fn caller_of(
         if is_admin { Role::Admin } else { Role::User },
         access.groups,
     );
-    Ok(node.with_identity(Some(identity)))
+    Ok(Some(node.with_identity(Some(identity))))
 }
 
 /// With a reader's token, an administrator may read all tables, but has only the role of a user.

@@ -43,7 +43,7 @@ pub(crate) enum Lookup {
     Hit(Hit),
 }
 
-/// What decides the meaning of a text in a session.
+/// The session state that affects the meaning of a statement's SQL text.
 struct Context<'a> {
     owner: &'a str,
     group: &'a str,

@@ -137,8 +137,8 @@ public record CoordinatorTable(Definition table) implements RowSource {
     } catch (Exception error) {
       if (error instanceof TimeoutException) {
         throw unavailable(
-            ("no leader has answered for %d s. During an upgrade, the leader may be too old for"
-                    + " system tables")
+            ("no leader has answered for %d s. The leader answers only statements that Libra has"
+                    + " started. During an upgrade, it may also be too old for system tables")
                 .formatted(LeaderRequests.ANSWER_WITHIN.toSeconds()));
       }
       throw Errors.throwUnchecked(error);
