@@ -32,11 +32,12 @@ FRONT_PAGE = "README.md"
 FIRST_STEPS = "deploy/docs/first-steps.md"
 EXAMPLES = "deploy/examples/README.md"
 # In the order in which they run. All continue the front page, and the later ones continue the first steps.
-LATER = "concepts troubleshooting coordinator-cache cluster operation high-availability policies teams"
+LATER = "concepts troubleshooting coordinator-cache cluster operation high-availability policies teams tour"
 PAGES = [FRONT_PAGE, FIRST_STEPS] + [f"deploy/docs/{name}.md" for name in LATER.split()]
 CLUSTER, HIGH_AVAILABILITY, POLICIES = (f"deploy/docs/{name}.md" for name in ("cluster", "high-availability", "policies"))
 TEAMS = "deploy/docs/teams.md"
-TUTORIALS = (POLICIES, TEAMS)
+TOUR = "deploy/docs/tour.md"
+TUTORIALS = (POLICIES, TEAMS, TOUR)
 # The last page on the plain `cargo dev`: while its cancelled batch ends, no query would hit the coordinator cache.
 PAGES.insert(PAGES.index(CLUSTER), EXAMPLES)
 SYSTEM_TABLES = "deploy/docs/system-tables.md"
@@ -49,6 +50,7 @@ EXPECTED_OUTPUT = {
     HIGH_AVAILABILITY: "127.0.0.1:8083",
     POLICIES: "***-**-6789",
     TEAMS: "***@example.org",
+    TOUR: "succeeded in attempt 1",
     SYSTEM_TABLES: "SELECT * FROM mydata LIMIT 3",
 }
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
@@ -261,6 +263,10 @@ def main():
                         for earlier in done:
                             run(*earlier, directory, environment, dev.login())
                     else:
+                        if page == TOUR and (language, text) == blocks[-1]:
+                            if '"smallQuery":true' not in output:
+                                sys.exit("the short query of the tour has not passed the long ones")
+                            dev.kill_node(1)
                         output += run(language, text, directory, environment, "" if page in TUTORIALS else dev.login())
                         done.append((language, text))
                 if EXPECTED_OUTPUT.get(page, "") not in output:

@@ -1,6 +1,6 @@
 """Visits all pages, light and dark, on a laptop and on a phone. LIBRA_TEST_SHOTS names a directory for screenshots.
 
-The README's picture, deploy/docs/console.png, is overview-laptop-light.png.
+The picture of the console's page, deploy/docs/console.png, is overview-laptop-light.png.
 """
 
 import os
