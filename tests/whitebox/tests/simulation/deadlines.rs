@@ -19,8 +19,9 @@ use super::world::World;
 const CANCEL: Duration = Duration::from_millis(500);
 /// From the death of the leader until there is another one.
 const ELECTION: Duration = Duration::from_millis(1_500);
-/// From the death of a node until its sessions have new owners.
-const FAILOVER: Duration = Duration::from_millis(2_500);
+/// From the death of the leader until its sessions have new owners. An election begins after at most 1.2 s. The new
+/// leader then waits for the old owner's lease and its margin, which take 1.4 s.
+const FAILOVER: Duration = Duration::from_millis(2_700);
 /// From the report of a crash to the result of a short query.
 const TAKEOVER: Duration = Duration::from_millis(200);
 /// From the death of Spark's driver until its statement has failed.
