@@ -264,7 +264,7 @@ def main():
                             run(*earlier, directory, environment, dev.login())
                     else:
                         if page == TOUR and (language, text) == blocks[-1]:
-                            if '"smallQuery":true' not in output:
+                            if output.count('"state":"succeeded"') != 2:
                                 sys.exit("the short query of the tour has not passed the long ones")
                             dev.kill_node(1)
                         output += run(language, text, directory, environment, "" if page in TUTORIALS else dev.login())
