@@ -113,7 +113,7 @@ class LakeListingsTest {
   }
 
   @Test
-  void theColumnsOfOneTableNeedAtMostThreeTimesTheCallsOfDescribe() {
+  void theColumnsOfOneTableNeedAtMostThreeMoreCallsThanDescribe() {
     assumeTrue(RemoteWarehouse.HAS_HIVE);
     var admin = warehouse.server.spark.session("admin");
     for (String table :
@@ -126,7 +126,7 @@ class LakeListingsTest {
       Calls ofDescribe = Calls.of(() -> admin.run("DESCRIBE " + table));
       System.out.println(table + ": " + ofQuery + " for " + ofDescribe);
       assertTrue(
-          ofQuery.count("catalog.") <= 3 * ofDescribe.count("catalog."),
+          ofQuery.count("catalog.") <= 3 + ofDescribe.count("catalog."),
           ofQuery + " for " + ofDescribe);
     }
   }

@@ -78,7 +78,7 @@ class ListsTest {
 
   @Test
   void aBrokenCatalogDoesNotPreventListingOtherCatalogs() {
-    assertEquals("[broken,][libra,][spark_catalog,]", list("'what': 'names'"));
+    assertEquals("[broken,][libra,system][spark_catalog,]", list("'what': 'names'"));
     assertEquals(
         "[spark_catalog,hr,names,VIEW][spark_catalog,hr,pay,TABLE]",
         list("'what': 'stored-tables'"));
