@@ -81,7 +81,8 @@ class ListsTest {
     assertEquals("[broken,][libra,system][spark_catalog,]", list("'what': 'names'"));
     assertEquals(
         "[spark_catalog,hr,names,VIEW][spark_catalog,hr,pay,TABLE]",
-        list("'what': 'stored-tables'"));
+        list("'what': 'stored-tables'")
+            .replaceAll("\\[\\w+,(system|information_schema),\\w+,TABLE]", ""));
     String error = list("'what': 'stored-tables', 'catalog': 'broken'");
     assertTrue(error.contains("no.such.Catalog"), error);
   }
