@@ -1,4 +1,4 @@
-//! What concerns the cluster as a whole: its [`settings`], a change of its whole [`setup`], and the [`restore`] of a
+//! Commands and reads for the cluster: its [`settings`], a change of its whole [`setup`], and the [`restore`] of a
 //! backup, for which [`backup_records`] converts the records.
 
 pub(crate) mod backup_records;

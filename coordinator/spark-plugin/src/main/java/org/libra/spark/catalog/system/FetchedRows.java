@@ -50,7 +50,7 @@ final class FetchedRows extends RDD<InternalRow> {
   /** The first rows. Null until they are fetched. */
   private transient List<InternalRow> first;
 
-  /** The rows after {@link #first}. */
+  /** Fetches the rows that follow those in {@link #first}. */
   private transient Iterator<InternalRow> rest;
 
   /** An RDD of Spark with all rows. Null until they are fetched. */
