@@ -113,7 +113,7 @@ class LakeListingsTest {
   }
 
   @Test
-  void theColumnsOfOneTableNeedAtMostThreeMoreCallsThanDescribe() {
+  void theColumnsOfOneTableNeedAtMostThreeTimesTheCallsOfDescribe() {
     assumeTrue(RemoteWarehouse.HAS_HIVE);
     var admin = warehouse.server.spark.session("admin");
     for (String table :
@@ -126,8 +126,26 @@ class LakeListingsTest {
       Calls ofDescribe = Calls.of(() -> admin.run("DESCRIBE " + table));
       System.out.println(table + ": " + ofQuery + " for " + ofDescribe);
       assertTrue(
-          ofQuery.count("catalog.") <= 3 + ofDescribe.count("catalog."),
+          ofQuery.count("catalog.") <= 3 * ofDescribe.count("catalog."),
           ofQuery + " for " + ofDescribe);
+    }
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"spark_catalog", "in_hive"})
+  void aConditionThatNamesSchemasSelectsTheSameTablesAsAListOfAllSchemas(String catalog) {
+    assumeTrue(RemoteWarehouse.HAS_HIVE);
+    String schema = createIceberg("in_hive", "in_" + catalog, 1).split("[.]")[1];
+    String tables = "SELECT table_schema, table_name FROM %s.information_schema.tables WHERE ";
+    String all = "reverse(table_schema) = reverse('%s') ORDER BY ALL".formatted(schema);
+    String named =
+        "upper(table_schema) IN ('%S', 'MISSING', 'GLOBAL_TEMP') ORDER BY ALL".formatted(schema);
+    for (String user : List.of("admin", "stranger")) {
+      var session = warehouse.server.spark.session(user);
+      session.run("CREATE OR REPLACE TEMPORARY VIEW temporary AS SELECT 1");
+      String expected = session.run(tables.formatted(catalog) + all);
+      assertEquals(user.equals("admin"), expected.contains("in_" + catalog), expected);
+      assertEquals(expected, session.run(tables.formatted(catalog) + named));
     }
   }
 

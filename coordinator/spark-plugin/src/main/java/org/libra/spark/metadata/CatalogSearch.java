@@ -400,24 +400,44 @@ final class CatalogSearch {
 
   private List<Relation> fromEachSchema(Lister<Schema, Relation> lister) {
     List<Relation> found =
-        namesItsTables()
-            ? fromEach(namesOf(listing.schema()), name -> false, this::lookUpIn)
+        namesItsSchemas()
+            ? fromEach(namedSchemas(), schema -> false, namesItsTables() ? this::lookUpIn : lister)
             : fromEach(storedSchemas(), Schema::isSystem, lister);
     return found.stream().filter(this::hasSelectedType).toList();
   }
 
   /**
-   * Returns whether the selected tables can be looked up without any list. That is safe only in a
-   * metastore: other catalogs can take a name for a path, a branch or a metadata table.
+   * Returns whether the selected schemas are known without a list. That holds only in a metastore,
+   * which stores names in lower case. Other catalogs can take a name for a path or a branch.
    */
-  private boolean namesItsTables() {
+  private boolean namesItsSchemas() {
     return isOfOneCatalog
-        && listing.catalog().equals(Catalogs.SESSION_CATALOG)
-        && Stream.of(listing.schema(), listing.name())
-            .allMatch(it -> it != null && FEW_PLAIN_NAMES.matcher(it).matches())
+        && areFewPlainNames(listing.schema())
         && !namesOf(listing.schema()).contains(Definition.INFORMATION_SCHEMA)
         && !session.sessionState().conf().caseSensitiveAnalysis()
+        && !isLibra(listing.catalog())
+        && (CatalogAdapter.of(listing.catalog(), session) == CatalogAdapter.ICEBERG_HIVE
+            || isOnlyMetastore());
+  }
+
+  /** Iceberg's Hive catalog does not qualify, because it has no call that loads several entries. */
+  private boolean namesItsTables() {
+    return areFewPlainNames(listing.name()) && isOnlyMetastore();
+  }
+
+  private boolean isOnlyMetastore() {
+    return listing.catalog().equals(Catalogs.SESSION_CATALOG)
         && CatalogAdapter.isOnlyMetastore(Catalogs.get(listing.catalog(), session));
+  }
+
+  private static boolean areFewPlainNames(String pattern) {
+    return pattern != null && FEW_PLAIN_NAMES.matcher(pattern).matches();
+  }
+
+  private List<Schema> namedSchemas() {
+    return namesOf(listing.schema()).stream()
+        .map(name -> new Schema(listing.catalog(), List.of(name)))
+        .toList();
   }
 
   private static List<String> namesOf(String plainNames) {
@@ -427,8 +447,7 @@ final class CatalogSearch {
         .toList();
   }
 
-  private List<Relation> lookUpIn(String schemaName) {
-    Schema schema = new Schema(listing.catalog(), List.of(schemaName));
+  private List<Relation> lookUpIn(Schema schema) {
     List<Relation> found = List.copyOf(entriesIn(schema, namesOf(listing.name())).values());
     return new FilterTableLists(session)
         .shownAmong(Catalogs.get(schema.catalog(), session), found, Relation::identifier);
