@@ -53,7 +53,7 @@ const SETTINGS: [(&str, &str); 8] = [
 ];
 
 /// A run passes only if it has seen each of these.
-const REQUIRED: [&str; 11] = [
+const REQUIRED: [&str; 14] = [
     "writes that succeeded",
     "coordinator cache hits",
     "refusals",
@@ -65,6 +65,9 @@ const REQUIRED: [&str; 11] = [
     "partitioned table: reads",
     "Python: results that were checked",
     "Python: probes that were denied",
+    "rival writes that ran again",
+    "small queries that were timed beside long statements",
+    "system tables: reads",
 ];
 
 /// Users work on all ports, with TLS, privileges, policies, Delta on S3, a REST catalog, 200 partitions, confined Python, a

@@ -1,4 +1,5 @@
 """The users of `libra-chaos soak`. Alice writes on all ports and has a dashboard and a stream. Carol runs Python. Bob tries what he may not.
+Carol also sends small queries while an administrator's long statements fill the queue, and Bob reads the system tables.
 
 Each user repeats a step, and checks its answers. A step may fail only during a fault. The last line has the outcome, as JSON.
 """
@@ -12,13 +13,14 @@ import os
 import random
 import re
 import socket
+import statistics
 import sys
 import threading
 import time
 import uuid
 from pathlib import Path
 
-from libra_kit import DENIED, HttpError, Rest, ports, request
+from libra_kit import DENIED, HttpError, Rest, ports, request, wait_until
 from pyspark.sql.connect.functions import udf
 
 SETUP = json.loads(sys.argv[1])
@@ -31,6 +33,8 @@ HIDDEN = "classified"
 PARTITIONS = 200
 PAY = "SELECT concat_ws(' ', collect_list({})) FROM soak.pay"
 NOTICE = "SELECT notice FROM soak.notices"
+# Between faults, small queries beside long statements may take this many times as long as without them.
+MAX_SLOWDOWN = 3
 TABLES = f"""
     CREATE SCHEMA soak;
     GRANT ALL ON SCHEMA soak TO alice;
@@ -41,6 +45,7 @@ TABLES = f"""
     CREATE TABLE soak.marks (mark STRING) USING delta;
     CREATE TABLE soak.ticks (value BIGINT) USING delta;
     CREATE TABLE soak.counter USING delta AS SELECT 0 AS n;
+    CREATE TABLE soak.tally USING delta AS SELECT 0 AS n;
     CREATE TABLE soak.notices USING delta AS SELECT 'open' AS notice;
     CREATE TABLE soak.pay USING delta AS SELECT * FROM VALUES ('eu', '{HIDDEN}-1234'), ('us', '{HIDDEN}-5678') AS v(region, card);
     CREATE TABLE soak.days USING parquet PARTITIONED BY (day) AS SELECT 'first' AS mark, int(id) AS day FROM range(0, {PARTITIONS}, 1, 2);
@@ -52,7 +57,9 @@ TABLES = f"""
 counts, broken, lock = collections.Counter(), [], threading.RLock()
 stop = threading.Event()
 # The outcome of each write, as in a statement's field `written`. It is unknown while the write runs.
-marks, increments, catalog_marks, day_marks = {}, {}, {}, {}
+marks, increments, catalog_marks, day_marks, tallies = {}, {}, {}, {}, {}
+# The seconds that small queries have taken between faults.
+latencies_alone, latencies_beside_long = [], []
 # No fault hits the first node.
 STEADY_NODE, *OTHER_NODES = SETUP["nodes"]
 
@@ -84,6 +91,10 @@ def expect(holds, problem):
 
 def phase():
     return (DIRECTORY / "phase").read_text()
+
+
+def is_calm_since(earlier_phase):
+    return earlier_phase == phase() and earlier_phase.endswith("calm")
 
 
 def outcomes(writes, *wanted):
@@ -131,8 +142,7 @@ class User:
             try:
                 self.successes += self.step() is not False
             except Exception as error:
-                is_calm = before == phase() and before.endswith("calm")
-                expect(not is_calm, f"{self.name} has an error without a fault: {error!r}"[:1000])
+                expect(not is_calm_since(before), f"{self.name} has an error without a fault: {error!r}"[:1000])
                 say(f"{self.name}, in phase {before}: {error!r}")
                 error_class = re.search(r"LIBRA_[A-Z_]+", repr(error))
                 count(f"errors during faults: {error_class[0] if error_class else type(error).__name__}")
@@ -301,6 +311,81 @@ class Pipeline(User):
                 time.sleep(1)
 
 
+class RivalWriters(User):
+    """Updates one row from both servers at once. The writes that lose the conflict must run again, and count once."""
+
+    def step(self):
+        api = Rest(self.node["rest"], TOKENS["alice"])
+        submitted = {}
+        for pool in STEADY, DISTURBED, DISTURBED:
+            key = uuid.uuid4().hex
+            tallies[key] = "unknown"
+            submitted[key] = api.submit("UPDATE soak.tally SET n = n + 1", pool=pool)
+        ended = {key: api.ended(statement) for key, statement in submitted.items()}
+        tallies.update({key: statement["written"] for key, statement in ended.items()})
+        for statement in ended.values():
+            api.rows_of(statement)
+            count("rival writes that ran again", statement.get("attempts", 1) > 1)
+        expect_fresh(self.name, tallies, lambda: run_as("alice", "SELECT n FROM soak.tally"))
+
+
+class Analyst(User):
+    """Carol times small queries under her policies: first alone, and then while long statements hold all slots and cores."""
+
+    long_statement = "SELECT reflect('java.lang.Thread', 'sleep', 30000L) FROM range(0, 1, 1, 1)"
+    # A server has nine slots that are not reserved.
+    long_statements = 11
+
+    def step(self):
+        before, admin = phase(), Rest(STEADY_NODE["rest"], TOKENS["admins"])
+        alone, submitted = self.time_small_queries(), []
+        try:
+            for _ in range(self.long_statements):
+                submitted.append(admin.submit(self.long_statement, pool=STEADY))
+            wait_until("a long statement runs", lambda: admin.current(submitted[0])["state"] != "queued")
+            beside_long = self.time_small_queries()
+            is_queue_full = admin.current(submitted[-1])["state"] == "queued"
+        finally:
+            # They would keep the other users waiting for a core. Each also ends by itself.
+            for statement in reversed(submitted):
+                admin.cancel(statement)
+        if is_calm_since(before):
+            expect(is_queue_full, f"small queries have waited for the long statements, and taken {beside_long} s")
+            latencies_alone.extend(alone)
+            latencies_beside_long.extend(beside_long)
+            count("small queries that were timed beside long statements", len(beside_long))
+
+    def time_small_queries(self):
+        api, seconds = Rest(self.node["rest"], TOKENS["carol"]), []
+        for _ in range(5):
+            began = time.monotonic()
+            # Each text is new, so no cache has its result. Only the masked card is short enough.
+            rows = api.sql(f"SELECT count(*) FROM soak.pay WHERE length(card) < 5 + {self.random.random()}", pool=STEADY)
+            seconds.append(time.monotonic() - began)
+            expect(rows == [[1]], f"a small query of Carol returns {rows}")
+        return seconds
+
+
+class Auditor(User):
+    """Bob reads the system tables. They must have each of his statements once, and nothing of other users."""
+
+    statements = f"""
+        SELECT count_if(statement_id = '{{}}'), count(*) - count(DISTINCT statement_id), count_if(executed_as <> 'bob'),
+            count_if(contains(to_json(struct(*)), '{HIDDEN[:5]}' || '{HIDDEN[5:]}'))
+        FROM libra.system.statements"""
+    # The intruder's grant on `notices` comes and goes.
+    tables = "SELECT table_name FROM information_schema.tables WHERE table_schema = 'soak' AND table_name <> 'notices'"
+
+    def step(self):
+        api, pool = Rest(self.node["rest"], TOKENS["bob"]), self.random.choice([STEADY, DISTURBED])
+        listing = api.run(self.tables, pool=pool)
+        tables = api.rows_of(listing)
+        expect(tables == [["pay"]], f"information_schema shows Bob the tables {tables}")
+        found = api.sql(self.statements.format(listing["jobId"]), pool=pool)
+        expect(found == [[1, 0, 0, 0]], f"Bob's last statement, repeated ids, other users' statements and hidden values count {found}")
+        count("system tables: reads")
+
+
 class Compaction(User):
     """Compacts the tables that grow. Otherwise each read would take longer than the one before."""
 
@@ -416,8 +501,19 @@ def check_tables():
     check_marks("lake.soak.marks", "mark", catalog_marks)
     check_marks("soak.days", "concat(string(day), '/', mark)", first_day_marks() | day_marks)
     expect_fresh("the last query", increments, lambda: run_as("admins", "SELECT n FROM soak.counter"))
+    expect_fresh("the last query of the tally", tallies, lambda: run_as("admins", "SELECT n FROM soak.tally"))
     for name, outcome in [("succeeded", "yes"), ("failed without a change", "no"), ("have an unknown outcome for their client", "unknown")]:
-        count(f"writes that {name}", sum(outcomes(it, outcome) for it in (marks, increments, catalog_marks, day_marks)))
+        count(f"writes that {name}", sum(outcomes(it, outcome) for it in (marks, increments, catalog_marks, day_marks, tallies)))
+
+
+def check_latencies():
+    """Compares medians, because the other users and their JVMs share the machine's processors."""
+    if latencies_alone:
+        alone, beside_long = statistics.median(latencies_alone), statistics.median(latencies_beside_long)
+        count("small queries: median alone, in ms", round(alone * 1000))
+        count("small queries: median beside long statements, in ms", round(beside_long * 1000))
+        count("small queries: slowest beside long statements, in ms", round(max(latencies_beside_long) * 1000))
+        expect(beside_long <= MAX_SLOWDOWN * alone, f"small queries take {beside_long:.2f} s beside long statements, and {alone:.2f} s alone")
 
 
 def steady_writers():
@@ -451,6 +547,7 @@ def run(watched):
         thread.join(max(0, deadline - time.monotonic()))
     expect(not any(it.is_alive() for it in threads), "the last step of a user does not end")
     check_tables()
+    check_latencies()
     print(json.dumps({"counts": counts, "broken": broken}), flush=True)
     # Threads of the clients would keep this process alive.
     os._exit(0)
@@ -458,8 +555,9 @@ def run(watched):
 
 def main():
     prepare()
-    writers = [*(Writer(kind, DISTURBED) for kind in PORTS), *steady_writers(), Pipeline("pipeline")]
-    run([*writers, Dashboard("dashboard"), StreamReader("agent"), Intruder("bob"), Scientist("carol", DISTURBED), Prober("bob", STEADY)])
+    writers = [*(Writer(kind, DISTURBED) for kind in PORTS), *steady_writers(), Pipeline("pipeline"), RivalWriters("rivals")]
+    readers = [Dashboard("dashboard"), StreamReader("agent"), Analyst("analyst"), Auditor("auditor")]
+    run([*writers, *readers, Intruder("bob"), Scientist("carol", DISTURBED), Prober("bob", STEADY)])
 
 
 if __name__ == "__main__":
