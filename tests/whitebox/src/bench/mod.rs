@@ -9,6 +9,7 @@ pub mod catalog_identity;
 pub mod cluster;
 mod dashboard;
 pub mod failover;
+pub mod gateways;
 pub mod insights;
 pub mod mixed;
 pub mod policies;

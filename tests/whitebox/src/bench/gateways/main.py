@@ -1,0 +1,230 @@
+"""Measures the table of deploy/docs/comparison.md. Spark gets only its addresses, and the settings that the plug-in requires."""
+
+import contextlib
+import itertools
+import os
+import statistics
+import time
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pyarrow
+from adbc_driver_flightsql import dbapi as adbc
+from impala import dbapi as impyla
+from libra_kit import HttpError, Rest, equal, request
+from libra_kit.benchmark import OPTIONS, SCRATCH, Jvm, ask, figure
+from libra_kit.processes import Process, free_port
+from pyhive import hive
+
+LARGE_RESULT = "SELECT id, id * 0.5d AS half, string(id) AS name, id % 2 = 0 AS is_even FROM range({0}, {0} + 1000000)"
+GROUP_BY = "SELECT id % 10, count(*), sum(amount) FROM sales WHERE amount > -{} GROUP BY 1"
+# Each of these queries gets a new literal, so that Libra's result cache cannot answer.
+LITERALS = itertools.count(1)
+WARM_UP_QUERIES = 300
+
+
+def start_spark(name, main_class, ready, settings, **variables):
+    settings = settings | {"spark.ui.port": free_port(), "spark.driver.extraJavaOptions": "-XX:-UseDynamicNumberOfCompilerThreads"}
+    options = [word for key, value in settings.items() for word in ("--conf", f"{key}={value}")]
+    command = [f"{os.environ['SPARK_HOME']}/bin/spark-submit", *options, "--class", main_class, "spark-internal"]
+    spark = Process(SCRATCH / name, command, SPARK_LOCAL_IP="127.0.0.1", **variables).start()
+    spark.wait_for_output(ready)
+    return Jvm(spark.child.pid)
+
+
+class ThriftServer:
+    def __init__(self):
+        self.ports = {"thrift": free_port()}
+        address = {"HIVE_SERVER2_THRIFT_BIND_HOST": "127.0.0.1", "HIVE_SERVER2_THRIFT_PORT": str(self.ports["thrift"])}
+        main_class = "org.apache.spark.sql.hive.thriftserver.HiveThriftServer2"
+        self.spark = start_spark("thrift-server", main_class, "Starting ThriftBinaryCLIService on port", {}, **address)
+
+    def cpu_ms(self):
+        return self.spark.cpu_ms()
+
+
+class Libra:
+    def __init__(self):
+        settings = {
+            "spark.driver.extraClassPath": os.environ["LIBRA_TEST_PLUGIN"],
+            "spark.connect.grpc.interceptor.classes": "org.libra.spark.LibraInterceptor",
+            "spark.connect.grpc.binding.address": "127.0.0.1",
+            "spark.connect.grpc.binding.port": (spark_port := free_port()),
+            "spark.scheduler.mode": "FAIR",
+            # The Thrift Server always uses Hive's catalog.
+            "spark.sql.catalogImplementation": "hive",
+        }
+        self.spark = start_spark("spark", "org.apache.spark.sql.connect.service.SparkConnectServer", "Spark Connect server started", settings)
+        self.ports = {name: free_port() for name in ("http", "grpc", "connect", "flight", "livy", "thrift")}
+        options = [f"--set=libra.node.{name}=127.0.0.1:{port}" for name, port in self.ports.items()]
+        command = [os.environ["LIBRA_TEST_BIN"], "serve", f"--set=spark.remote=sc://127.0.0.1:{spark_port}", *options]
+        watchdog = Process(SCRATCH / "libra", command).start()
+        watchdog.wait_until(self.is_ready)
+        [child] = "".join(it.read_text() for it in Path(f"/proc/{watchdog.child.pid}").glob("task/*/children")).split()
+        self.coordinator = Path(f"/proc/{child}")
+
+    def is_ready(self):
+        with contextlib.suppress(OSError, HttpError), request("GET", f"http://127.0.0.1:{self.ports['http']}/actuator/health/readiness"):
+            return True
+
+    def cpu_ms(self):
+        ticks = (self.coordinator / "stat").read_text().rsplit(") ", 1)[1].split()[11:13]
+        return self.spark.cpu_ms() + 10 * sum(map(int, ticks))
+
+    def memory_mb(self):
+        return int((self.coordinator / "statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") / 1e6
+
+
+class ThriftClient:
+    """PyHive with its blocking call. impyla fetches the large result, because it decodes columns much faster."""
+
+    def __init__(self, server):
+        self.port = server.ports["thrift"]
+        self.connection = hive.connect("127.0.0.1", self.port, username="analyst")
+
+    def rows(self, sql):
+        with contextlib.closing(self.connection.cursor()) as cursor:
+            cursor.execute(sql)
+            return cursor.fetchall()
+
+    def count_large_result(self, sql):
+        with impyla.connect("127.0.0.1", self.port, user="analyst", auth_mechanism="PLAIN") as connection, connection.cursor() as cursor:
+            cursor.execute(sql)
+            return len(cursor.fetchall())
+
+    def close(self):
+        self.connection.close()
+
+
+class RestClient:
+    def __init__(self, server):
+        self.api, self.session = Rest(f"http://127.0.0.1:{server.ports['http']}"), uuid.uuid4().hex
+
+    def rows(self, sql):
+        return self.api.rows_of(self.api.submit(sql, wait=50, session=self.session))
+
+    def count_large_result(self, sql):
+        url = f"{self.api.url}/api/v1/statements/{self.api.submit(sql, wait=50, session=self.session)['jobId']}/result"
+        with request("GET", url, headers={"Accept": "application/vnd.apache.arrow.stream"}) as response:
+            return pyarrow.ipc.open_stream(response.read()).read_all().num_rows
+
+    def close(self):
+        self.api.call("DELETE", f"sessions/{self.session}")
+
+
+class FlightClient:
+    def __init__(self, server):
+        self.connection = adbc.connect(f"grpc://127.0.0.1:{server.ports['flight']}", autocommit=True)
+
+    def rows(self, sql):
+        with self.connection.cursor() as cursor:
+            cursor.execute(sql)
+            return cursor.fetchall()
+
+    def count_large_result(self, sql):
+        with self.connection.cursor() as cursor:
+            cursor.execute(sql)
+            return cursor.fetch_arrow_table().num_rows
+
+    def close(self):
+        self.connection.close()
+
+
+class Side:
+    """One port of one server."""
+
+    def __init__(self, name, server, client_class):
+        self.name, self.server, self.connect = name, server, lambda: client_class(server)
+        self.client = self.connect()
+
+
+def select_one(client, times=1):
+    for _ in range(times):
+        equal([list(row) for row in client.rows("SELECT 1")], [[1]])
+
+
+def elapsed_ms(action):
+    began = time.perf_counter()
+    action()
+    return (time.perf_counter() - began) * 1000
+
+
+def median_ms(times, action):
+    return statistics.median(elapsed_ms(action) for _ in range(times))
+
+
+def connect_and_query(side):
+    clients = []
+
+    def first_query():
+        clients.append(side.connect())
+        select_one(clients[-1])
+
+    median = median_ms(5, first_query)
+    for client in clients:
+        client.close()
+    return median
+
+
+def throughput(side, clients=8, each=20):
+    with contextlib.ExitStack() as stack, ThreadPoolExecutor(clients) as pool:
+        connected = [stack.enter_context(contextlib.closing(side.connect())) for _ in range(clients)]
+        list(pool.map(select_one, connected))
+        return clients * each * 1000 / elapsed_ms(lambda: list(pool.map(lambda it: select_one(it, each), connected)))
+
+
+def processor_time(side, times=60):
+    before = side.server.cpu_ms()
+    select_one(side.client, times)
+    return (side.server.cpu_ms() - before) / times
+
+
+def group_by(side):
+    return median_ms(15, lambda: equal(len(side.client.rows(GROUP_BY.format(next(LITERALS)))), 10))
+
+
+def large_result(side):
+    return elapsed_ms(lambda: equal(side.client.count_large_result(LARGE_RESULT.format(next(LITERALS))), 1_000_000))
+
+
+MEASURES = [
+    ("connect and first SELECT 1", "ms", connect_and_query),
+    ("SELECT 1", "ms", lambda side: median_ms(40, lambda: select_one(side.client))),
+    ("GROUP BY on 100,000 rows", "ms", group_by),
+    ("SELECT 1 with 8 clients", "queries/s", throughput),
+    ("processor time of SELECT 1", "ms", processor_time),
+    ("1,000,000 rows into Python", "ms", large_result),
+]
+
+
+def compare(sides, name, unit, measure):
+    """The first side is the peer. It runs before each other side, so that both JVMs get equally warm. The first turn is a warm-up."""
+    values = {side: [] for side in sides}
+    for turn in range(OPTIONS.turns + 1):
+        for side in (it for port in sides[1:] for it in (sides[0], port)):
+            value = measure(side)
+            if turn:
+                values[side].append(value)
+                ask("row", measure=name, side=side.name, value=value, unit=unit)
+    for side in sides:
+        figure(f"{name}, {side.name}", statistics.median(values[side]), unit)
+    for side in sides[1:]:
+        figure(f"{name}, {side.name}, ratio", statistics.median(values[side]) / statistics.median(values[sides[0]]))
+
+
+def main():
+    peer, libra = ThriftServer(), Libra()
+    ports = [("Thrift", ThriftClient), ("REST", RestClient), ("Flight SQL", FlightClient)]
+    sides = [Side("Thrift Server", peer, ThriftClient), *(Side(f"Libra, {name}", libra, client) for name, client in ports)]
+    for side in sides[:2]:
+        side.client.rows("CREATE TABLE sales USING parquet AS SELECT id, id % 1000 AS amount FROM range(100000)")
+        select_one(side.client, WARM_UP_QUERIES)
+    for name, unit, measure in MEASURES:
+        compare(sides, name, unit, measure)
+    figure("memory of the coordinator at the end", libra.memory_mb(), "MB")
+
+
+main()
+# Threads of the clients would keep this process alive.
+os._exit(0)
