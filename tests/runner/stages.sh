@@ -107,11 +107,9 @@ run_on_spark() {
   need_clients
   if is_due ' (browser|catalog::dead_writer|kerberos)::'; then need_browser; fi
   if is_due ' (thrift|lake::identity)::'; then need_ldap; fi
-  if is_due '[ :](long_|run_as::)'; then
+  if is_due '[ :]long_'; then
     need_kerberos
     need_hadoop
-  fi
-  if is_due '[ :]long_'; then
     need_large_clients
     need_kerberos_clients
     need_spark_4_1
@@ -168,7 +166,6 @@ stage_downloads() {
   (
     need_kerberos
     need_browser
-    need_hadoop
     need_spark_4_1
     need_lake
   ) &

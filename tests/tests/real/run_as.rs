@@ -4,7 +4,7 @@ use anyhow::Result;
 use libra_tests::scenarios;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_hdfs_enforces_the_permissions_of_each_user() -> Result<()> {
+async fn long_real_hdfs_enforces_the_permissions_of_each_user() -> Result<()> {
     scenarios::run("run-as --on local --only directories")
         .await?
         .passed()

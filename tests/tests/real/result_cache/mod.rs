@@ -56,7 +56,7 @@ async fn long_real_an_unknown_extension_prevents_caching() -> Result<()> {
 }
 
 #[tokio::test]
-async fn real_a_coordinator_cache_hit_is_never_stale_or_unauthorized() -> Result<()> {
+async fn long_real_a_coordinator_cache_hit_is_never_stale_or_unauthorized() -> Result<()> {
     passes("coordinator-cache", seed()).await
 }
 
