@@ -8,11 +8,14 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.nio.file.Path;
 import java.util.Arrays;
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.IntFunction;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.apache.spark.sql.classic.SparkSession;
@@ -35,6 +38,8 @@ import org.libra.spark.metadata.CoordinatorTable;
 import org.libra.spark.metadata.RowsMessages.Answer;
 import org.libra.spark.metadata.RowsMessages.Request;
 import org.libra.spark.protocol.Json;
+import org.libra.spark.request.Caller;
+import org.libra.spark.request.RequestContext;
 
 /** Ann owns {@code hr.pay}. A policy binds Bob there, and Eve has no grant. */
 class SystemTablesTest {
@@ -54,6 +59,9 @@ class SystemTablesTest {
   private static volatile int rowsOfLeader;
 
   private static volatile String errorOfLeader;
+
+  /** Runs on the leader's thread, after it has got a request. */
+  private static volatile Runnable beforeAnswer = () -> {};
 
   @BeforeAll
   static void start(@TempDir Path directory) {
@@ -116,6 +124,7 @@ class SystemTablesTest {
 
   private static void answer(Request request) {
     requests.add(request);
+    beforeAnswer.run();
     int first = request.after() == null ? 0 : Integer.parseInt(request.after());
     int end = Math.min(rowsOfLeader, first + PAGE_ROWS);
     List<List<Object>> rows =
@@ -515,6 +524,58 @@ class SystemTablesTest {
     assertEquals(3, requests.size());
     rowsOfLeader = 5 * PAGE_ROWS;
     assertFails("spark.libra.load.maxBytes", run(eve, sql.formatted(rowsOfLeader)));
+  }
+
+  @Test
+  void allScansOfAStatementShareOneLimitOnTheHeap() {
+    // Each scan alone would fit on the heap.
+    rowsOfLeader = PAGE_ROWS;
+    String scan = "SELECT statement_text FROM " + STATEMENTS;
+    IntFunction<String> union =
+        scans ->
+            "SELECT sum(length(statement_text)) FROM (%s)"
+                .formatted(String.join(" UNION ALL ", Collections.nCopies(scans, scan)));
+    assertTrue(reasonForPath(eve, union.apply(2)).contains("too many rows of a system table"));
+    assertEquals("[6000000]", run(eve, union.apply(3)));
+    assertFails("spark.libra.load.maxBytes", run(eve, union.apply(6)));
+  }
+
+  @Test
+  void aStatementAsksForOnePageAtATime() {
+    String sum = "(SELECT sum(tasks) FROM " + STATEMENTS + " WHERE pool = '%s')";
+    List<Request> overlapping = new CopyOnWriteArrayList<>();
+    beforeAnswer =
+        () -> {
+          beforeAnswer = () -> {};
+          CoordinatorTable.pollNext("").ifPresent(overlapping::add);
+        };
+    assertEquals("[3,3]", run(eve, "SELECT " + sum.formatted("a") + ", " + sum.formatted("b")));
+    assertEquals(List.of(), overlapping);
+  }
+
+  @Test
+  void aPageThatALostLeaderHasTakenIsAskedForAgain() {
+    rowsOfLeader = 2 * PAGE_ROWS;
+    beforeAnswer =
+        () -> {
+          beforeAnswer = () -> {};
+          answer(requests.get(0));
+          // This leader takes the request for the second page, and never answers it.
+          Stream.generate(() -> CoordinatorTable.pollNext("")).anyMatch(Optional::isPresent);
+        };
+    assertEquals(
+        "[4000,4000]", run(eve, "SELECT count(*), count(DISTINCT tasks) FROM " + STATEMENTS));
+  }
+
+  @Test
+  void aPythonFunctionOfAStreamIsRefused() {
+    Map<String, String> ofStream =
+        Map.of(
+            DriverContext.OPERATION_ID_PROPERTY, "start", DriverContext.JOB_GROUP_PROPERTY, "run");
+    RequestContext request = new RequestContext(admin.as(Caller::current), "admin", ofStream);
+    Runnable query = () -> admin.spark().table(STATEMENTS).collectAsList();
+    Exception error = assertThrows(Exception.class, () -> request.serve(query));
+    assertTrue(error.getMessage().contains("LIBRA_UNSUPPORTED_ON_SYSTEM_TABLE"), error.toString());
   }
 
   @Test

@@ -1,9 +1,11 @@
 package org.libra.spark.catalog.system;
 
+import java.io.IOException;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.Iterator;
 import java.util.List;
-import java.util.concurrent.Callable;
+import java.util.function.Function;
 import java.util.function.Supplier;
 import org.apache.spark.Partition;
 import org.apache.spark.TaskContext;
@@ -36,7 +38,6 @@ import scala.reflect.ClassTag;
 final class FetchedRows extends RDD<InternalRow> {
   private static final long serialVersionUID = 1;
 
-  private static final long MAX_BYTES_IN_TASK = 2 << 20;
   private static final ClassTag<InternalRow> ROW = ClassTag.apply(InternalRow.class);
 
   private final transient SparkSession session;
@@ -47,7 +48,7 @@ final class FetchedRows extends RDD<InternalRow> {
   /** The caller who has planned the scan. */
   private final transient Caller planner = Caller.current();
 
-  /** The first rows. Null until they are fetched. */
+  /** The first rows. Null until they are fetched, and after they have gone to the disk. */
   private transient List<InternalRow> first;
 
   /** Fetches the rows that follow those in {@link #first}. */
@@ -71,34 +72,39 @@ final class FetchedRows extends RDD<InternalRow> {
     this.limit = limit;
   }
 
-  boolean areFew() {
-    return fetch(this::fetchFirst);
+  synchronized boolean areFew() {
+    return all == null ? fetch(this::fetchFirst) : first != null;
   }
 
   /** Returns whether the first rows are all. */
-  private boolean fetchFirst() {
+  private boolean fetchFirst(StoredRows stored) {
     if (first == null) {
       UnsafeProjection compact = UnsafeProjection.create(columns);
       Iterator<List<Object>> values =
           limit == null ? source.get() : Iterators.limit(source.get(), limit);
       rest = Iterators.transform(values, row -> compact.apply(toRow(row)).copy());
       first = new ArrayList<>();
-      for (long bytes = 0; bytes < MAX_BYTES_IN_TASK && rest.hasNext(); ) {
-        first.add(rest.next());
-        bytes += StoredRows.sizeOf((UnsafeRow) first.get(first.size() - 1));
+      while (stored.hasRoomOnHeap() && rest.hasNext()) {
+        UnsafeRow row = (UnsafeRow) rest.next();
+        stored.addToHeap(row);
+        first.add(row);
       }
+    }
+    if (!rest.hasNext()) {
+      // The iterator still holds its last page, or the records of a catalog.
+      rest = Collections.emptyIterator();
     }
     return !rest.hasNext();
   }
 
-  private RDD<InternalRow> fetchAll() throws Exception {
-    if (all == null && fetchFirst()) {
-      all = context().parallelize(Plans.seq(first), 1, ROW);
-    } else if (all == null) {
-      StoredRows disk = StoredRows.ofThread(context());
-      all = disk.rddOf(disk.store(Iterators.concat(first.iterator(), rest), columns));
+  private RDD<InternalRow> fetchAll(StoredRows stored) throws IOException {
+    if (fetchFirst(stored)) {
+      return context().parallelize(Plans.seq(first), 1, ROW);
     }
-    return all;
+    Iterator<InternalRow> rows = Iterators.concat(first.iterator(), rest);
+    first = null;
+    rest = null;
+    return stored.rddOf(stored.store(rows, columns));
   }
 
   /** A lazy checkpoint keeps the rows of its first reader, and its creator can read them then. */
@@ -113,19 +119,25 @@ final class FetchedRows extends RDD<InternalRow> {
     }
   }
 
-  private synchronized <T> T fetch(Callable<T> step) {
-    if (all == null) {
-      requirePlanner();
-      JobGate.requireStatement();
-    }
+  private <T> T fetch(Function<StoredRows, T> step) {
+    requirePlanner();
+    JobGate.requireStatement();
     if (failure == null) {
       try {
-        return session.withActive(() -> Errors.orThrow(step));
+        StoredRows stored = StoredRows.ofThread(context());
+        return stored.inTurn(() -> session.withActive(() -> step.apply(stored)));
       } catch (Exception error) {
         failure = error;
       }
     }
     throw Errors.throwUnchecked(failure);
+  }
+
+  private synchronized RDD<InternalRow> allRows() {
+    if (all == null) {
+      all = fetch(stored -> Errors.orThrow(() -> fetchAll(stored)));
+    }
+    return all;
   }
 
   private InternalRow toRow(List<Object> values) {
@@ -154,12 +166,12 @@ final class FetchedRows extends RDD<InternalRow> {
 
   @Override
   public Partition[] getPartitions() {
-    return fetch(this::fetchAll).partitions();
+    return allRows().partitions();
   }
 
   @Override
   public scala.collection.Iterator<InternalRow> compute(Partition partition, TaskContext task) {
-    return fetch(this::fetchAll).iterator(partition, task);
+    return allRows().iterator(partition, task);
   }
 
   /**

@@ -2,6 +2,7 @@ package org.libra.spark.catalog.system;
 
 import java.util.IdentityHashMap;
 import java.util.Map;
+import java.util.Objects;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.libra.spark.common.DriverContext;
@@ -9,6 +10,7 @@ import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.CaseClass;
+import org.libra.spark.request.RequestContext;
 
 /**
  * Keeps the rows of system tables out of Spark's cache, which all users share (I37).
@@ -24,13 +26,22 @@ public record KeepSystemTablesFresh() implements PlanRule {
       if (node instanceof DataSourceV2Relation relation
           && relation.table() instanceof SystemTable table) {
         // A stream would keep the stored rows of each micro-batch until its end.
-        if (CallStack.isAddingQueryToCache()
-            || DriverContext.localProperty(DriverContext.STREAM_ID_PROPERTY) != null) {
+        if (CallStack.isAddingQueryToCache() || isInStream()) {
           throw SystemCatalog.refuse(table.name());
         }
         fresh.put(node, CaseClass.copy(relation, "table", table.copy()));
       }
     }
     return Plans.replaceLeaves(plan, fresh);
+  }
+
+  /** A request of Python's {@code foreachBatch} has its stream's job group and operation. */
+  private static boolean isInStream() {
+    RequestContext request = RequestContext.ofThread();
+    return DriverContext.localProperty(DriverContext.STREAM_ID_PROPERTY) != null
+        || (request != null
+            && !Objects.equals(
+                request.property(DriverContext.JOB_GROUP_PROPERTY),
+                request.property(DriverContext.OPERATION_ID_PROPERTY)));
   }
 }

@@ -6,7 +6,10 @@ import java.util.Iterator;
 import java.util.List;
 import java.util.Objects;
 import java.util.UUID;
+import java.util.concurrent.Callable;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.ReentrantLock;
 import org.apache.spark.SparkContext;
 import org.apache.spark.rdd.BlockRDD;
 import org.apache.spark.rdd.RDD;
@@ -23,8 +26,8 @@ import scala.jdk.javaapi.CollectionConverters;
 import scala.reflect.ClassTag;
 
 /**
- * The rows that one operation keeps on the driver's disk: those of uploaded files and of system
- * tables. They count against a limit of their user, and are deleted at the operation's end.
+ * The rows that one operation keeps on the driver: those of uploaded files and of system tables.
+ * Those on the disk count against a limit of their user, and are deleted at the operation's end.
  */
 public final class StoredRows {
   private static final String MAX_BYTES = "spark.libra.load.maxBytes";
@@ -35,6 +38,9 @@ public final class StoredRows {
   /** The user's other operations are counted each time that this one has added so many bytes. */
   private static final long CHECK_BYTES = 1 << 16;
 
+  /** The rows of system tables that all scans of an operation together may keep on the heap. */
+  private static final long MAX_BYTES_ON_HEAP = 2 << 20;
+
   private static final ClassTag<InternalRow> ROW = ClassTag.apply(InternalRow.class);
   private static final Attachment<StoredRows> OF_OPERATION = Attachment.whileRunning();
 
@@ -43,10 +49,13 @@ public final class StoredRows {
   private final long maxBytes;
   private final AtomicLong bytes = new AtomicLong();
 
+  private final AtomicLong bytesOnHeap = new AtomicLong();
+  private final Lock fetching = new ReentrantLock();
+
   /** Guarded by this object. */
   private final List<BlockId> blocks = new ArrayList<>();
 
-  private boolean isDeleted;
+  private volatile boolean isDeleted;
 
   private StoredRows(SparkContext context, String user) {
     this.context = context;
@@ -68,6 +77,32 @@ public final class StoredRows {
   /** Returns the bytes that a stored row takes. Even a row without columns takes some. */
   public static int sizeOf(UnsafeRow row) {
     return Math.max(Long.BYTES, row.getSizeInBytes());
+  }
+
+  /** Counts a row that the operation keeps on the heap. */
+  public void addToHeap(UnsafeRow row) {
+    bytesOnHeap.addAndGet(sizeOf(row));
+  }
+
+  /** Returns whether the operation may keep more rows on the heap. */
+  public boolean hasRoomOnHeap() {
+    return bytesOnHeap.get() < MAX_BYTES_ON_HEAP;
+  }
+
+  /**
+   * Runs one fetch of the operation at a time. Spark starts hundreds of scans at once, and each
+   * fetch holds a page of rows, and delays the pages of other users.
+   */
+  public <T> T inTurn(Callable<T> fetch) throws Exception {
+    fetching.lockInterruptibly();
+    try {
+      if (isDeleted) {
+        throw Errors.raise("OPERATION_CANCELED", "HY008", "The statement has ended.");
+      }
+      return fetch.call();
+    } finally {
+      fetching.unlock();
+    }
   }
 
   /** Stores rows, and returns their blocks. Fails if they exceed the user's limit. */
