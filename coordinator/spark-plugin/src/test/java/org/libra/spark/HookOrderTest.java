@@ -101,7 +101,7 @@ class HookOrderTest {
           # A wrapper hides the command.
           BEFORE_EXECUTION | PrivilegeCheck RefuseNestedCommands ApplyPolicies RegisterCancellableWrites GuardWrites | RecordOwners KeepOwnerOnReplace AddTableLocks
           # A wrapper hides the command.
-          BEFORE_EXECUTION | Lineage | KeepOwnerOnReplace AddTableLocks
+          BEFORE_EXECUTION | Lineage Replays | KeepOwnerOnReplace AddTableLocks
           # A write keeps its table locks while it waits for the turn. Otherwise it could block the turn's holder.
           BEFORE_EXECUTION | GuardWrites AddTableLocks | RerunAfterConflict
           # Each run of a write needs these anew.

@@ -81,6 +81,7 @@ import org.libra.spark.session.ClearOwnCache;
 import org.libra.spark.session.GlobalTempViewsByUser;
 import org.libra.spark.session.ListOwnUploads;
 import org.libra.spark.session.RecordCachedPlans;
+import org.libra.spark.session.Replays;
 import org.libra.spark.session.settings.HideCatalogSettings;
 import org.libra.spark.session.settings.KeepLockedSettings;
 import org.libra.spark.smallqueries.DeltaLogs;
@@ -169,6 +170,7 @@ public final class HookOrder {
         parser("CatalogGate", CatalogGate::wrapParser),
         beforeAnalysis("RequireLiveCaller", RequireLiveCaller::new),
         beforeAnalysis("ProbeGuard", ProbeGuard::new),
+        beforeAnalysis("Replays", session -> observer(Replays::refuseChanges)),
         beforeAnalysis(
             "RerunAfterConflict", session -> observer(RerunAfterConflict::beforeAnalysis)),
         beforeAnalysis("StreamLog", it -> observer(plan -> StreamLog.beforeAnalysis(plan, it))),
@@ -204,6 +206,7 @@ public final class HookOrder {
                 PrivilegeCheck::checkOfStream,
                 OperationTracker::recordStream)),
         beforeExecution("RequireLiveCaller", RequireLiveCaller::new),
+        beforeExecution("Replays", session -> observer(Replays::refuseChanges)),
         beforeExecution("SmallQueries", session -> observer(SmallQueries::beforeExecution)),
         beforeExecution(
             "BeforeChecks", session -> observer(plan -> StatementLookups.beforeChecks())),

@@ -51,9 +51,16 @@ public final class SessionObjectFormats {
    * @param command a serialized Spark Connect command
    * @param fingerprint is used to check that replaying the request creates the same object; null
    *     for a function that needs no check
+   * @param sender null if an earlier plug-in has recorded the request
    */
   public record RecordedCall(
-      @MayBeAbsent String sql, @MayBeAbsent byte[] command, @MayBeAbsent Fingerprint fingerprint) {}
+      @MayBeAbsent String sql,
+      @MayBeAbsent byte[] command,
+      @MayBeAbsent Fingerprint fingerprint,
+      @MayBeAbsent Sender sender) {}
+
+  /** The user who has sent a recorded request, and the role that the request had. */
+  public record Sender(String user, boolean isAdmin, boolean hasReadOnlyToken) {}
 
   /**
    * A summary of a view or function. After a restore on another server, the summary is used to

@@ -48,8 +48,8 @@ public record Caller(
   private static final ThreadLocal<Caller> OVERRIDE = new ThreadLocal<>();
 
   /**
-   * The internal administrator that restores sessions after a failover. Users gain no access
-   * through it, because their own privileges are checked when they query a restored object.
+   * The internal administrator that restores sessions after a failover. It must not plan a request
+   * of a user, because planning can run queries and commands.
    */
   public static final Caller SESSION_RESTORER =
       new Caller("", List.of(""), true, true, false, false);

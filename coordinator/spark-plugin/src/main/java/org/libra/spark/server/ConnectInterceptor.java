@@ -218,7 +218,7 @@ public final class ConnectInterceptor implements ServerInterceptor {
                       .setOperationId(new UUID(0, 0).toString())
                       .build();
         }
-        if (SessionStates.recordAndCheckIfMoving(message)) {
+        if (SessionStates.recordAndCheckIfMoving(message, caller)) {
           isRefused = true;
           call.close(
               Status.UNAVAILABLE.withDescription("the session is moving to another server"),

@@ -35,6 +35,7 @@ import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionObjectFormats.RecordedCall;
+import org.libra.spark.protocol.SessionObjectFormats.Sender;
 import org.libra.spark.request.ConnectPlans;
 import scala.Option;
 
@@ -87,12 +88,12 @@ final class SessionCalls {
     return Pattern.compile("\\b(?:" + words + ")\\b", Pattern.CASE_INSENSITIVE);
   }
 
-  private static RecordedCall of(Command command) {
-    return new RecordedCall(null, command.toByteArray(), null);
+  private static RecordedCall of(Command command, Sender sender) {
+    return new RecordedCall(null, command.toByteArray(), null, sender);
   }
 
-  private static RecordedCall of(String sql) {
-    return new RecordedCall(sql, null, null);
+  private static RecordedCall of(String sql, Sender sender) {
+    return new RecordedCall(sql, null, null, sender);
   }
 
   /**
@@ -137,7 +138,7 @@ final class SessionCalls {
   }
 
   @SuppressWarnings("deprecation") // Spark 3.5 clients send the text in the old field.
-  void record(Plan sent) {
+  void record(Plan sent, Sender sender) {
     Plan plan;
     try {
       plan = ConnectPlans.decompress(sent);
@@ -147,7 +148,7 @@ final class SessionCalls {
       return;
     }
     if (plan.hasRoot()) {
-      recordSql(plan.getRoot().getSql().getQuery());
+      recordSql(plan.getRoot().getSql().getQuery(), sender);
       return;
     }
     Command command = plan.getCommand();
@@ -155,16 +156,20 @@ final class SessionCalls {
       case CREATE_DATAFRAME_VIEW -> {
         CreateDataFrameViewCommand view = command.getCreateDataframeView();
         if (!view.getIsGlobal()) {
-          record("view", unquoted(view.getName()), of(command));
+          record("view", unquoted(view.getName()), of(command, sender));
         }
       }
       case REGISTER_FUNCTION ->
-          record("function", command.getRegisterFunction().getFunctionName(), of(command));
+          record("function", command.getRegisterFunction().getFunctionName(), of(command, sender));
       case REGISTER_TABLE_FUNCTION ->
-          record("function", command.getRegisterTableFunction().getFunctionName(), of(command));
+          record(
+              "function",
+              command.getRegisterTableFunction().getFunctionName(),
+              of(command, sender));
       case SQL_COMMAND -> {
         SqlCommand sql = command.getSqlCommand();
-        recordSql(sql.getInput().hasSql() ? sql.getInput().getSql().getQuery() : sql.getSql());
+        recordSql(
+            sql.getInput().hasSql() ? sql.getInput().getSql().getQuery() : sql.getSql(), sender);
       }
       case REGISTER_DATA_SOURCE ->
           lost.put(
@@ -209,21 +214,21 @@ final class SessionCalls {
    * Records SQL that creates a temporary view or a class-based temporary function. Global views and
    * added files are recorded as not restorable.
    */
-  private void recordSql(String sql) {
+  private void recordSql(String sql, Sender sender) {
     if (!isWorthParsing(sql)) {
       return;
     }
     try {
       LogicalPlan plan = holder.session().sessionState().sqlParser().parsePlan(sql);
       if (plan instanceof CreateTempViewUsing view && !view.global()) {
-        record("view", view.tableIdent().table(), of(sql));
+        record("view", view.tableIdent().table(), of(sql, sender));
       } else if (plan instanceof CreateViewCommand view
           && view.viewType() != GlobalTempView$.MODULE$) {
         // Record the SQL, because Spark discards the view's text if
         // spark.sql.legacy.storeAnalyzedPlanForView is on.
-        record("view", view.name().table(), of(sql));
+        record("view", view.name().table(), of(sql, sender));
       } else if (plan instanceof CreateFunctionCommand function && function.isTemp()) {
-        record("function", function.identifier().funcName(), of(sql));
+        record("function", function.identifier().funcName(), of(sql, sender));
       } else if (plan instanceof AddJarsCommand
           || plan instanceof AddFilesCommand
           || plan instanceof AddArchivesCommand) {
@@ -281,7 +286,7 @@ final class SessionCalls {
         hasPipelines ? "they exist only on the original server; define them" + " again" : null);
   }
 
-  /** Replays a recorded request in this session. */
+  /** Replays a recorded request in this session. Call this within {@link Replays#run}. */
   void repeat(RecordedCall recorded) throws Exception {
     SparkSession session = holder.session();
     if (recorded.sql() != null) {

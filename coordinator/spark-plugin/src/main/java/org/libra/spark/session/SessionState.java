@@ -6,6 +6,7 @@ import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.function.Predicate;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
@@ -14,6 +15,7 @@ import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionMessages;
 import org.libra.spark.protocol.SessionMessages.RestoreFailure;
 import org.libra.spark.protocol.SessionObjectFormats.RecordedCall;
+import org.libra.spark.protocol.SessionObjectFormats.Sender;
 import org.libra.spark.protocol.SessionObjectFormats.Upload;
 import org.libra.spark.request.Caller;
 import org.libra.spark.session.SessionObjects.Found;
@@ -124,7 +126,9 @@ final class SessionState {
       try {
         holder.withSession(
             session -> {
-              entries.stream().filter(isMissing).forEach(entry -> restore(entry, errors));
+              entries.stream()
+                  .filter(isMissing)
+                  .forEach(entry -> restore(entry, request.objectOwner(), errors));
               return null;
             });
       } finally {
@@ -158,7 +162,7 @@ final class SessionState {
    * Restores one log entry. A failure is put into {@code errors}; a success clears an earlier
    * failure of the same object.
    */
-  private void restore(SessionLog.Entry entry, Map<List<String>, Exception> errors) {
+  private void restore(SessionLog.Entry entry, String owner, Map<List<String>, Exception> errors) {
     if (entry.kind().equals(SessionLog.CACHE)) {
       // Cached data stays on its server. The next report removes this entry.
       return;
@@ -169,7 +173,7 @@ final class SessionState {
       } else if (entry.call() == null || entry.value().isEmpty()) {
         objects.put(entry.kind(), entry.name(), entry.value());
       } else {
-        repeat(entry);
+        repeat(entry, owner);
       }
       errors.remove(key(entry));
     } catch (Exception error) {
@@ -182,14 +186,15 @@ final class SessionState {
     }
   }
 
-  private void repeat(SessionLog.Entry entry) throws Exception {
+  private void repeat(SessionLog.Entry entry, String owner) throws Exception {
     RecordedCall call = Json.read(entry.value(), RecordedCall.class);
     // The replay may already have restored an older object of this name. Drop the older object
     // first, unless the new definition may read from it.
     if (call.fingerprint() == null ? call.sql() != null : !entry.call().readsPredecessor()) {
       objects.drop(entry.kind(), entry.name());
     }
-    calls.repeat(call);
+    Sender sender = Objects.requireNonNullElse(call.sender(), new Sender(owner, true, false));
+    Replays.run(sender, () -> calls.repeat(call));
     objects.compare(entry.kind(), entry.name(), call.fingerprint());
   }
 
@@ -243,7 +248,9 @@ final class SessionState {
     SessionLog.Call dependencies = null;
     if (definition == null) {
       try {
-        definition = Json.write(new RecordedCall(call.sql(), call.command(), found.fingerprint()));
+        definition =
+            Json.write(
+                new RecordedCall(call.sql(), call.command(), found.fingerprint(), call.sender()));
       } catch (RuntimeException error) {
         LOG.warn("cannot take the fingerprint of {} {}", kind, name, error);
         remove(kind, name, "Libra could not take its fingerprint to verify a restored copy");

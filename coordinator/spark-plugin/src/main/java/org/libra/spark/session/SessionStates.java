@@ -16,6 +16,8 @@ import org.apache.spark.sql.connect.service.SessionStatus;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.protocol.SessionMessages;
 import org.libra.spark.protocol.SessionMessages.RestoreResult;
+import org.libra.spark.protocol.SessionObjectFormats.Sender;
+import org.libra.spark.request.Caller;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -113,7 +115,7 @@ public final class SessionStates {
    *
    * @return true if the request must be refused, because its session is moving to another server
    */
-  public static boolean recordAndCheckIfMoving(Object message) {
+  public static boolean recordAndCheckIfMoving(Object message, Caller caller) {
     SessionState state = null;
     if (message instanceof ExecutePlanRequest request) {
       // Fast path for queries, which create no objects: skip the slow lookup of the session.
@@ -122,7 +124,8 @@ public final class SessionStates {
       }
       state = state(request.getUserContext().getUserId(), request.getSessionId());
       if (state != null) {
-        state.calls().record(request.getPlan());
+        Sender sender = new Sender(caller.name(), caller.isAdmin(), caller.hasReadOnlyToken());
+        state.calls().record(request.getPlan(), sender);
       }
     } else if (message instanceof AddArtifactsRequest request) {
       state = state(request.getUserContext().getUserId(), request.getSessionId());

@@ -37,6 +37,7 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.common.LocalSpark;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionMessages;
+import org.libra.spark.request.Caller;
 import scala.Function0;
 import scala.Option;
 import scala.runtime.BoxedUnit;
@@ -133,7 +134,7 @@ class SessionStatesTest {
       ExecutePlanRequest.Builder request = ExecutePlanRequest.newBuilder().setSessionId(one);
       request.getUserContextBuilder().setUserId("ann");
       request.getPlanBuilder().getRootBuilder().getSqlBuilder().setQuery(sql);
-      SessionStates.recordAndCheckIfMoving(request.build());
+      SessionStates.recordAndCheckIfMoving(request.build(), Caller.ANONYMOUS);
       session(one).sql(sql).collectAsList();
       changes(one, 0);
     }
@@ -165,7 +166,7 @@ class SessionStatesTest {
     ExecutePlanRequest.Builder request = ExecutePlanRequest.newBuilder().setSessionId(one);
     request.getUserContextBuilder().setUserId("ann");
     request.getPlanBuilder().setCommand(command);
-    SessionStates.recordAndCheckIfMoving(request.build());
+    SessionStates.recordAndCheckIfMoving(request.build(), Caller.ANONYMOUS);
     session.sql(sql).createOrReplaceTempView(name);
     changes(one, 0);
   }
@@ -272,7 +273,7 @@ class SessionStatesTest {
     ExecutePlanRequest.Builder request = ExecutePlanRequest.newBuilder().setSessionId(one);
     request.getUserContextBuilder().setUserId("ann");
     request.getPlanBuilder().getRootBuilder().getSqlBuilder().setQuery(files);
-    SessionStates.recordAndCheckIfMoving(request.build());
+    SessionStates.recordAndCheckIfMoving(request.build(), Caller.ANONYMOUS);
     session.sql(files);
     SparkSession moved = move();
     assertEquals("[2]", rows(session, "SELECT * FROM frame"));
@@ -562,7 +563,7 @@ class SessionStatesTest {
     ReleaseSessionRequest.Builder request =
         ReleaseSessionRequest.newBuilder().setSessionId(session);
     request.getUserContextBuilder().setUserId("ann");
-    SessionStates.recordAndCheckIfMoving(request.build());
+    SessionStates.recordAndCheckIfMoving(request.build(), Caller.ANONYMOUS);
   }
 
   /** Uploads ten bytes. */
@@ -575,7 +576,7 @@ class SessionStatesTest {
     AddArtifactsRequest.Builder request = AddArtifactsRequest.newBuilder().setSessionId(one);
     request.getUserContextBuilder().setUserId("ann");
     request.getBeginChunkBuilder().setName(name);
-    SessionStates.recordAndCheckIfMoving(request.build());
+    SessionStates.recordAndCheckIfMoving(request.build(), Caller.ANONYMOUS);
   }
 
   private void endUpload(Path directory, String name) throws Exception {
