@@ -59,6 +59,12 @@ impl SparkSession {
             entries: objects.map(message_of).collect(),
             ..Open::empty(self.user_id(), &self.session_id())
         };
+        // The plug-in replays calls with the privileges of their senders, and a new server knows no privileges yet.
+        if request.entries.iter().any(|it| it.call)
+            && let Some(pushed) = self.client().state()
+        {
+            self.client().push_if_behind(&pushed).await?;
+        }
         let call = Call::OpenSession(&request);
         let client = self.client().for_absent_user(user);
         let opened = client.call_plugin::<Option<Opened>>(call, RESTORE_LIMIT);
