@@ -60,7 +60,7 @@ impl SparkSession {
             ..Open::empty(self.user_id(), &self.session_id())
         };
         // The plug-in replays calls with the privileges of their senders, and a new server knows no privileges yet.
-        if request.entries.iter().any(|it| it.call)
+        if !request.entries.is_empty()
             && let Some(pushed) = self.client().state()
         {
             self.client().push_if_behind(&pushed).await?;

@@ -53,7 +53,11 @@ impl Engine {
             Some(session) if session.tracked.is_some() => return opened,
             Some(_) => {}
         }
-        let entries = request["entries"].as_array().cloned().unwrap_or_default();
+        let mut entries = request["entries"].as_array().cloned().unwrap_or_default();
+        // The real plug-in would check no privilege here. The stub loses the objects instead, so that a test notices.
+        if self.settings.has_authorization && self.pushed_state.is_null() {
+            entries.clear();
+        }
         let mut tracked = TrackedState::default();
         for entry in &entries {
             let code = entry["value"].as_str().unwrap_or_default();

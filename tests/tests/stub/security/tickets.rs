@@ -125,6 +125,18 @@ fn with_forged_ticket<M>(message: M, token: &str) -> Result<tonic::Request<M>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_server_knows_the_privileges_before_it_restores_a_session() -> Result<()> {
+    let site = Site::with_logins("SHARED").await?;
+    let ann = Client::with_token(&site.node.api, &token(&site.node, "ann").await?);
+    let line = |code: &str| format!("POST sessions/default/statements {}", json!({"code": code}));
+    run(&ann, &line("CREATE TEMP VIEW mine AS SELECT 1")).await?;
+    site.stub.restart_driver();
+    let query = run(&ann, &line("SELECT * FROM mine")).await?;
+    assert_eq!(query["state"], "succeeded", "{query}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_request_carries_a_ticket_that_gives_tokens_of_its_user() -> Result<()> {
     let site = Site::with_logins("SHARED").await?;
     let (node, admin) = (&site.node, Admin::with_token(&site.node, BOOTSTRAP));
