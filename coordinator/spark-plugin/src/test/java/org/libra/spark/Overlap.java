@@ -57,8 +57,13 @@ record Overlap(String first, String second, boolean secondHasWaited) {
   static Session withHold(Session session) {
     UDF1<Integer, Integer> hold =
         value -> {
-          if (held.getCount() > 0) {
+          boolean isFirst;
+          // Two held tasks would leave no core for the other statement.
+          synchronized (Overlap.class) {
+            isFirst = held.getCount() > 0;
             held.countDown();
+          }
+          if (isFirst) {
             released.await();
           }
           return value;
