@@ -18,9 +18,14 @@ record StagedFile(String name, byte[] content) {
 
   /** Returns the rows or the error. {@code $file} stands for the call of the function. */
   String attempt(ServerWithAuthorization.Session session, String sql) {
+    return attempt(session, sql, () -> {});
+  }
+
+  /** Also runs an action before each part of the file is sent. */
+  String attempt(ServerWithAuthorization.Session session, String sql, Runnable meanwhile) {
     String operation = UUID.randomUUID().toString();
     var coordinator = Executors.newSingleThreadExecutor();
-    coordinator.submit(() -> serve(operation));
+    coordinator.submit(() -> serve(operation, meanwhile));
     DriverContext.setLocalProperty(DriverContext.SESSION_ID_PROPERTY, "s");
     DriverContext.setLocalProperty(DriverContext.OPERATION_ID_PROPERTY, operation);
     try {
@@ -30,7 +35,7 @@ record StagedFile(String name, byte[] content) {
     }
   }
 
-  private Void serve(String operation) throws Exception {
+  private Void serve(String operation, Runnable meanwhile) throws Exception {
     byte[] hash = MessageDigest.getInstance("SHA-256").digest(content);
     Transfers.Part part = null;
     while (true) {
@@ -39,6 +44,7 @@ record StagedFile(String name, byte[] content) {
       Transfers.exchange(exchange);
       Transfers.Wanted wanted = Transfers.exchange(exchange);
       if (wanted != null) {
+        meanwhile.run();
         int from = (int) wanted.offset();
         byte[] data =
             Arrays.copyOfRange(content, from, Math.min(content.length, from + PART_BYTES));

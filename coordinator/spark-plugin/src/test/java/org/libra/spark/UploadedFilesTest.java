@@ -116,7 +116,7 @@ class UploadedFilesTest {
           csv     | b,A/x,1/y,1.5        | line 3 of f.csv: `A` is '1.5', which is not a valid INT
           csv     | a,b/1,x/2,ä          | line 3 of f.csv: the text is not UTF-8
           csv     | a,A                  | line 1 of f.csv: the header has the column `A` twice
-          csv     | a,c/1,2              | `c`
+          csv     | a,c/1,2              | f.csv has the column `c`, which the table lacks; the table's columns are: a, b
           csv     | ''                   | f.csv has no columns
           csv     | a;b, net/1;1,5       | line 1 of f.csv: the header has ',' as often as ';'
           json    | {"a": 5}/{"A": 6}    | line 2 of f.json: `A` differs from the earlier key `a` only in its case
@@ -292,6 +292,29 @@ class UploadedFilesTest {
     String query = " SELECT * FROM uploaded_file('staged~1~f.csv', replace_all_rows => true)";
     for (String start : List.of("", "INSERT INTO kept BY NAME", "INSERT OVERWRITE kept")) {
       assertHas("is only for", new StagedFile("f.csv", "a,b\n2,y").attempt(alice, start + query));
+    }
+  }
+
+  @Test
+  void aLoadFailsIfItsTableGetsOtherTypesWhileTheFileIsRead() {
+    alice.run("CREATE TABLE retyped (a DOUBLE) USING parquet");
+    Runnable replace =
+        () ->
+            server
+                .session("alice")
+                .run("DROP TABLE retyped", "CREATE TABLE retyped (a INT) USING parquet");
+    String insert = "INSERT INTO retyped BY NAME SELECT * FROM $file";
+    assertHas(
+        "LIBRA_WRITE_CONFLICT", new StagedFile("f.csv", "a\n1.9").attempt(alice, insert, replace));
+    assertEquals("", alice.run("TABLE retyped"));
+  }
+
+  @Test
+  void aLoadIntoAComputedNameOrAViewChangesNoValue() {
+    alice.run("CREATE TEMP VIEW of_kept AS TABLE kept");
+    for (String target : List.of("IDENTIFIER('ke' || 'pt')", "of_kept")) {
+      String insert = "INSERT INTO " + target + " BY NAME SELECT * FROM $file";
+      assertHas("LIBRA_INVALID_FILE", new StagedFile("f.csv", "a\n1.9").attempt(alice, insert));
     }
   }
 

@@ -20,7 +20,7 @@ public final class WriteConflict {
    * @param target the name of the table, or the directory
    * @param cause the error of the table format, or null
    */
-  static RuntimeException of(String target, Throwable cause) {
+  public static RuntimeException of(String target, Throwable cause) {
     return create(
         "Another statement has changed "
             + target

@@ -25,12 +25,20 @@ import scala.jdk.javaapi.CollectionConverters;
  * is loaded by name, or those that the user has declared. All other types are inferred.
  *
  * @param columns may have CHAR and VARCHAR
- * @param areDeclared whether the user has declared the columns, so that the file must have them
  */
-record TargetColumns(StructType columns, boolean areDeclared, StorageLimits limits) {
+record TargetColumns(StructType columns, Origin origin, StorageLimits limits) {
+  enum Origin {
+    /** The user has declared the columns. The file must have them, and may have more. */
+    DECLARATION,
+    /** The file may lack columns of the table, but must have no others. */
+    TABLE,
+    /** The statement adds the file's other columns to the table. */
+    EVOLVING_TABLE
+  }
+
   private static final Pattern BINARY_SERDE = Pattern.compile("(?i)parquet|orc|avro|columnar");
 
-  static TargetColumns of(Table table) {
+  static TargetColumns of(Table table, Origin origin) {
     StructType columns =
         CharVarcharUtils.getRawSchema(CatalogV2Util.v2ColumnsToStructType(table.columns()));
     String format = table.properties().getOrDefault(TableCatalog.PROP_PROVIDER, "");
@@ -49,7 +57,7 @@ record TargetColumns(StructType columns, boolean areDeclared, StorageLimits limi
             .filter(transform -> transform.name().equals("identity"))
             .map(transform -> transform.references()[0].fieldNames()[0])
             .toList();
-    return new TargetColumns(columns, false, StorageLimits.of(format, options, partitions));
+    return new TargetColumns(columns, origin, StorageLimits.of(format, options, partitions));
   }
 
   /** Returns the order in which two names are equal if Spark takes them for the same name. */
@@ -57,6 +65,12 @@ record TargetColumns(StructType columns, boolean areDeclared, StorageLimits limi
     return SQLConf.get().caseSensitiveAnalysis()
         ? Comparator.naturalOrder()
         : String.CASE_INSENSITIVE_ORDER;
+  }
+
+  /** Ignores the columns' metadata, because an identity column keeps its counter there. */
+  boolean holdSameValuesAs(TargetColumns other) {
+    return columns.catalogString().equals(other.columns.catalogString())
+        && limits.equals(other.limits);
   }
 
   Set<String> names() {
@@ -72,12 +86,17 @@ record TargetColumns(StructType columns, boolean areDeclared, StorageLimits limi
     List<StructField> all = new ArrayList<>();
     for (StructField field : ofFile.fields()) {
       StructField known = unused.remove(field.name());
+      if (known == null && origin == Origin.TABLE) {
+        throw FileRows.invalid(
+            "%s has the column `%s`, which the table lacks; the table's columns are: %s"
+                .formatted(fileName, field.name(), String.join(", ", columns.fieldNames())));
+      }
       all.add(
           known == null
               ? field
               : field.copy(field.name(), known.dataType(), known.nullable(), field.metadata()));
     }
-    if (areDeclared && !unused.isEmpty()) {
+    if (origin == Origin.DECLARATION && !unused.isEmpty()) {
       throw FileRows.invalid(
           "%s has no column `%s`; its columns are: %s"
               .formatted(

@@ -33,6 +33,8 @@ import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.Reflection;
+import org.libra.spark.write.conflicts.WriteConflict;
+import org.libra.spark.write.load.TargetColumns.Origin;
 import scala.collection.Iterable;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
@@ -55,7 +57,7 @@ public record UploadedFiles(SparkSession session) implements PlanRule {
     if (SQLFunctionContext.get().nestedSQLFunctionDepth() > 0) {
       throw refuse("a function");
     }
-    Table table = Errors.orThrow(() -> tableOfLoad(plan));
+    Table table = tableOfLoad(plan);
     boolean isOverwrite =
         table != null
             && NodeField.OVERWRITE.isSetIn(plan)
@@ -75,6 +77,12 @@ public record UploadedFiles(SparkSession session) implements PlanRule {
                   return Load.ofThread(session)
                       .relation(call.name(), targetOf(call, plan, table), call.replacesAllRows());
                 }));
+    // Reading a file can take minutes, and Spark resolves the table only afterwards. It would cast
+    // the values to the types of a changed table by its own rules.
+    if (table != null
+        && !columnsOf(table, plan).holdSameValuesAs(columnsOf(tableOfLoad(plan), plan))) {
+      throw WriteConflict.of("the definition of " + table.name(), null);
+    }
     return calls.stream().anyMatch(FileCall::replacesAllRows)
         ? FullOverwrite.beforeAnalysis(withRows, table)
         : withRows;
@@ -85,7 +93,7 @@ public record UploadedFiles(SparkSession session) implements PlanRule {
       throw FileRows.invalid(
           "uploaded_file() takes no columns in an INSERT BY NAME, because the table has its own");
     } else if (table != null) {
-      return TargetColumns.of(table);
+      return columnsOf(table, plan);
     }
     // The statement of `libra load` names no format.
     boolean createsDefaultTable =
@@ -99,16 +107,24 @@ public record UploadedFiles(SparkSession session) implements PlanRule {
             : settings.defaultDataSourceName();
     return new TargetColumns(
         call.columns(),
-        true,
+        Origin.DECLARATION,
         StorageLimits.of(createsDefaultTable ? format : "", Map.of(), List.of()));
   }
 
+  private static TargetColumns columnsOf(Table table, LogicalPlan insert) {
+    boolean evolves = NodeField.WITH_SCHEMA_EVOLUTION.isSetIn(insert);
+    return TargetColumns.of(table, evolves ? Origin.EVOLVING_TABLE : Origin.TABLE);
+  }
+
+  /** With a computed name, Spark builds the command only after it has analyzed the query. */
+  private static LogicalPlan commandOf(LogicalPlan plan) {
+    return plan instanceof PlanWithUnresolvedIdentifier later
+        ? later.planBuilder().apply(Plans.seq(List.of("name")), later.children())
+        : plan;
+  }
+
   private static boolean definesView(LogicalPlan plan) {
-    // With a computed name, Spark builds the command only after it has analyzed the query.
-    LogicalPlan command =
-        plan instanceof PlanWithUnresolvedIdentifier later
-            ? later.planBuilder().apply(Plans.seq(List.of("name")), later.children())
-            : plan;
+    LogicalPlan command = commandOf(plan);
     return Plans.definesView(command)
         || command instanceof CreateView
         || command instanceof AlterViewAs
@@ -148,14 +164,26 @@ public record UploadedFiles(SparkSession session) implements PlanRule {
    * Returns the table of {@code INSERT … BY NAME SELECT * FROM uploaded_file()}; null for any other
    * statement.
    */
-  private Table tableOfLoad(LogicalPlan plan) throws NoSuchTableException {
-    if (!(NodeField.BY_NAME.isSetIn(plan)
-        && NodeField.QUERY.of(plan) instanceof Project query
+  private Table tableOfLoad(LogicalPlan plan) {
+    LogicalPlan command = commandOf(plan);
+    if (!(NodeField.BY_NAME.isSetIn(command)
+        && NodeField.QUERY.of(command) instanceof Project query
         && query.projectList().forall(it -> it instanceof UnresolvedStar)
         && isCall(query.child())
-        && NodeField.TABLE.of(plan) instanceof LogicalPlan target)) {
+        && NodeField.TABLE.of(command) instanceof LogicalPlan target)) {
       return null;
     }
+    Table table = command == plan ? Errors.orThrow(() -> tableOf(target)) : null;
+    if (table == null) {
+      throw FileRows.invalid(
+          "an INSERT BY NAME of uploaded_file() needs the name of a table, not a computed name or"
+              + " a view, because the file is read with the table's types");
+    }
+    return table;
+  }
+
+  /** Returns null for a temporary view, and for a name that Spark has yet to compute. */
+  private Table tableOf(LogicalPlan target) throws NoSuchTableException {
     if (NodeField.MULTIPART_IDENTIFIER.of(target) instanceof Seq<?> parts) {
       List<String> written =
           CollectionConverters.asJava(parts).stream().map(Object::toString).toList();
