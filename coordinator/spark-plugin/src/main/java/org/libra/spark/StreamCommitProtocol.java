@@ -7,6 +7,7 @@ import org.apache.spark.internal.io.FileCommitProtocol.TaskCommitMessage;
 import org.apache.spark.sql.execution.streaming.ManifestFileCommitProtocol;
 import org.libra.spark.cache.tables.TableVersions;
 import org.libra.spark.common.Errors;
+import org.libra.spark.write.conflicts.WriteConflict;
 import org.libra.spark.write.streams.StreamLog;
 import scala.Option;
 import scala.collection.immutable.Seq;
@@ -20,6 +21,9 @@ public final class StreamCommitProtocol extends ManifestFileCommitProtocol {
 
   private final String jobId;
   private final String table;
+
+  /** Whether the table had the log when this micro-batch began. */
+  private boolean hadLog;
 
   /** Spark calls this constructor by reflection for each micro-batch. */
   public StreamCommitProtocol(String jobId, String path) {
@@ -40,7 +44,8 @@ public final class StreamCommitProtocol extends ManifestFileCommitProtocol {
   @Override
   public void setupJob(JobContext job) {
     StreamLog log = new StreamLog(new Path(table), job.getConfiguration());
-    if (!Errors.orThrow(log::hidesOtherFiles)) {
+    hadLog = Errors.orThrow(log::hidesOtherFiles);
+    if (!hadLog) {
       log.refuseToHideFiles(Option.empty(), null);
     }
     super.setupJob(job);
@@ -48,6 +53,12 @@ public final class StreamCommitProtocol extends ManifestFileCommitProtocol {
 
   @Override
   public void commitJob(JobContext job, Seq<TaskCommitMessage> tasks) {
+    // After an overwrite, this commit could begin a new log that lacks the earlier micro-batches.
+    // Spark could then no longer read the table.
+    StreamLog log = new StreamLog(new Path(table), job.getConfiguration());
+    if (hadLog && !Errors.orThrow(log::hidesOtherFiles)) {
+      throw WriteConflict.of(table, null);
+    }
     TableVersions.runAndBumpVersions(
         Set.of(new Path(table)), job.getConfiguration(), () -> super.commitJob(job, tasks));
   }

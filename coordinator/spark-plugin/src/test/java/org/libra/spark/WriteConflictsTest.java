@@ -7,8 +7,12 @@ import static org.libra.spark.ServerWithAuthorization.DENIED;
 import static org.libra.spark.write.conflicts.WriteConflict.ERROR_CLASS;
 
 import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Map;
+import java.util.concurrent.Callable;
+import org.apache.spark.sql.execution.streaming.checkpointing.FileSystemBasedCheckpointFileManager;
+import org.apache.spark.sql.streaming.Trigger;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
@@ -19,6 +23,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.libra.spark.Overlap.Background;
 import org.libra.spark.ServerWithAuthorization.Session;
+import org.libra.spark.common.Errors;
 import org.libra.spark.write.locks.ClusterLock;
 
 /**
@@ -143,6 +148,62 @@ class WriteConflictsTest {
             () -> run(other, "INSERT INTO $t VALUES (3, 1)"));
     assertTrue(overlap.first().contains(ERROR_CLASS), overlap.first());
     assertEquals("[1,1][2,2][3,1]", run(other, "SELECT * FROM $t"));
+  }
+
+  /** Runs a stream from {@code $t} to {@code s$t} until it has no new rows. */
+  private String stream(String condition, String... partitionColumns) {
+    Callable<String> stream =
+        () -> {
+          writer
+              .spark()
+              .readStream()
+              .option("maxFilesPerTrigger", 1)
+              .table(table)
+              .where(condition)
+              .writeStream()
+              .partitionBy(partitionColumns)
+              .trigger(Trigger.AvailableNow())
+              .option("checkpointLocation", expand("$d-checkpoint"))
+              .toTable("s" + table)
+              .awaitTermination();
+          return "";
+        };
+    return writer.as(() -> Errors.orThrow(stream));
+  }
+
+  @Test
+  void anOverwriteLosesNoMicroBatchWhoseFilesWereWrittenBeforeItsStart() throws IOException {
+    run(other, "INSERT INTO $t VALUES (3, 1)");
+    stream("true");
+    Path entry = warehouse.resolve("s" + table + "/_spark_metadata/2");
+    Path uncommitted = Files.move(entry, warehouse.resolve("uncommitted"));
+    String overwrite =
+        "INSERT OVERWRITE s$t SELECT hold((SELECT max(id) FROM s$t)), 1 FROM range(1)";
+    Overlap overlap =
+        Overlap.of(
+            () -> changesOf(writer, expand(overwrite), ERROR_CLASS),
+            () -> Files.move(uncommitted, entry).toString());
+    assertEquals("none", overlap.first());
+    assertEquals("[1,1][2,2][3,1]", run(other, "SELECT * FROM s$t"));
+  }
+
+  @Test
+  void aMicroBatchDoesNotHideAnOverwriteThatHasOvertakenIt() {
+    // Like an object store, this manager of the log needs no directory to create a file.
+    run(
+        writer,
+        "SET spark.sql.streaming.checkpointFileManagerClass = "
+            + FileSystemBasedCheckpointFileManager.class.getName());
+    run(other, "INSERT INTO $t VALUES (3, 1)");
+    String overwrite =
+        "SET spark.sql.sources.partitionOverwriteMode = static; INSERT OVERWRITE s$t VALUES (9, 9)";
+    // The last micro-batch is held. With partitions, its task has not opened a file yet.
+    Overlap overlap =
+        Overlap.of(
+            () -> stream("if(id = 3, hold(id), id) > 0", "p"),
+            () -> run(server.session("admin"), overwrite));
+    assertEquals("[9,9]", run(other, "SELECT * FROM s$t"));
+    assertTrue(overlap.first().contains(ERROR_CLASS), overlap.first());
   }
 
   @ParameterizedTest

@@ -252,7 +252,8 @@ public final class RefreshFileLists implements PlanRule {
     // Lock the file list, because concurrent statements of the session may share it.
     synchronized (list) {
       if (!wanted.equals(stateOf(list).listedFor.get())) {
-        FileIndex replacement = node instanceof LogicalRelation table ? newList(table) : null;
+        FileIndex replacement =
+            node instanceof LogicalRelation table ? newList(table, session) : null;
         if (replacement != null) {
           stateOf(replacement).listedFor.set(wanted);
           replacements.put(node, withList((LogicalRelation) node, replacement));
@@ -407,7 +408,7 @@ public final class RefreshFileLists implements PlanRule {
   /**
    * Returns a new FileIndex if {@code refresh()} cannot update the existing one; otherwise null.
    */
-  private FileIndex newList(LogicalRelation table) {
+  public static FileIndex newList(LogicalRelation table, SparkSession session) {
     HadoopFsRelation files = (HadoopFsRelation) table.relation();
     // Spark reads the output of a streaming query with a MetadataLogFileIndex, which ignores
     // refresh().

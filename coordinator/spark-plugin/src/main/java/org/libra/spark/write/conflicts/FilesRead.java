@@ -24,8 +24,10 @@ import org.apache.spark.sql.execution.datasources.DataSourceStrategy$;
 import org.apache.spark.sql.execution.datasources.DataSourceUtils;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.NoopCache$;
 import org.apache.spark.sql.execution.datasources.PartitionDirectory;
+import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.cache.listings.DirectoryLister;
 import org.libra.spark.cache.listings.ListingHook;
@@ -178,6 +180,11 @@ public final class FilesRead {
     // stream's output follows the stream's log, so it cannot be compared with the directory.
     boolean isComparable = index instanceof InMemoryFileIndex || index instanceof CatalogFileIndex;
     scans.add(new Scan(filters, filesOf(isComparable ? index : newIndex.get(), filters), newIndex));
+    // The directory can already have the files of a micro-batch that the log lists only later.
+    if (index instanceof MetadataLogFileIndex && relation instanceof LogicalRelation table) {
+      Supplier<FileIndex> newLog = () -> RefreshFileLists.newList(table, session);
+      scans.add(new Scan(filters, filesOf(index, filters), newLog));
+    }
   }
 
   /** Returns an index of the relation's present files, which uses no cache. */
