@@ -1,8 +1,10 @@
 package org.libra.spark.catalog.system;
 
+import java.util.HashMap;
 import java.util.IdentityHashMap;
 import java.util.Map;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.RowLevelWrite;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.PlanRule;
@@ -15,11 +17,16 @@ import org.libra.spark.compat.CaseClass;
  *
  * <p>Each plan gets new table objects just before Spark looks it up in the cache, so no entry can
  * match. The refusal only tells the user that caching has no effect.
+ *
+ * <p>Spark plans a MERGE, UPDATE or DELETE with several scans of each source. If these scans had
+ * different rows, the write would lose or double rows of its target. So they share one fetch.
  */
 public record KeepSystemTablesFresh() implements PlanRule {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
     Map<LogicalPlan, LogicalPlan> fresh = new IdentityHashMap<>();
+    boolean changesRows = Plans.commands(plan).stream().anyMatch(RowLevelWrite.class::isInstance);
+    Map<String, SystemTable> shared = new HashMap<>();
     for (LogicalPlan node : Plans.allNodes(plan)) {
       if (node instanceof DataSourceV2Relation relation
           && relation.table() instanceof SystemTable table) {
@@ -28,7 +35,11 @@ public record KeepSystemTablesFresh() implements PlanRule {
             || DriverContext.localProperty(DriverContext.STREAM_ID_PROPERTY) != null) {
           throw SystemCatalog.refuse(table.name());
         }
-        fresh.put(node, CaseClass.copy(relation, "table", table.copy()));
+        SystemTable copy =
+            changesRows
+                ? shared.computeIfAbsent(table.name(), name -> table.copyWithSharedScan())
+                : table.copy();
+        fresh.put(node, CaseClass.copy(relation, "table", copy));
       }
     }
     return Plans.replaceLeaves(plan, fresh);

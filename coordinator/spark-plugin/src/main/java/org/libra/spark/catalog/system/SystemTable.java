@@ -22,7 +22,16 @@ public final class SystemTable implements SupportsRead {
   private final Definition definition;
   private final RowSource source;
 
+  /** The scan that all readers of this object share; null if each reader has its own. */
+  private final SystemScan sharedScan;
+
   public SystemTable(String catalog, Definition definition, RowSource source) {
+    this(catalog, definition, source, null);
+  }
+
+  private SystemTable(
+      String catalog, Definition definition, RowSource source, SystemScan sharedScan) {
+    this.sharedScan = sharedScan;
     this.catalog = catalog;
     this.definition = definition;
     this.source = source;
@@ -37,6 +46,15 @@ public final class SystemTable implements SupportsRead {
   /** Returns the same table as another object. */
   public SystemTable copy() {
     return new SystemTable(catalog, definition, source);
+  }
+
+  /** Like {@link #copy}, but all scans of the copy share one fetch of all rows and columns. */
+  SystemTable copyWithSharedScan() {
+    return new SystemTable(catalog, definition, source, newScan());
+  }
+
+  private SystemScan newScan() {
+    return new SystemScan(name(), definition.columns(), source);
   }
 
   @Override
@@ -63,7 +81,8 @@ public final class SystemTable implements SupportsRead {
 
   @Override
   public ScanBuilder newScanBuilder(CaseInsensitiveStringMap options) {
-    return new SystemScan(name(), definition.columns(), source);
+    // Spark pushes nothing down to a plain builder, so no reader changes the shared scan.
+    return sharedScan == null ? newScan() : () -> sharedScan;
   }
 
   @Override
