@@ -7,11 +7,14 @@ import static org.libra.spark.write.conflicts.WriteConflict.ERROR_CLASS;
 
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.Callable;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.IntStream;
 import org.apache.spark.SparkContext;
 import org.apache.spark.TaskContext;
@@ -35,6 +38,8 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.NeedsLake;
 import org.libra.spark.common.UserCode;
+import org.libra.spark.metadata.CoordinatorTable;
+import org.libra.spark.metadata.RowsMessages.Answer;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.OperationsReport;
 import org.libra.spark.request.Caller;
@@ -323,6 +328,78 @@ class ConflictRerunsTest {
     assertFalse(run("SELECT * FROM $t").contains("[11,"));
   }
 
+  @ParameterizedTest
+  @ValueSource(
+      strings = {
+        "CREATE OR REPLACE TEMP VIEW source AS SELECT 2 AS p",
+        "SET VAR step = 500",
+        "SET TIME ZONE 'Asia/Tokyo'"
+      })
+  void aWriteDoesNotRunAgainInAChangedSession(String change) {
+    create("iceberg");
+    client.sql("CREATE TEMP VIEW source AS SELECT 1 AS p");
+    client.sql("DECLARE step = 10");
+    String merge =
+        "MERGE INTO $t USING (SELECT p AS q, step AS n FROM source) ON p = q WHEN MATCHED THEN"
+            + " UPDATE SET id = id + n";
+    Runnable meanwhile =
+        () -> {
+          commitWithoutTurn(INSERT);
+          client.sql(change);
+        };
+    whileHeld(List.of(merge), meanwhile).get(0).assertFails("the session has changed", 1);
+    assertEquals("[1,1][2,2][3,1]", run("SELECT * FROM $t"));
+  }
+
+  @Test
+  void aLoserWhoseTableIsDroppedBeforeItsTurnReportsTheConflict() {
+    create("iceberg");
+    String id = UUID.randomUUID().toString();
+    Background request;
+    try (TableTurn turn = TableTurn.take(directory)) {
+      request = new Background(() -> send(id, MERGE).answer());
+      awaitTurnWait(id, request);
+      commitWithoutTurn(INSERT);
+      // The drop gets the turn after the write's first commit, and before its second run.
+      Callable<String> drop =
+          () -> {
+            try (TableTurn next = TableTurn.take(directory)) {
+              return run("DROP TABLE $t");
+            }
+          };
+      assertTrue(new Background(drop).waitsForLock());
+    }
+    new Outcome(request.result(), id, client.session()).assertFails("the table was dropped", 1);
+  }
+
+  /** The table has another row in each fetch. Spark plans both writes with several scans of it. */
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      textBlock =
+          """
+          MERGE INTO $t USING libra.system.statements ON id = tasks WHEN MATCHED THEN DELETE WHEN NOT MATCHED THEN INSERT (id, p) VALUES (tasks, length(executed_as)) | [2,2][3,1]
+          UPDATE $t SET p = 9 WHERE id IN (SELECT tasks FROM libra.system.statements) | [1,9][2,2][3,1]
+          """)
+  void aWriteOfRowsFetchesASystemTableOnce(String write, String rows) {
+    create("iceberg");
+    run(INSERT);
+    AtomicInteger fetches = new AtomicInteger();
+    Background request = new Background(() -> send(UUID.randomUUID().toString(), write).answer());
+    while (!request.isDone()) {
+      CoordinatorTable.pollNext("")
+          .ifPresent(
+              page -> {
+                Object tasks = fetches.incrementAndGet();
+                List<Object> row = new ArrayList<>();
+                page.columns().forEach(it -> row.add(it.equals("tasks") ? tasks : null));
+                CoordinatorTable.deliverAnswer(new Answer(page.id(), "", List.of(row), null));
+              });
+    }
+    assertEquals(rows, run("SELECT * FROM $t"), request.result());
+    assertEquals(1, fetches.get());
+  }
+
   private void connectAsAnn() {
     for (String privilege : List.of("SELECT", "MODIFY")) {
       server.spark.grant(privilege, "default." + table, "ann");
@@ -366,6 +443,24 @@ class ConflictRerunsTest {
       server.spark.removePolicies();
     }
     assertEquals("[101,1][103,1][2,2]", run("SELECT * FROM $t"));
+  }
+
+  @Test
+  void anOverwriteRunsAgainIfOnlyARowFilterReadsItsTarget() {
+    create("parquet");
+    run("CREATE TABLE $t_source USING parquet AS VALUES (1, 1), (3, 1), (4, 1) AS v(id, p)");
+    connectAsAnn();
+    server.spark.grant("SELECT", "default." + table + "_source", "ann");
+    server.spark.addPolicy(
+        "default." + table + "_source",
+        "",
+        "id IN (SELECT t.id FROM spark_catalog.default.%s t)".formatted(table));
+    try {
+      beside(COMPACT + "_source", INSERT).assertSucceeds(2);
+    } finally {
+      server.spark.removePolicies();
+    }
+    assertEquals("[11,1][13,1][2,2]", run("SELECT * FROM $t"));
   }
 
   @Test

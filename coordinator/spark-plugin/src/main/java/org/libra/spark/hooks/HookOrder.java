@@ -81,6 +81,7 @@ import org.libra.spark.session.ClearOwnCache;
 import org.libra.spark.session.GlobalTempViewsByUser;
 import org.libra.spark.session.ListOwnUploads;
 import org.libra.spark.session.RecordCachedPlans;
+import org.libra.spark.session.SessionStates;
 import org.libra.spark.session.settings.HideCatalogSettings;
 import org.libra.spark.session.settings.KeepLockedSettings;
 import org.libra.spark.smallqueries.DeltaLogs;
@@ -170,7 +171,8 @@ public final class HookOrder {
         beforeAnalysis("RequireLiveCaller", RequireLiveCaller::new),
         beforeAnalysis("ProbeGuard", ProbeGuard::new),
         beforeAnalysis(
-            "RerunAfterConflict", session -> observer(RerunAfterConflict::beforeAnalysis)),
+            "RerunAfterConflict",
+            it -> RerunAfterConflict.beforeAnalysis(() -> SessionStates.isUnchangedFromNow(it))),
         beforeAnalysis("StreamLog", it -> observer(plan -> StreamLog.beforeAnalysis(plan, it))),
         beforeAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
         beforeAnalysis("CatalogGate", CatalogGate::new),

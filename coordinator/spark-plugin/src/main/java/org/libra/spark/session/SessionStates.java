@@ -1,10 +1,12 @@
 package org.libra.spark.session;
 
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
+import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 import org.apache.spark.connect.proto.AddArtifactsRequest;
 import org.apache.spark.connect.proto.ConfigRequest;
@@ -51,6 +53,18 @@ public final class SessionStates {
   private static SessionState state(String user, String session) {
     SessionHolder holder = STATES.isEmpty() ? null : DriverContext.connectSession(user, session);
     return holder == null ? null : STATES.get(holder);
+  }
+
+  /** Returns a test of whether a session still has its present settings and temporary objects. */
+  public static BooleanSupplier isUnchangedFromNow(SparkSession session) {
+    Map<List<String>, Object> before = identitiesIn(session);
+    return () -> identitiesIn(session).equals(before);
+  }
+
+  private static Map<List<String>, Object> identitiesIn(SparkSession session) {
+    Map<List<String>, Object> identities = new HashMap<>();
+    new SessionObjects(session).all().forEach((name, it) -> identities.put(name, it.identity()));
+    return identities;
   }
 
   static Optional<SessionState> stateOf(SparkSession session) {

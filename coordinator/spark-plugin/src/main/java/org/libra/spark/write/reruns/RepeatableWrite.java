@@ -13,6 +13,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.CommandExecutionMode;
 import org.apache.spark.sql.execution.command.RunnableCommand;
 import org.apache.spark.sql.execution.datasources.v2.V2TableRefreshUtil;
+import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Plans;
 import org.libra.spark.grants.RequestGrants;
@@ -21,6 +22,7 @@ import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.conflicts.WriteConflict;
 import org.libra.spark.write.locks.LockedCommand;
 import org.libra.spark.write.locks.TableTurn;
+import org.libra.spark.write.reruns.RerunAfterConflict.Unresolved;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Enumeration;
@@ -39,10 +41,10 @@ public final class RepeatableWrite extends LogicalPlan implements RunnableComman
   private static final Logger LOG = LoggerFactory.getLogger(RepeatableWrite.class);
   private static final int MAX_RUNS = 3;
   private static final String REDEFINED =
-      "the table was replaced, or the schema of a table in the statement has changed";
+      "the table was dropped or replaced, or the schema of a table in the statement has changed";
 
   private final SparkSession session;
-  private final LogicalPlan unresolved;
+  private final Unresolved statement;
   private final LockedCommand command;
   private final WriteTarget target;
 
@@ -52,9 +54,9 @@ public final class RepeatableWrite extends LogicalPlan implements RunnableComman
   private CommandResult result;
 
   RepeatableWrite(
-      SparkSession session, LogicalPlan unresolved, LockedCommand command, WriteTarget target) {
+      SparkSession session, Unresolved statement, LockedCommand command, WriteTarget target) {
     this.session = session;
-    this.unresolved = unresolved;
+    this.statement = statement;
     this.command = command;
     this.target = target;
     plan = command.plan();
@@ -141,12 +143,18 @@ public final class RepeatableWrite extends LogicalPlan implements RunnableComman
     DriverContext.setLocalProperty(
         DriverContext.RERUN_START_PROPERTY, String.valueOf(System.nanoTime()));
     RequestGrants.advance(RequestContext.ofThread());
+    requireSameSession(conflict);
+    refreshTarget(conflict);
     try {
-      target.refresh();
       LogicalPlan analyzed =
-          session.sessionState().executePlan(unresolved, CommandExecutionMode.SKIP()).analyzed();
+          session
+              .sessionState()
+              .executePlan(statement.plan(), CommandExecutionMode.SKIP())
+              .analyzed();
       // A DataFrame or a temporary view keeps the snapshots with which it was made.
       analyzed = V2TableRefreshUtil.refresh(session, analyzed, true);
+      // The session can also change during the analysis.
+      requireSameSession(conflict);
       WriteTarget present = WriteTarget.of(analyzed, session);
       if (present != null
           && Plans.commands(analyzed).get(0).getClass() == Plans.commands(plan).get(0).getClass()
@@ -160,6 +168,26 @@ public final class RepeatableWrite extends LogicalPlan implements RunnableComman
       LOG.debug("the write cannot be analyzed again", error);
     }
     throw WriteConflict.notRepeated(conflict, REDEFINED);
+  }
+
+  /** With another temporary view, variable, setting or schema, the text means something else. */
+  private void requireSameSession(RuntimeException conflict) {
+    if (!statement.hasSameSession().getAsBoolean()) {
+      throw WriteConflict.notRepeated(conflict, "the session has changed since the write began");
+    }
+  }
+
+  /** Each catalog reports a dropped table with an error of its own. */
+  private void refreshTarget(RuntimeException conflict) {
+    try {
+      target.refresh();
+    } catch (RuntimeException error) {
+      if (CatalogRefusal.in(error).isPresent()) {
+        throw error;
+      }
+      LOG.info("the target of the write cannot be loaded again", error);
+      throw WriteConflict.notRepeated(conflict, "the table was dropped, or cannot be loaded now");
+    }
   }
 
   @Override

@@ -1,5 +1,7 @@
 package org.libra.spark.write.reruns;
 
+import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
 import org.apache.spark.internal.config.ConfigEntry;
 import org.apache.spark.sql.catalyst.QueryPlanningTracker;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -9,8 +11,10 @@ import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.cache.StatementLookups;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.operations.Attachment;
+import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
 import org.libra.spark.write.WriteAttempts;
+import org.libra.spark.write.conflicts.FileOverwrite;
 import org.libra.spark.write.locks.LockedCommand;
 import scala.Option;
 
@@ -23,7 +27,8 @@ public record RerunAfterConflict(SparkSession session) implements PlanRule {
           .createWithDefault(true);
 
   /** The last command of an operation before its analysis, and the tracker of that analysis. */
-  private record Unresolved(LogicalPlan plan, Option<QueryPlanningTracker> analysis) {}
+  record Unresolved(
+      LogicalPlan plan, Option<QueryPlanningTracker> analysis, BooleanSupplier hasSameSession) {}
 
   private static final Attachment<Unresolved> STATEMENT = Attachment.whileRunning();
 
@@ -31,20 +36,27 @@ public record RerunAfterConflict(SparkSession session) implements PlanRule {
   public static void registerSetting() {}
 
   /**
-   * Keeps a command as the client has sent it. An analyzed plan cannot run again: it has the old
-   * snapshots of its tables, and the old definitions of its views.
+   * Returns the rule that keeps a command as the client has sent it. An analyzed plan cannot run
+   * again: it has the old snapshots of its tables, and the old definitions of its views.
+   *
+   * @param watchSession returns a test of whether the session is unchanged since this call
    */
-  public static void beforeAnalysis(LogicalPlan plan) {
+  public static PlanRule beforeAnalysis(Supplier<BooleanSupplier> watchSession) {
+    return plan -> {
+      keep(plan, watchSession);
+      return plan;
+    };
+  }
+
+  private static void keep(LogicalPlan plan, Supplier<BooleanSupplier> watchSession) {
     if (plan.exists(StatementLookups::mayBeCommand)) {
       // Spark applies a rule several times in one analysis.
       var analysis = QueryPlanningTracker.get();
-      Operations.findOfThread()
-          .update(
-              STATEMENT,
-              known ->
-                  known != null && known.analysis().equals(analysis)
-                      ? known
-                      : new Unresolved(plan, analysis));
+      Operation operation = Operations.findOfThread();
+      Unresolved known = operation.get(STATEMENT);
+      if (operation.isNamed() && (known == null || !known.analysis().equals(analysis))) {
+        operation.attach(STATEMENT, new Unresolved(plan, analysis, watchSession.get()));
+      }
     }
   }
 
@@ -60,6 +72,11 @@ public record RerunAfterConflict(SparkSession session) implements PlanRule {
             : new LockedCommand(session, plan);
     Unresolved statement = Operations.findOfThread().get(STATEMENT);
     WriteTarget target = statement == null ? null : WriteTarget.of(command.plan(), session);
-    return target == null ? plan : new RepeatableWrite(session, statement.plan(), command, target);
+    // An overwrite of plain files can lose a conflict only if it reads its target.
+    return target == null
+            || (target instanceof WriteTarget.Files
+                && !FileOverwrite.readsItsTarget(command.plan()))
+        ? plan
+        : new RepeatableWrite(session, statement, command, target);
   }
 }

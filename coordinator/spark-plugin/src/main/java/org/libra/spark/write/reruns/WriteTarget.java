@@ -34,14 +34,14 @@ sealed interface WriteTarget {
   /** Returns whether this is the same table as an earlier one, with the same schema. */
   boolean continues(WriteTarget earlier);
 
-  /** Returns null if the plan's one command cannot lose a conflict, or has no known target. */
+  /** Returns null unless the plan is one command of a kind that can lose a conflict. */
   static WriteTarget of(LogicalPlan plan, SparkSession session) {
     List<LogicalPlan> commands = Plans.commands(plan);
     if (commands.size() != 1) {
       return null;
     }
     LogicalPlan command = commands.get(0);
-    if (FileOverwrite.readsItsTarget(plan)) {
+    if (FileOverwrite.of(command) != null) {
       return Files.of(command);
     } else if (command instanceof ReplaceTableAsSelect replace) {
       return ofReplaced((ResolvedIdentifier) replace.name());
