@@ -82,6 +82,7 @@ import org.libra.spark.session.GlobalTempViewsByUser;
 import org.libra.spark.session.ListOwnUploads;
 import org.libra.spark.session.RecordCachedPlans;
 import org.libra.spark.session.Replays;
+import org.libra.spark.session.SessionStates;
 import org.libra.spark.session.settings.HideCatalogSettings;
 import org.libra.spark.session.settings.KeepLockedSettings;
 import org.libra.spark.smallqueries.DeltaLogs;
@@ -172,7 +173,8 @@ public final class HookOrder {
         beforeAnalysis("ProbeGuard", ProbeGuard::new),
         beforeAnalysis("Replays", session -> observer(Replays::refuseChanges)),
         beforeAnalysis(
-            "RerunAfterConflict", session -> observer(RerunAfterConflict::beforeAnalysis)),
+            "RerunAfterConflict",
+            it -> RerunAfterConflict.beforeAnalysis(() -> SessionStates.isUnchangedFromNow(it))),
         beforeAnalysis("StreamLog", it -> observer(plan -> StreamLog.beforeAnalysis(plan, it))),
         beforeAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
         beforeAnalysis("CatalogGate", CatalogGate::new),
