@@ -5,7 +5,6 @@ import itertools
 import os
 import statistics
 import time
-import uuid
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -14,6 +13,7 @@ from adbc_driver_flightsql import dbapi as adbc
 from impala import dbapi as impyla
 from libra_kit import HttpError, Rest, equal, request
 from libra_kit.benchmark import OPTIONS, SCRATCH, Jvm, ask, figure
+from libra_kit.lakehouse import LIBRA, PLUGIN, SPARK_HOME
 from libra_kit.processes import Process, free_port
 from pyhive import hive
 
@@ -27,8 +27,8 @@ WARM_UP_QUERIES = 300
 def start_spark(name, main_class, ready, settings, **variables):
     settings = settings | {"spark.ui.port": free_port(), "spark.driver.extraJavaOptions": "-XX:-UseDynamicNumberOfCompilerThreads"}
     options = [word for key, value in settings.items() for word in ("--conf", f"{key}={value}")]
-    command = [f"{os.environ['SPARK_HOME']}/bin/spark-submit", *options, "--class", main_class, "spark-internal"]
-    spark = Process(SCRATCH / name, command, SPARK_LOCAL_IP="127.0.0.1", **variables).start()
+    command = [SPARK_HOME / "bin/spark-submit", *options, "--class", main_class, "spark-internal"]
+    spark = Process(SCRATCH / name, command, SPARK_HOME=str(SPARK_HOME), SPARK_LOCAL_IP="127.0.0.1", **variables).start()
     spark.wait_for_output(ready)
     return Jvm(spark.child.pid)
 
@@ -47,7 +47,7 @@ class ThriftServer:
 class Libra:
     def __init__(self):
         settings = {
-            "spark.driver.extraClassPath": os.environ["LIBRA_TEST_PLUGIN"],
+            "spark.driver.extraClassPath": PLUGIN,
             "spark.connect.grpc.interceptor.classes": "org.libra.spark.LibraInterceptor",
             "spark.connect.grpc.binding.address": "127.0.0.1",
             "spark.connect.grpc.binding.port": (spark_port := free_port()),
@@ -58,7 +58,7 @@ class Libra:
         self.spark = start_spark("spark", "org.apache.spark.sql.connect.service.SparkConnectServer", "Spark Connect server started", settings)
         self.ports = {name: free_port() for name in ("http", "grpc", "connect", "flight", "livy", "thrift")}
         options = [f"--set=libra.node.{name}=127.0.0.1:{port}" for name, port in self.ports.items()]
-        command = [os.environ["LIBRA_TEST_BIN"], "serve", f"--set=spark.remote=sc://127.0.0.1:{spark_port}", *options]
+        command = [LIBRA, "serve", f"--set=spark.remote=sc://127.0.0.1:{spark_port}", *options]
         watchdog = Process(SCRATCH / "libra", command).start()
         watchdog.wait_until(self.is_ready)
         [child] = "".join(it.read_text() for it in Path(f"/proc/{watchdog.child.pid}").glob("task/*/children")).split()
@@ -99,18 +99,18 @@ class ThriftClient:
 
 class RestClient:
     def __init__(self, server):
-        self.api, self.session = Rest(f"http://127.0.0.1:{server.ports['http']}"), uuid.uuid4().hex
+        self.api = Rest(f"http://127.0.0.1:{server.ports['http']}")
 
     def rows(self, sql):
-        return self.api.rows_of(self.api.submit(sql, wait=50, session=self.session))
+        return self.api.rows_of(self.api.submit(sql, wait=50))
 
     def count_large_result(self, sql):
-        url = f"{self.api.url}/api/v1/statements/{self.api.submit(sql, wait=50, session=self.session)['jobId']}/result"
+        url = f"{self.api.url}/api/v1/statements/{self.api.submit(sql, wait=50)['jobId']}/result"
         with request("GET", url, headers={"Accept": "application/vnd.apache.arrow.stream"}) as response:
             return pyarrow.ipc.open_stream(response.read()).read_all().num_rows
 
     def close(self):
-        self.api.call("DELETE", f"sessions/{self.session}")
+        """Each request has its own connection."""
 
 
 class FlightClient:
