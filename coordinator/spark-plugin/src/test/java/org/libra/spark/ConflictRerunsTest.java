@@ -329,15 +329,31 @@ class ConflictRerunsTest {
   }
 
   @ParameterizedTest
-  @ValueSource(
-      strings = {
-        "CREATE OR REPLACE TEMP VIEW source AS SELECT 2 AS p",
-        "SET VAR step = 500",
-        "SET TIME ZONE 'Asia/Tokyo'"
-      })
-  void aWriteDoesNotRunAgainInAChangedSession(String change) {
-    create("iceberg");
-    client.sql("CREATE TEMP VIEW source AS SELECT 1 AS p");
+  @CsvSource(
+      delimiter = '|',
+      textBlock =
+          """
+          iceberg | CREATE OR REPLACE TEMP VIEW source AS SELECT 2 AS p | view source
+          delta | CREATE OR REPLACE TEMP VIEW NESTED AS SELECT 2 AS p | view nested
+          iceberg | SET VAR step = 500 | variable step
+          iceberg | SET TIME ZONE 'Asia/Tokyo' | setting spark.sql.session.timeZone
+          """)
+  void aWriteDoesNotRunAgainInAChangedSession(String format, String change, String changed) {
+    mergeFromViewsBeside(format, change).assertFails("session's " + changed + " has changed", 1);
+    assertEquals("[1,1][2,2][3,1]", run("SELECT * FROM $t"));
+  }
+
+  @Test
+  void aWriteRunsAgainIfItsSessionGetsAViewThatTheWriteDoesNotUse() {
+    mergeFromViewsBeside("iceberg", "CREATE TEMP VIEW unused AS SELECT 2 AS p").assertSucceeds(2);
+    assertEquals("[11,1][13,1][2,2]", run("SELECT * FROM $t"));
+  }
+
+  /** Runs a MERGE that loses a conflict, and changes its session before the second run. */
+  private Outcome mergeFromViewsBeside(String format, String change) {
+    create(format);
+    client.sql("CREATE TEMP VIEW Nested AS SELECT 1 AS p");
+    client.sql("CREATE TEMP VIEW source AS TABLE nested");
     client.sql("DECLARE step = 10");
     String merge =
         "MERGE INTO $t USING (SELECT p AS q, step AS n FROM source) ON p = q WHEN MATCHED THEN"
@@ -347,8 +363,7 @@ class ConflictRerunsTest {
           commitWithoutTurn(INSERT);
           client.sql(change);
         };
-    whileHeld(List.of(merge), meanwhile).get(0).assertFails("the session has changed", 1);
-    assertEquals("[1,1][2,2][3,1]", run("SELECT * FROM $t"));
+    return whileHeld(List.of(merge), meanwhile).get(0);
   }
 
   @Test

@@ -174,7 +174,7 @@ public final class HookOrder {
         beforeAnalysis("Replays", session -> observer(Replays::refuseChanges)),
         beforeAnalysis(
             "RerunAfterConflict",
-            it -> RerunAfterConflict.beforeAnalysis(() -> SessionStates.isUnchangedFromNow(it))),
+            it -> RerunAfterConflict.beforeAnalysis(() -> SessionStates.watchChanges(it))),
         beforeAnalysis("StreamLog", it -> observer(plan -> StreamLog.beforeAnalysis(plan, it))),
         beforeAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
         beforeAnalysis("CatalogGate", CatalogGate::new),
@@ -193,6 +193,7 @@ public final class HookOrder {
         resolution("MetricViews", MetricViews::new),
         resolution("ProbeGuard", ProbeGuard::new),
         resolution("EarlyCheck", EarlyCheck::new),
+        resolution("RerunAfterConflict", session -> observer(RerunAfterConflict::recordViews)),
         afterAnalysis("KeepIcebergMetadata", KeepIcebergMetadata::installer),
         afterAnalysis("AnswerForExistingSchema", AnswerForExistingSchema::new),
         afterAnalysis("RecordSchemaOwner", session -> new RecordSchemaOwner()),

@@ -3,11 +3,12 @@ package org.libra.spark.session;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
-import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
+import java.util.stream.Stream;
 import org.apache.spark.connect.proto.AddArtifactsRequest;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
@@ -57,10 +58,18 @@ public final class SessionStates {
     return holder == null ? null : STATES.get(holder);
   }
 
-  /** Returns a test of whether a session still has its present settings and temporary objects. */
-  public static BooleanSupplier isUnchangedFromNow(SparkSession session) {
+  /**
+   * Returns a function that lists the settings and temporary objects of a session that have changed
+   * since this call. Each entry has a kind, such as {@code view}, and a name.
+   */
+  public static Supplier<List<List<String>>> watchChanges(SparkSession session) {
     Map<List<String>, Object> before = identitiesIn(session);
-    return () -> identitiesIn(session).equals(before);
+    return () -> {
+      Map<List<String>, Object> now = identitiesIn(session);
+      return Stream.concat(before.keySet().stream(), now.keySet().stream())
+          .filter(key -> !Objects.equals(before.get(key), now.get(key)))
+          .toList();
+    };
   }
 
   private static Map<List<String>, Object> identitiesIn(SparkSession session) {

@@ -1,6 +1,7 @@
 package org.libra.spark.write.reruns;
 
 import java.util.List;
+import java.util.Optional;
 import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.catalyst.CatalystTypeConverters;
@@ -172,8 +173,10 @@ public final class RepeatableWrite extends LogicalPlan implements RunnableComman
 
   /** With another temporary view, variable, setting or schema, the text means something else. */
   private void requireSameSession(RuntimeException conflict) {
-    if (!statement.hasSameSession().getAsBoolean()) {
-      throw WriteConflict.notRepeated(conflict, "the session has changed since the write began");
+    Optional<String> change = statement.relevantChange();
+    if (change.isPresent()) {
+      throw WriteConflict.notRepeated(
+          conflict, "the session's " + change.get() + " has changed since the write began");
     }
   }
 

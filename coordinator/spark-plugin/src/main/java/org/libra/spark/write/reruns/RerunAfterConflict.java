@@ -1,15 +1,20 @@
 package org.libra.spark.write.reruns;
 
-import java.util.function.BooleanSupplier;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentSkipListSet;
 import java.util.function.Supplier;
 import org.apache.spark.internal.config.ConfigEntry;
 import org.apache.spark.sql.catalyst.QueryPlanningTracker;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.View;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.cache.StatementLookups;
 import org.libra.spark.common.PlanRule;
+import org.libra.spark.common.Plans;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
@@ -26,9 +31,29 @@ public record RerunAfterConflict(SparkSession session) implements PlanRule {
           .booleanConf()
           .createWithDefault(true);
 
-  /** The last command of an operation before its analysis, and the tracker of that analysis. */
+  /**
+   * The last command of an operation before its analysis, and the tracker of that analysis.
+   *
+   * @param views the names of the temporary views that the operation's commands have resolved, in
+   *     any run
+   */
   record Unresolved(
-      LogicalPlan plan, Option<QueryPlanningTracker> analysis, BooleanSupplier hasSameSession) {}
+      LogicalPlan plan,
+      Option<QueryPlanningTracker> analysis,
+      Supplier<List<List<String>>> sessionChanges,
+      Set<String> views) {
+
+    /**
+     * Returns a change of the session that can give the command another meaning. Writers who share
+     * a session often create views of their own, so only the views that the command uses count.
+     */
+    Optional<String> relevantChange() {
+      return sessionChanges.get().stream()
+          .filter(it -> !it.get(0).equals("view") || views.contains(it.get(1)))
+          .map(it -> String.join(" ", it).strip())
+          .findFirst();
+    }
+  }
 
   private static final Attachment<Unresolved> STATEMENT = Attachment.whileRunning();
 
@@ -39,23 +64,39 @@ public record RerunAfterConflict(SparkSession session) implements PlanRule {
    * Returns the rule that keeps a command as the client has sent it. An analyzed plan cannot run
    * again: it has the old snapshots of its tables, and the old definitions of its views.
    *
-   * @param watchSession returns a test of whether the session is unchanged since this call
+   * @param watchSession returns a function that lists the changes of the session since this call
    */
-  public static PlanRule beforeAnalysis(Supplier<BooleanSupplier> watchSession) {
+  public static PlanRule beforeAnalysis(Supplier<Supplier<List<List<String>>>> watchSession) {
     return plan -> {
       keep(plan, watchSession);
       return plan;
     };
   }
 
-  private static void keep(LogicalPlan plan, Supplier<BooleanSupplier> watchSession) {
+  private static void keep(LogicalPlan plan, Supplier<Supplier<List<List<String>>>> watchSession) {
     if (plan.exists(StatementLookups::mayBeCommand)) {
       // Spark applies a rule several times in one analysis.
       var analysis = QueryPlanningTracker.get();
       Operation operation = Operations.findOfThread();
       Unresolved known = operation.get(STATEMENT);
       if (operation.isNamed() && (known == null || !known.analysis().equals(analysis))) {
-        operation.attach(STATEMENT, new Unresolved(plan, analysis, watchSession.get()));
+        Set<String> views =
+            known == null
+                ? new ConcurrentSkipListSet<>(String.CASE_INSENSITIVE_ORDER)
+                : known.views();
+        operation.attach(STATEMENT, new Unresolved(plan, analysis, watchSession.get(), views));
+      }
+    }
+  }
+
+  /** Call this during the resolution, because Delta's finished commands hide their sources. */
+  public static void recordViews(LogicalPlan plan) {
+    Unresolved statement = Operations.findOfThread().get(STATEMENT);
+    if (statement != null) {
+      for (LogicalPlan node : Plans.allNodes(plan)) {
+        if (node instanceof View view && view.isTempView()) {
+          statement.views().add(view.desc().identifier().table());
+        }
       }
     }
   }
