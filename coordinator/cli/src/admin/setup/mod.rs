@@ -1,6 +1,6 @@
 //! `libra admin export` and `libra admin apply`.
 //!
-//! [`write`](mod@write) and [`read`] convert between the file and the gRPC message. The server checks the values and
+//! [`write`](mod@write) and [`read`](mod@read) convert between the file and the gRPC message. The server checks the values and
 //! computes the differences, so a new setting or field needs no change here.
 
 mod read;
