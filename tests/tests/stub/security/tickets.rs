@@ -129,10 +129,27 @@ async fn a_new_server_knows_the_privileges_before_it_restores_a_session() -> Res
     let site = Site::with_logins("SHARED").await?;
     let ann = Client::with_token(&site.node.api, &token(&site.node, "ann").await?);
     let line = |code: &str| format!("POST sessions/default/statements {}", json!({"code": code}));
-    run(&ann, &line("CREATE TEMP VIEW mine AS SELECT 1")).await?;
-    site.stub.restart_driver();
-    let query = run(&ann, &line("SELECT * FROM mine")).await?;
-    assert_eq!(query["state"], "succeeded", "{query}");
+    run(&ann, &line("CREATE TEMP VIEW mine AS SELECT 7")).await?;
+    // In a move, no statement reaches the new server before the restore.
+    let new = StubSpark::start(Settings {
+        has_authorization: true,
+        keeps_state: true,
+        operations: Some(json!({"next": 1, "operations": {}})),
+        ..Settings::default()
+    })
+    .await?;
+    let admin = Admin::with_token(&site.node, BOOTSTRAP);
+    for (action, server) in [("add", &new), ("drain", &site.stub)] {
+        let command = format!("servers {action} {}", server.connection_string());
+        admin.run(&command).await?.expect(0)?;
+    }
+    let query = until_some("a query on the new server", TIME_LIMIT, || async {
+        let query = run(&ann, &line("SELECT * FROM mine")).await?;
+        let has_moved = new.executions().iter().any(|it| it.code.contains("mine"));
+        Ok((has_moved || query["state"] == "failed").then_some(query))
+    })
+    .await?;
+    assert_eq!(query["result"]["rows"], json!([[7]]), "{query}");
     Ok(())
 }
 
