@@ -387,7 +387,7 @@ class ConflictRerunsTest {
     new Outcome(request.result(), id, client.session()).assertFails("the table was dropped", 1);
   }
 
-  /** The table has another row in each fetch. Spark plans both writes with several scans of it. */
+  /** Each fetch of the system table returns a different row, and both writes scan it repeatedly. */
   @ParameterizedTest
   @CsvSource(
       delimiter = '|',

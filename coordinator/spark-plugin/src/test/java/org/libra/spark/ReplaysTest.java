@@ -21,7 +21,7 @@ import org.libra.spark.request.Caller;
 import org.libra.spark.request.RequestContext;
 import org.libra.spark.session.SessionStates;
 
-/** The restoration of a session gives its user no privilege, and repeats no write. */
+/** Tests that restoring a session gives its user no further privilege, and repeats no write. */
 class ReplaysTest {
   private static ConnectServer server;
   private static Session admin;

@@ -420,7 +420,10 @@ final class CatalogSearch {
             || isOnlyMetastore());
   }
 
-  /** Iceberg's Hive catalog does not qualify, because it has no call that loads several entries. */
+  /**
+   * Returns whether one call can load the selected tables by name. Iceberg's Hive catalog has no
+   * such call.
+   */
   private boolean namesItsTables() {
     return areFewPlainNames(listing.name()) && isOnlyMetastore();
   }

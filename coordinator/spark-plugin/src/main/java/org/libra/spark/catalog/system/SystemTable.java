@@ -48,7 +48,7 @@ public final class SystemTable implements SupportsRead {
     return new SystemTable(catalog, definition, source);
   }
 
-  /** Like {@link #copy}, but all scans of the copy share one fetch of all rows and columns. */
+  /** Returns a {@link #copy} whose scans share one fetch of all rows and columns. */
   SystemTable copyWithSharedScan() {
     return new SystemTable(catalog, definition, source, newScan());
   }

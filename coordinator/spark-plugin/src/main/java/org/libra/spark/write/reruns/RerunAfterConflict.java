@@ -89,7 +89,10 @@ public record RerunAfterConflict(SparkSession session) implements PlanRule {
     }
   }
 
-  /** Call this during the resolution, because Delta's finished commands hide their sources. */
+  /**
+   * Records the temporary views that a command uses. This rule runs during the resolution, because
+   * the source of a Delta command is no longer a child of the plan after the analysis.
+   */
   public static void recordViews(LogicalPlan plan) {
     Unresolved statement = Operations.findOfThread().get(STATEMENT);
     if (statement != null) {
