@@ -335,6 +335,7 @@ class ConflictRerunsTest {
           """
           iceberg | CREATE OR REPLACE TEMP VIEW source AS SELECT 2 AS p | view source
           delta | CREATE OR REPLACE TEMP VIEW NESTED AS SELECT 2 AS p | view nested
+          delta | CREATE OR REPLACE GLOBAL TEMP VIEW base AS SELECT 2 AS p | view global_temp.base
           iceberg | SET VAR step = 500 | variable step
           iceberg | SET TIME ZONE 'Asia/Tokyo' | setting spark.sql.session.timeZone
           """)
@@ -343,16 +344,18 @@ class ConflictRerunsTest {
     assertEquals("[1,1][2,2][3,1]", run("SELECT * FROM $t"));
   }
 
-  @Test
-  void aWriteRunsAgainIfItsSessionGetsAViewThatTheWriteDoesNotUse() {
-    mergeFromViewsBeside("iceberg", "CREATE TEMP VIEW unused AS SELECT 2 AS p").assertSucceeds(2);
+  @ParameterizedTest
+  @ValueSource(strings = {"TEMP VIEW base", "GLOBAL TEMP VIEW source"})
+  void aWriteRunsAgainIfItsSessionGetsAViewThatTheWriteDoesNotUse(String view) {
+    mergeFromViewsBeside("iceberg", "CREATE " + view + " AS SELECT 2 AS p").assertSucceeds(2);
     assertEquals("[11,1][13,1][2,2]", run("SELECT * FROM $t"));
   }
 
   /** Runs a MERGE that loses a conflict, and changes its session before the second run. */
   private Outcome mergeFromViewsBeside(String format, String change) {
     create(format);
-    client.sql("CREATE TEMP VIEW Nested AS SELECT 1 AS p");
+    client.sql("CREATE OR REPLACE GLOBAL TEMP VIEW base AS SELECT 1 AS p");
+    client.sql("CREATE TEMP VIEW Nested AS TABLE global_temp.base");
     client.sql("CREATE TEMP VIEW source AS TABLE nested");
     client.sql("DECLARE step = 10");
     String merge =

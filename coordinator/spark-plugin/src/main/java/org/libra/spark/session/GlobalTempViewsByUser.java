@@ -73,6 +73,19 @@ public final class GlobalTempViewsByUser extends GlobalTempViewManager {
     }
   }
 
+  /** Returns the views that the caller sees, by their names with the schema. */
+  static Map<String, TemporaryViewRelation> visibleIn(SparkSession session) {
+    GlobalTempViewsByUser store = storeOf(session);
+    String schema = session.sharedState().globalTempDB();
+    Map<String, TemporaryViewRelation> views = new HashMap<>();
+    synchronized (store) {
+      for (String name : store.entries.keySet()) {
+        store.visible(name).ifPresent(it -> views.put(schema + "." + name, it.view()));
+      }
+    }
+    return views;
+  }
+
   @Override
   public synchronized Option<TemporaryViewRelation> get(String name) {
     return OptionConverters.toScala(visible(name).map(Entry::view));

@@ -60,7 +60,8 @@ public final class SessionStates {
 
   /**
    * Returns a function that lists the settings and temporary objects of a session that have changed
-   * since this call. Each entry has a kind, such as {@code view}, and a name.
+   * since this call, with the global temporary views that the caller sees. Each entry has a kind,
+   * such as {@code view}, and a name.
    */
   public static Supplier<List<List<String>>> watchChanges(SparkSession session) {
     Map<List<String>, Object> before = identitiesIn(session);
@@ -75,6 +76,8 @@ public final class SessionStates {
   private static Map<List<String>, Object> identitiesIn(SparkSession session) {
     Map<List<String>, Object> identities = new HashMap<>();
     new SessionObjects(session).all().forEach((name, it) -> identities.put(name, it.identity()));
+    GlobalTempViewsByUser.visibleIn(session)
+        .forEach((name, view) -> identities.put(List.of("view", name), view));
     return identities;
   }
 

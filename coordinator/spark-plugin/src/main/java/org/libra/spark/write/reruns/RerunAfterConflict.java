@@ -98,7 +98,7 @@ public record RerunAfterConflict(SparkSession session) implements PlanRule {
     if (statement != null) {
       for (LogicalPlan node : Plans.allNodes(plan)) {
         if (node instanceof View view && view.isTempView()) {
-          statement.views().add(view.desc().identifier().table());
+          statement.views().add(view.desc().identifier().unquotedString());
         }
       }
     }
