@@ -258,6 +258,47 @@ class ProbesTest {
   }
 
   @Test
+  void aProbeRunsNoCommandFromThePlanCache() {
+    ProbeRequests probes = probesOf("admin");
+    String command = "common { plan_id: 1 } sql { query: 'SET my.key = changed' }";
+    AnalysisRequests.succeeded(
+        probes.client().analyze("schema { plan { root { " + command + " } } }"));
+    assertEquals(
+        "not-small",
+        probes.verdictOf("Relation drop { input { " + command + " } column_names: 'key' }"));
+    SparkSession session = DriverContext.connectSession("u", probes.client().session()).session();
+    assertFalse(session.conf().contains("my.key"));
+  }
+
+  @Test
+  void aStatementDoesNotGetTheSchemaThatItsProbeHasInferred() throws IOException {
+    ProbeRequests probes = probesOf("admin");
+    String query =
+        test.expand(
+            "project { expressions { expression_string { expression: 'city' } } input {"
+                + " common { plan_id: 1 }"
+                + " read { data_source { format: 'csv' paths: '$OPEN/export' <header=true> } } }"
+                + " }");
+    test.write("$OPEN/export/rows", "city,country\nOslo,Norway\n");
+    assertEquals("small", probes.verdictOf("Relation " + query));
+    test.write("$OPEN/export/rows", "country,city\nSweden,Lund\n");
+    String rows = probes.client().execute("root { " + query + " }");
+    assertTrue(rows.contains("Lund"), rows);
+  }
+
+  @Test
+  void aProbeUsesTheSchemaThatItsSessionHasInferred() {
+    ProbeRequests probes = probesOf("admin");
+    String read =
+        test.expand(
+            "common { plan_id: 1 } read { data_source { format: 'json' paths: '$OPEN/many' } }");
+    assertEquals("not-small", probes.verdictOf("Relation " + read, true, null));
+    AnalysisRequests.succeeded(
+        probes.client().analyze("schema { plan { root { " + read + " } } }"));
+    assertEquals("small", probes.verdictOf("Relation " + read, true, null));
+  }
+
+  @Test
   void aStoredResultIsAsGoodAsASmallQuery() {
     ProbeRequests probes = probesOf("admin");
     AnalysisRequests.succeeded(probes.client().sql("SET spark.libra.smallQueries.enabled=false"));

@@ -30,10 +30,10 @@ import org.libra.spark.authorization.early.RequestCheck;
 import org.libra.spark.calls.probes.ProbeMessages.Request;
 import org.libra.spark.calls.probes.ProbeMessages.Verdict;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Plans;
 import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
-import org.libra.spark.compat.connect.ConnectOperations;
 import org.libra.spark.grants.RequestGrants;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.registry.LockRegistries;
@@ -123,13 +123,8 @@ final class Probe {
       boolean isQuick = System.nanoTime() - start < QUICK_FAILURE.toNanos();
       verdict = isQuick && error instanceof SparkThrowable ? Verdict.SMALL : Verdict.UNKNOWN;
     }
-    if (!JobGate.hasRefused(operation)) {
-      return verdict;
-    }
-    // Spark or a library has swallowed JobGate's refusal, so the session may have cached a fallback
-    // plan.
-    ConnectOperations.clearPlanCache(holder);
-    return Verdict.NOT_SMALL;
+    // Spark or a library can swallow JobGate's refusal.
+    return JobGate.hasRefused(operation) ? Verdict.NOT_SMALL : verdict;
   }
 
   private Plan readPlan() throws IOException {
@@ -151,7 +146,8 @@ final class Probe {
       return true;
     }
     LogicalPlan parsed =
-        new SparkConnectPlanner(holder, Option.empty()).transformRelation(probed.relation());
+        new SparkConnectPlanner(withOwnPlanCache(holder), Option.empty())
+            .transformRelation(probed.relation());
     SparkSession session = holder.session();
     if (probed.shownRows().isPresent()) {
       Literal rows = new Literal(probed.shownRows().getAsInt(), DataTypes.IntegerType);
@@ -174,6 +170,24 @@ final class Probe {
       return isSmallQuery(parsed, session);
     }
     return true;
+  }
+
+  /**
+   * Returns a holder of the same session with a copy of its plan cache. Spark caches each read of a
+   * data source, so the statement would otherwise read its files with the schema that they had
+   * during the probe. The copy has no commands, because Spark would run an analyzed command before
+   * {@link ProbeGuard} sees it.
+   */
+  private static SessionHolder withOwnPlanCache(SessionHolder holder) {
+    SessionHolder own = new SessionHolder(holder.userId(), holder.sessionId(), holder.session());
+    if (holder.getPlanCache().isDefined()) {
+      for (var cached : holder.getPlanCache().get().asMap().entrySet()) {
+        if (Plans.allNodes(cached.getValue()).stream().noneMatch(ProbeGuard::isCommand)) {
+          own.getPlanCache().get().put(cached.getKey(), cached.getValue());
+        }
+      }
+    }
+    return own;
   }
 
   private ExecutePlanRequest asExecution(Plan plan) {

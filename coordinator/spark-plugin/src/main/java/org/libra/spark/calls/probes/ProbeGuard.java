@@ -121,7 +121,7 @@ public record ProbeGuard(SparkSession session) implements PlanRule {
                 TableFunctionRegistry$.MODULE$.builtin()));
   }
 
-  private static boolean isCommand(LogicalPlan node) {
+  static boolean isCommand(LogicalPlan node) {
     return node instanceof Command
         || node instanceof ParsedStatement
         || node instanceof Call
