@@ -269,8 +269,7 @@ def attack_17_a_committed_merge_is_recovered_while_its_server_is_paused(loss, fo
 def attack_19_a_late_delta_commit_and_a_concurrent_write_both_succeed(loss):
     write = new_write(loss.user, "delta").run_to(COMMIT["delta"])
     yield LOST
-    # Waits until the session has moved. An earlier write could count as sent to the dead server.
-    loss.user.sql("SELECT 1")
+    loss.await_move()
     other = Write(loss.user, write.table).start()
     until("it waits for the lock", lambda: other.client.done() or "table" in loss.user.current(other.statement).get("waitingFor", {}))
     yield HEALED
@@ -303,8 +302,7 @@ def attack_20_a_server_is_lost_during_a_turn(loss, format, moment):
     if moment != "computation":
         write.run_to(COMMIT[format])
     yield LOST
-    # Waits until the session has moved. An earlier write could count as sent to the dead server.
-    loss.user.sql("SELECT 1")
+    loss.await_move()
     other = Write(loss.user, write.table).start()
     if moment == "computation":
         # The turn ends although the termination of its server is not confirmed.

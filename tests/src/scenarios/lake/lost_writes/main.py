@@ -149,6 +149,14 @@ class Loss:
     def has_exited(self):
         return Path(f"/proc/{self.pid}/stat").read_text().rsplit(") ")[-1].startswith("Z")
 
+    def await_move(self):
+        """Waits until the session of `user` is on the other server.
+
+        An earlier statement could count as sent to the lost server. Its second attempt would then wait for those that the cases hold.
+        """
+        other = SETUP["servers"][1 - self.server]
+        until("the session has moved", lambda: self.user.call("GET", "sessions/default")["server"] == other)
+
     def advance(self, stage):
         """Runs the cases that wait for this stage, all at once, until they wait again."""
 
