@@ -351,6 +351,18 @@ class ConflictRerunsTest {
     assertEquals("[11,1][13,1][2,2]", run("SELECT * FROM $t"));
   }
 
+  @Test
+  void aWriteRunsAgainIfIcebergAddsSettingsToItsSession() {
+    admin.run("CREATE TABLE ice.db.compacted USING iceberg AS SELECT 1 AS id");
+    String compaction =
+        "CALL ice.system.rewrite_data_files(table => 'db.compacted', options => map('rewrite-all',"
+            + " 'true'))";
+    mergeFromViewsBeside("delta", compaction).assertSucceeds(2);
+    String setting = client.sql("SET spark.sql.catalog.default_iceberg");
+    assertTrue(setting.contains("SparkCatalog"), setting);
+    assertEquals("[11,1][13,1][2,2]", run("SELECT * FROM $t"));
+  }
+
   /** Runs a MERGE that loses a conflict, and changes its session before the second run. */
   private Outcome mergeFromViewsBeside(String format, String change) {
     create(format);

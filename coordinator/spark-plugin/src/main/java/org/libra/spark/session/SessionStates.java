@@ -21,6 +21,7 @@ import org.libra.spark.protocol.SessionMessages;
 import org.libra.spark.protocol.SessionMessages.RestoreResult;
 import org.libra.spark.protocol.SessionObjectFormats.Sender;
 import org.libra.spark.request.Caller;
+import org.libra.spark.session.settings.SettingLayers;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -59,9 +60,9 @@ public final class SessionStates {
   }
 
   /**
-   * Returns a function that lists the settings and temporary objects of a session that have changed
-   * since this call, with the global temporary views that the caller sees. Each entry has a kind,
-   * such as {@code view}, and a name.
+   * Returns a function that lists what has changed in a session since this call: the user's own
+   * settings, the temporary objects, and the global temporary views that the caller sees. Each
+   * entry has a kind, such as {@code view}, and a name.
    */
   public static Supplier<List<List<String>>> watchChanges(SparkSession session) {
     Map<List<String>, Object> before = identitiesIn(session);
@@ -76,6 +77,8 @@ public final class SessionStates {
   private static Map<List<String>, Object> identitiesIn(SparkSession session) {
     Map<List<String>, Object> identities = new HashMap<>();
     new SessionObjects(session).all().forEach((name, it) -> identities.put(name, it.identity()));
+    // Table formats add settings of their own, as Iceberg does at its first compaction.
+    identities.values().removeIf(it -> it instanceof SettingLayers.Value set && set.isInherited());
     GlobalTempViewsByUser.visibleIn(session)
         .forEach((name, view) -> identities.put(List.of("view", name), view));
     return identities;
