@@ -26,7 +26,8 @@ if [[ -n $missing ]]; then
   </plugin></plugins></build>
 </project>
 END
-  mvn --batch-mode --quiet --file "$new/pom.xml" dependency:copy -DoutputDirectory="$new" >&2
+  # Maven can end with control characters and no line break. `awk` ends that line, so that the caller's output begins a new one.
+  mvn --batch-mode --quiet --file "$new/pom.xml" dependency:copy -DoutputDirectory="$new" 2>&1 | awk 1 >&2
   mv "$new"/*.jar "$directory"
 fi
 echo "$class_path"

@@ -119,6 +119,16 @@ class Session:
             answer.path = self.api.path_of(answer.statement)
         return list(zip(*answers))
 
+    def ask_in_one_partition(self, sql):
+        """Runs a query with the path off. The rounding error of an aggregate such as a variance depends on its partitions."""
+        key = "spark.sql.leafNodeDefaultParallelism"
+        self.api.sql(f"SET {SWITCH}=false")
+        self.api.sql(f"SET {key}=1")
+        answer = self.ask(sql)
+        self.api.sql(f"SET {key}={self.settings[key]}" if key in self.settings else f"RESET {key}")
+        self.api.sql(f"SET {SWITCH}=true")
+        return answer
+
     def compare(self, queries, are_deterministic=False):
         """`are_deterministic` says that no value depends on an open order, whatever functions the queries have."""
         for sql, (off, on) in zip(queries, self.ask_both(queries)):
@@ -156,6 +166,8 @@ class Session:
             [(sorted_off, sorted_on)] = self.ask_both([sorted_sql])
             if sorted_on.rows and sorted_on.is_small == on.is_small and are_equal(sorted_off.rows, sorted_on.rows):
                 return "ties in ORDER BY, or LIMIT without it"
+        if are_equal is are_close and (serial := self.ask_in_one_partition(sql).rows) and are_close(serial, on.rows):
+            return "a floating-point aggregate that has this value in one partition without the small path"
         if APPROXIMATE.search(sql):
             return "an approximate function"
         # The outer LIMIT has been checked above.
