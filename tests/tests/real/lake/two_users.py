@@ -64,23 +64,16 @@ def a_result_is_cached_until_the_next_commit(using, writer):
         writer.sql(f"DELETE FROM {t} WHERE id = 1")
 
 
-def concurrent_updates_apply_exactly_once_or_fail_with_a_conflict():
+def concurrent_updates_through_each_port_apply_exactly_once():
     t = f"ice.{SCHEMA}.counter"
     alice(f"CREATE TABLE {t} USING iceberg AS SELECT 0 AS n")
-
-    def update(run):
-        try:
-            run(f"UPDATE {t} SET n = n + 1")
-        except Exception as error:
-            assert "Found conflicting files" in str(error), error
-            return 0
-        return 1
-
-    writers = [port("alice") for port in PORTS]
+    update, writers = f"UPDATE {t} SET n = n + 1", [port("alice") for port in PORTS]
     with ThreadPoolExecutor() as threads:
-        succeeded = [sum(threads.map(update, writers)) for _ in range(3)]
-    equal(alice(f"SELECT n FROM {t}"), [(sum(succeeded),)], f"successful updates {succeeded}")
-    assert min(succeeded) < 3, "no conflict"
+        for _ in range(3):
+            list(threads.map(lambda run: run(update), writers))
+    equal(alice(f"SELECT n FROM {t}"), [(3 * len(writers),)])
+    statements = call("alice", "GET", "statements?limit=1000")["statements"]
+    assert any(it["code"] == update and it.get("attempts", 1) > 1 for it in statements), "no update has lost a conflict"
 
 
 def a_batch_is_in_the_history_and_in_the_logs_of_its_tables():
@@ -145,7 +138,7 @@ def cases():
         create(writer, table, using)
         yield a_result_is_cached_until_the_next_commit, using, writer
         yield a_reader_sees_each_write_of_the_other_server, using, writer, reader
-    yield (concurrent_updates_apply_exactly_once_or_fail_with_a_conflict,)
+    yield (concurrent_updates_through_each_port_apply_exactly_once,)
     yield (a_batch_is_in_the_history_and_in_the_logs_of_its_tables,)
     yield a_session_moves_with_its_views, writer, reader
 
