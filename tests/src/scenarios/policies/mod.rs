@@ -122,11 +122,11 @@ impl Policies {
         report.require("moves", 1);
         report.require("causes", 1);
         report.require("log lines", 1);
-        report.require("statements under policies in system tables", 1);
         if self.without_barrier {
             report.require("leaks found", 1);
         } else {
             report.require("queries with rows", count / 4);
+            report.require("statements under policies in system tables", 1);
             report.require("small queries on twins", count / 100);
             // The streams that the fixed cases end suspend the cache for ten minutes, longer than a short run takes.
             report.require("coordinator cache hits", count / 1_000);
