@@ -152,7 +152,7 @@ class Loss:
     def await_move(self):
         """Waits until the session of `user` is on the other server.
 
-        An earlier statement could count as sent to the lost server. Its second attempt would then wait for those that the cases hold.
+        A statement sent before the move would need a second attempt. Second attempts run one at a time, and other cases hold theirs.
         """
         other = SETUP["servers"][1 - self.server]
         until("the session has moved", lambda: self.user.call("GET", "sessions/default")["server"] == other)

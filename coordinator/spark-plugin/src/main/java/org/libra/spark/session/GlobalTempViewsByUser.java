@@ -73,7 +73,7 @@ public final class GlobalTempViewsByUser extends GlobalTempViewManager {
     }
   }
 
-  /** Returns the views that the caller sees, by their names with the schema. */
+  /** Returns the caller's visible views. Each key is a qualified name: {@code global_temp.v}. */
   static Map<String, TemporaryViewRelation> visibleIn(SparkSession session) {
     GlobalTempViewsByUser store = storeOf(session);
     String schema = session.sharedState().globalTempDB();

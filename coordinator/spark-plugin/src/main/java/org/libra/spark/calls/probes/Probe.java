@@ -123,7 +123,7 @@ final class Probe {
       boolean isQuick = System.nanoTime() - start < QUICK_FAILURE.toNanos();
       verdict = isQuick && error instanceof SparkThrowable ? Verdict.SMALL : Verdict.UNKNOWN;
     }
-    // Spark or a library can swallow JobGate's refusal.
+    // Spark or a library can catch JobGate's refusal, so the verdict alone may not show it.
     return JobGate.hasRefused(operation) ? Verdict.NOT_SMALL : verdict;
   }
 
