@@ -105,6 +105,17 @@ def column_metadata(address):
     assert [described(it) for it in schema] == [[b"STRING", b"0", None, b"1"], expected], schema
 
 
+def listed_tables(connection, **filters):
+    """Returns the sorted triples of catalog, name and type that the driver lists. The system tables have a catalog of their own."""
+    catalogs = connection.adbc_get_objects(depth="tables", **filters).read_all().to_pylist()
+    return sorted(
+        (catalog["catalog_name"], table["table_name"], table["table_type"])
+        for catalog in catalogs
+        for schema in catalog["catalog_db_schemas"]
+        for table in schema["db_schema_tables"]
+    )
+
+
 def database(address, table):
     """The DB-API: parameters, errors, metadata, sessions and unsupported calls."""
     with connect(address, x_libra_pool="interactive") as connection, connection.cursor() as cursor:
@@ -146,15 +157,11 @@ def database(address, table):
         assert schema.names == ["id", "name"] and schema.types == [pyarrow.int64(), pyarrow.string()], schema
         cursor.execute(f"CREATE VIEW {table}_view AS SELECT 1 AS one")
         # In the filter, an underscore without a backslash matches any character.
-        found = connection.adbc_get_objects(depth="tables", table_name_filter=table.replace("_", "\\_", 1) + "%")
-        [catalog] = found.read_all().to_pylist()
-        tables = [it for schema in catalog["catalog_db_schemas"] for it in schema["db_schema_tables"]]
-        kinds = {it["table_name"]: it["table_type"] for it in tables}
-        assert kinds == {table: "TABLE", f"{table}_view": "VIEW"}, kinds
+        found = listed_tables(connection, table_name_filter=table.replace("_", "\\_", 1) + "%")
+        assert found == [("spark_catalog", table, "TABLE"), ("spark_catalog", f"{table}_view", "VIEW")], found
         for kind, expected in [("table", [table]), ("view", [f"{table}_view"])]:
-            found = connection.adbc_get_objects(depth="tables", table_name_filter=f"{table}%", table_types_filter=[kind])
-            schemas = found.read_all().to_pylist()[0]["catalog_db_schemas"]
-            assert [it["table_name"] for schema in schemas for it in schema["db_schema_tables"]] == expected
+            found = listed_tables(connection, table_name_filter=f"{table}%", table_types_filter=[kind])
+            assert [name for _, name, _ in found] == expected, found
 
         # Settings and temporary views belong to one connection, and end with it.
         cursor.execute("SET my.test=mine")
