@@ -201,7 +201,9 @@ Path("{DIRECTORY}/last").write_text(json.dumps(tokens()))
 """)
     rows = session("bob").readStream.format("rate").load().select("value").writeStream.trigger(processingTime="10 seconds")
     rows.option("checkpointLocation", "/user/bob/checkpoint").start("/user/bob/stream")
-    wait_until("the batch runs", (DIRECTORY / "first").exists, 900)
+    has_failed = lambda: call("admin", "GET", f"batches/{batch}")["state"] == "failed"
+    wait_until("the batch runs", lambda: (DIRECTORY / "first").exists() or has_failed(), 900)
+    assert not has_failed(), log_of(batch)[-4000:]
     sleep = f"reflect('java.lang.Thread', 'sleep', {(2 * LIFE + 10) * 1000}L)"
     statement = api("alice").submit(f"INSERT INTO late SELECT 20 FROM range(0, 1, 1, 1) WHERE {sleep} != ''")
     (DIRECTORY / "work").write_text(json.dumps([batch, statement]))

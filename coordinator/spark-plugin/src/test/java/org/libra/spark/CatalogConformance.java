@@ -501,6 +501,12 @@ abstract class CatalogConformance {
       denied("stranger", columns);
       return;
     }
+    if (!run("admin", "SHOW TABLES IN $c.hr").contains(",pay,")) {
+      // In place of Spark's catalog, Iceberg lists only the tables of the metastore.
+      assertTrue(catalog.className().endsWith("SessionCatalog"), catalog.className());
+      assertEquals("", run("analyst", columns));
+      return;
+    }
     assertEquals("[id,int][salary,int]", run("analyst", columns));
     assertEquals("", run("stranger", columns));
     if (catalog.hasViews()) {
