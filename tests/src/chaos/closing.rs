@@ -243,19 +243,20 @@ pub(crate) async fn all_statements(api: &Api) -> Result<Vec<Statement>> {
     }
 }
 
-/// Whether a coordinator shows exactly these statements. Their usage may differ: Spark reports the last tasks of a
-/// statement shortly after its end.
+/// Whether a coordinator shows exactly these statements. Their usage and their path may differ: Spark reports both
+/// shortly after a statement's end.
 async fn shows_statements(api: &Api, finals: &[Statement]) -> bool {
-    let without_usage = |it: &Statement| Statement {
+    let without_report = |it: &Statement| Statement {
         usage: None,
+        small_query: None,
         ..it.clone()
     };
     let shown = all_statements(api).await;
     shown.is_ok_and(|shown| {
         shown
             .iter()
-            .map(without_usage)
-            .eq(finals.iter().map(without_usage))
+            .map(without_report)
+            .eq(finals.iter().map(without_report))
     })
 }
 
