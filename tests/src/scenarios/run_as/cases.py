@@ -212,7 +212,8 @@ Path("{DIRECTORY}/last").write_text(json.dumps(tokens()))
 def only_the_admitted_driver_gets_tokens():
     batch, _ = json.loads((DIRECTORY / "work").read_text())
     servers = json.loads(shell("libra admin --output json servers list"))["servers"]
-    assert len(servers) == 2, servers
+    # The servers of the users whom Hadoop has refused may still be listed as `ending`.
+    assert [it["state"] for it in servers if it["state"] != "ending"] == ["ready", "ready"], servers
     for path in [f"batches/{batch}", *(f"servers/{it['id']}" for it in servers)]:
         for guess in ("", path.split("/")[1]):
             headers = api("bob").headers | {"Libra-Secret": guess}
