@@ -259,6 +259,8 @@ def main():
                         if page in TUTORIALS:
                             environment.pop("LIBRA_TOKEN", None)
                             done.clear()
+                            # The page on high availability has replaced node 3, and tells its reader to delete this directory.
+                            shutil.rmtree(directory / "data/3-nodes", ignore_errors=True)
                         dev = Dev(command, directory, environment)
                         for earlier in done:
                             run(*earlier, directory, environment, dev.login())
