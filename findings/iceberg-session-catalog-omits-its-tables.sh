@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# In place of Spark's own catalog, Iceberg does not list the tables that it keeps outside the metastore.
+# Iceberg's `SparkSessionCatalog` does not list the tables that it keeps outside the metastore.
 #
 # Seen with pyspark 4.1.4, iceberg-spark-runtime-4.1_2.13 1.12.0 and sqlite-jdbc 3.50.3.0, Java 17, on Linux.
 # Expected: SHOW TABLES lists a table that the same catalog has just created, and can read.

@@ -243,8 +243,8 @@ pub(crate) async fn all_statements(api: &Api) -> Result<Vec<Statement>> {
     }
 }
 
-/// Whether a coordinator shows exactly these statements. Their usage and their path may differ: Spark reports both
-/// shortly after a statement's end.
+/// Returns whether a coordinator shows exactly these statements. The comparison ignores `usage` and `small_query`,
+/// because Spark reports both shortly after a statement has ended.
 async fn shows_statements(api: &Api, finals: &[Statement]) -> bool {
     let without_report = |it: &Statement| Statement {
         usage: None,

@@ -106,7 +106,7 @@ def column_metadata(address):
 
 
 def listed_tables(connection, **filters):
-    """Returns the sorted triples of catalog, name and type that the driver lists. The system tables have a catalog of their own."""
+    """Returns the sorted triples of catalog, name and type that the driver lists."""
     catalogs = connection.adbc_get_objects(depth="tables", **filters).read_all().to_pylist()
     return sorted(
         (catalog["catalog_name"], table["table_name"], table["table_type"])

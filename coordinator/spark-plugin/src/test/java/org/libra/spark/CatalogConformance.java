@@ -502,7 +502,7 @@ abstract class CatalogConformance {
       return;
     }
     if (!run("admin", "SHOW TABLES IN $c.hr").contains(",pay,")) {
-      // In place of Spark's catalog, Iceberg lists only the tables of the metastore.
+      // Iceberg's SparkSessionCatalog lists only the tables of the metastore.
       assertTrue(catalog.className().endsWith("SessionCatalog"), catalog.className());
       assertEquals("", run("analyst", columns));
       return;
