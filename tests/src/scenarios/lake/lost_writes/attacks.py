@@ -93,8 +93,11 @@ def attack_5_a_crash_during_a_jdbc_write_gives_an_unknown_outcome(loss):
 
 @attack("kill")
 def attack_5_a_crash_during_analysis_gives_an_unknown_outcome(loss):
+    user = User()
+    # A small task would give up the held request after some seconds. Spark would then infer the schema with a new request.
+    user.sql("SET spark.libra.smallQueries.enabled = false")
     code = "INSERT INTO {table.name} SELECT * FROM parquet.`s3a://lake/warehouse/{table.id}`"
-    write = new_write(loss.user, "parquet", code).run_to("GET .parquet$")
+    write = new_write(user, "parquet", code).run_to("GET .parquet$")
     yield HEALED
     write.check(UNKNOWN)
 
