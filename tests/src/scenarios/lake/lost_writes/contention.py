@@ -13,15 +13,15 @@ SAME_ROWS = (f"MERGE INTO {{table.name}} t USING (SELECT id FROM range({ROWS})) 
 
 
 def users_of_both_servers():
-    users = []
-    for other in SETUP["servers"]:
-        # New sessions open on the server that is not drained.
-        control("admin", f"servers drain {other}")
-        users += [User() for _ in range(WRITERS // 2)]
-        for user in users[-WRITERS // 2:]:
-            user.sql("CREATE NAMESPACE IF NOT EXISTS ice.db")
-        control("admin", f"servers undrain {other}")
-    return users
+    """Returns equally many users of each server. Draining cannot place them, because it also moves the open sessions."""
+    users = {server: [] for server in SETUP["servers"]}
+    for _ in range(4 * WRITERS):
+        user = User()
+        user.sql("CREATE NAMESPACE IF NOT EXISTS ice.db")
+        users[user.call("GET", "sessions/default")["server"]].append(user)
+        if all(len(it) >= WRITERS // 2 for it in users.values()):
+            return [user for it in users.values() for user in it[: WRITERS // 2]]
+    raise AssertionError(f"the servers have got {[len(it) for it in users.values()]} sessions, but each needs {WRITERS // 2}")
 
 
 def processor_seconds():
