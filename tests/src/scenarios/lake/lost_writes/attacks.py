@@ -94,7 +94,7 @@ def attack_5_a_crash_during_a_jdbc_write_gives_an_unknown_outcome(loss):
 @attack("kill")
 def attack_5_a_crash_during_analysis_gives_an_unknown_outcome(loss):
     user = User()
-    # A small task would give up the held request after some seconds. Spark would then infer the schema with a new request.
+    # On the small path, schema inference would time out and read the file again. The write would then end before the fault.
     user.sql("SET spark.libra.smallQueries.enabled = false")
     code = "INSERT INTO {table.name} SELECT * FROM parquet.`s3a://lake/warehouse/{table.id}`"
     write = new_write(user, "parquet", code).run_to("GET .parquet$")

@@ -13,7 +13,7 @@ SAME_ROWS = (f"MERGE INTO {{table.name}} t USING (SELECT id FROM range({ROWS})) 
 
 
 def users_of_both_servers():
-    """Returns equally many users of each server. Draining cannot place them, because it also moves the open sessions."""
+    """Returns `WRITERS` users, half of them on each server. Draining a server would also move the sessions that are open there."""
     users = {server: [] for server in SETUP["servers"]}
     for _ in range(4 * WRITERS):
         user = User()
