@@ -93,11 +93,11 @@ def attack_5_a_crash_during_a_jdbc_write_gives_an_unknown_outcome(loss):
 
 @attack("kill")
 def attack_5_a_crash_during_analysis_gives_an_unknown_outcome(loss):
-    user = User()
-    # On the small path, schema inference would time out and read the file again. The write would then end before the fault.
-    user.sql("SET spark.libra.smallQueries.enabled = false")
     code = "INSERT INTO {table.name} SELECT * FROM parquet.`s3a://lake/warehouse/{table.id}`"
-    write = new_write(user, "parquet", code).run_to("GET .parquet$")
+    write = new_write(User(), "parquet", code)
+    # Schema inference begins as a small task, which gives up while its request is held. The normal job then sends a second request.
+    Hold(write.table, "GET .parquet$")
+    write.run_to("GET .parquet$")
     yield HEALED
     write.check(UNKNOWN)
 
