@@ -13,7 +13,8 @@ SAME_ROWS = (f"MERGE INTO {{table.name}} t USING (SELECT id FROM range({ROWS})) 
 
 
 def users_of_both_servers():
-    """Returns `WRITERS` users, half of them on each server. Draining a server would also move the sessions that are open there."""
+    """Returns `WRITERS` users, half of them on each server."""
+    # Draining one server cannot place the sessions, because it also moves those that are already open.
     users = {server: [] for server in SETUP["servers"]}
     for _ in range(4 * WRITERS):
         user = User()
@@ -21,7 +22,7 @@ def users_of_both_servers():
         users[user.call("GET", "sessions/default")["server"]].append(user)
         if all(len(it) >= WRITERS // 2 for it in users.values()):
             return [user for it in users.values() for user in it[: WRITERS // 2]]
-    raise AssertionError(f"the servers have got {[len(it) for it in users.values()]} sessions, but each needs {WRITERS // 2}")
+    raise AssertionError(f"the servers have {[len(it) for it in users.values()]} sessions, but each needs {WRITERS // 2}")
 
 
 def processor_seconds():
