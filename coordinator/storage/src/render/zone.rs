@@ -3,12 +3,13 @@
 use jiff::Timestamp;
 use jiff::tz::{Offset, TimeZone};
 
-/// Spark accepts Java's abbreviations of time zones.
+/// Spark accepts Java's abbreviations of time zones. In Java 17 and 21, `EST`, `HST` and `MST` are fixed offsets.
 const SHORT_ZONES: &str = "ACT=Australia/Darwin AET=Australia/Sydney AGT=America/Argentina/Buenos_Aires ART=Africa/Cairo \
     AST=America/Anchorage BET=America/Sao_Paulo BST=Asia/Dhaka CAT=Africa/Harare CNT=America/St_Johns CST=America/Chicago \
     CTT=Asia/Shanghai EAT=Africa/Addis_Ababa ECT=Europe/Paris IET=America/Indiana/Indianapolis IST=Asia/Kolkata JST=Asia/Tokyo \
     MIT=Pacific/Apia NET=Asia/Yerevan NST=Pacific/Auckland PLT=Asia/Karachi PNT=America/Phoenix PRT=America/Puerto_Rico \
-    PST=America/Los_Angeles SST=Pacific/Guadalcanal VST=Asia/Ho_Chi_Minh Z=UTC UT=UTC";
+    PST=America/Los_Angeles SST=Pacific/Guadalcanal VST=Asia/Ho_Chi_Minh Z=UTC UT=UTC \
+    EST=Etc/GMT+5 HST=Etc/GMT+10 MST=Etc/GMT+7";
 
 /// Parses the forms of Java's `ZoneId`.
 pub(super) fn parse_zone(name: &str) -> Option<TimeZone> {
@@ -48,4 +49,21 @@ pub(super) fn offset_at(zone: &TimeZone, seconds: i64) -> i32 {
     };
     zone.to_offset(Timestamp::from_second(seconds).unwrap_or(nearest))
         .seconds()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{offset_at, parse_zone};
+
+    #[test]
+    fn the_abbreviations_that_java_takes_for_offsets_have_no_history() {
+        let year_1880 = -2_840_140_800;
+        for (name, hours) in [("EST", -5), ("MST", -7), ("HST", -10)] {
+            assert_eq!(
+                offset_at(&parse_zone(name).unwrap(), year_1880),
+                hours * 3_600,
+                "{name}"
+            );
+        }
+    }
 }
