@@ -38,6 +38,16 @@ class HiveSourcesTest {
       // Spark's analyzer refuses a DELETE from a table that Hive's own reader reads.
       assertEquals("none", test.changesOfFailure("ann", "DELETE FROM hr.pay", "TABLE_OPERATION"));
       assertLoadsChangeNoValue(test.server.spark.session("ann"));
+      test.run(
+          "ann",
+          "CREATE TABLE hr.people STORED AS TEXTFILE AS SELECT id FROM range(1, 3)",
+          "CREATE TABLE hr.ids STORED AS TEXTFILE AS SELECT id vid FROM range(1, 3)",
+          "GRANT SELECT ON hr.people TO bob");
+      PolicyFixture.assertPolicyIgnoresCacheOf(
+          test.server.spark.session("ann"),
+          test.server.spark.session("bob"),
+          "hr.people",
+          "hr.ids");
     }
   }
 

@@ -39,6 +39,16 @@ class LakePoliciesTest extends PolicyFixture {
     keepsColumns("ice.hr", "iceberg");
   }
 
+  @Test
+  void aRowFilterIgnoresACachedCopyOfItsLookupTable() {
+    session("admin").run("CREATE SCHEMA ice.lookup", "GRANT OWN ON SCHEMA ice.lookup TO alice");
+    alice.run(
+        "CREATE TABLE ids USING delta AS TABLE vault",
+        "CREATE TABLE ice.lookup.ids USING iceberg AS TABLE vault");
+    assertPolicyIgnoresCacheOf(alice, bob, "pay", "ids");
+    assertPolicyIgnoresCacheOf(alice, bob, "pay", "ice.lookup.ids");
+  }
+
   private void keepsColumns(String namespace, String format) {
     String table = namespace + ".t";
     String create =

@@ -1,11 +1,13 @@
 package org.libra.spark;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.nio.file.Path;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.function.Predicate;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeEach;
 import org.libra.spark.ServerWithAuthorization.Session;
@@ -93,6 +95,25 @@ abstract class PolicyFixture {
 
   void mask(String value) {
     alice.run("CREATE OR REPLACE POLICY m ON pay COLUMN MASK ssn USING (" + value + ")");
+  }
+
+  /** The lookup table has the ids 1 and 2 in its column vid. */
+  static void assertPolicyIgnoresCacheOf(
+      Session owner, Session reader, String table, String lookup) {
+    owner.run(
+        "GRANT SELECT ON %s TO bob".formatted(lookup),
+        "CREATE OR REPLACE POLICY f ON %s ROW FILTER (id IN (SELECT vid - 1 FROM %s))"
+            .formatted(table, lookup));
+    reader.run("CACHE TABLE " + lookup);
+    Predicate<String> usesCache =
+        name ->
+            reader
+                .as(() -> reader.spark().table(name).queryExecution().optimizedPlan().toString())
+                .contains("InMemoryRelation");
+    assertTrue(usesCache.test(lookup), lookup);
+    assertFalse(usesCache.test(table), lookup);
+    assertEquals("[1]", reader.run("SELECT id FROM " + table));
+    reader.run("UNCACHE TABLE " + lookup);
   }
 
   static void assertHas(String text, String... words) {

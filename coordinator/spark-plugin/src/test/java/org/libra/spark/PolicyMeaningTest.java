@@ -5,6 +5,9 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.nio.file.Path;
+import java.sql.Connection;
+import java.sql.DriverManager;
+import java.sql.Statement;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -13,6 +16,9 @@ import java.util.function.Function;
 import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 import java.util.regex.Pattern;
+import org.apache.spark.ml.feature.StringIndexer;
+import org.apache.spark.sql.Dataset;
+import org.apache.spark.sql.Row;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.plans.logical.Filter;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -455,6 +461,76 @@ class PolicyMeaningTest extends PolicyFixture {
     alice.run("INSERT INTO ends VALUES ('us', TIMESTAMP '2026-02-01')");
     assertEquals("[1][2]", bob.run("TABLE c"));
     bob.run("DROP VIEW c");
+  }
+
+  @Test
+  void aRowFilterIgnoresACachedCopyOfAParquetTable() {
+    assertPolicyIgnoresCacheOf(alice, bob, "pay", "vault");
+  }
+
+  @Test
+  void aDatabaseThatIgnoresCaseDoesNotWidenAPolicy() throws Exception {
+    String url = "jdbc:derby:memory:caseless";
+    System.setProperty("derby.stream.error.method", "java.io.OutputStream.nullOutputStream");
+    try (Connection derby =
+            DriverManager.getConnection(
+                url + ";create=true;territory=en_US;collation=TERRITORY_BASED:PRIMARY");
+        Statement sql = derby.createStatement()) {
+      sql.execute("CREATE TABLE t (id INT, region VARCHAR(9))");
+      sql.execute("INSERT INTO t VALUES (1, 'eu'), (2, 'EU')");
+    }
+    server.grant("PATH", url, "alice");
+    alice.run(
+        "CREATE TABLE remote USING jdbc OPTIONS (url '" + url + "', dbtable 't')",
+        "GRANT SELECT ON remote TO bob",
+        "CREATE POLICY f ON remote ROW FILTER (region = 'eu')");
+    assertEquals("[1][2]", alice.run("SELECT id FROM remote WHERE region = 'eu'"));
+    assertEquals("[1]", bob.run("SELECT id FROM remote"));
+    assertEquals("[1]", bob.run("SELECT id FROM remote WHERE region = 'eu'"));
+    String plan =
+        bob.as(
+            () -> bob.spark().table("remote").where("id = 1").queryExecution().executedPlan() + "");
+    assertHas(plan, "EqualTo(ID,1)");
+
+    alice.run("DROP POLICY f ON remote");
+    filter("id IN (SELECT id FROM remote WHERE region = 'eu')");
+    assertEquals("[1]", bob.run(IDS));
+  }
+
+  @Test
+  void theLabelsOfAModelInTheMetadataOfAColumnAreHidden() {
+    alice.as(
+        () -> {
+          Dataset<Row> pay = alice.spark().table("pay").select("id", "ssn");
+          new StringIndexer()
+              .setInputCol("ssn")
+              .setOutputCol("number")
+              .fit(pay)
+              .transform(pay)
+              .write()
+              .saveAsTable("indexed");
+          return null;
+        });
+    alice.run(
+        "CREATE VIEW numbers AS SELECT number n FROM indexed",
+        "GRANT SELECT ON indexed TO bob",
+        "GRANT SELECT ON numbers TO bob",
+        "CREATE POLICY f ON indexed ROW FILTER (id = 1)");
+    for (String query :
+        List.of("TABLE indexed", "SELECT a FROM (SELECT number a FROM indexed)", "TABLE numbers")) {
+      assertHas(alice.as(() -> alice.spark().sql(query).schema().json()), "SECRET");
+      String schema = bob.as(() -> bob.spark().sql(query).schema().json());
+      assertFalse(schema.contains("SECRET"), schema);
+    }
+    assertEquals("[1,11,0.0]", bob.run("TABLE indexed"));
+  }
+
+  @Test
+  void explainExtendedOfACommandIsDeniedUnderAPolicy() {
+    filter("id = 1");
+    alice.run("GRANT MODIFY ON pay TO bob");
+    assertDenied(bob.attempt("EXPLAIN EXTENDED INSERT INTO pay TABLE pay"), "Use EXPLAIN");
+    assertHas(bob.run("EXPLAIN EXTENDED TABLE pay"), "Analyzed Logical Plan");
   }
 
   @Test

@@ -37,6 +37,7 @@ import org.libra.spark.authorization.owners.RecordOwners;
 import org.libra.spark.authorization.owners.RecordSchemaOwner;
 import org.libra.spark.authorization.owners.RecordUserInTableFormats;
 import org.libra.spark.authorization.policies.rules.ApplyPolicies;
+import org.libra.spark.authorization.policies.rules.HideModelLabels;
 import org.libra.spark.authorization.policies.rules.OptimizeBarriers;
 import org.libra.spark.authorization.policies.rules.ReadUnderPolicies;
 import org.libra.spark.authorization.policies.rules.VerifyBarriers;
@@ -212,6 +213,7 @@ public final class HookOrder {
         afterAnalysis("AnswerForExistingSchema", AnswerForExistingSchema::new),
         afterAnalysis("RecordSchemaOwner", session -> new RecordSchemaOwner()),
         afterAnalysis("FilterTableLists", FilterTableLists::new),
+        afterAnalysis("HideModelLabels", HideModelLabels::new),
         checkAnalysis("ReloadKeptTables", ReloadKeptTables::recordLoads),
         checkAnalysis("PrivilegeCheck", PrivilegeCheck::checkAnalyzedPlan),
         checkAnalysis("ReadUnderPolicies", ReadUnderPolicies::recordRdd),

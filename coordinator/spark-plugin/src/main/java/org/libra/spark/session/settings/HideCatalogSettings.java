@@ -12,7 +12,6 @@ import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.SetCommand;
-import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.grants.Grants;
@@ -28,6 +27,8 @@ import scala.jdk.javaapi.CollectionConverters;
 public record HideCatalogSettings(SparkSession session) implements PlanRule {
   private static final Pattern KEYS = SettingRules.glob("spark.sql.catalog.*.*");
   private static final String HIDDEN = "*********(redacted)";
+  private static final String URL_WITH_SECRET =
+      "(?i:(?<=jdbc:)\\S{0,2000}(?:password|pwd|token|secret|@)\\S*)";
 
   /** Returns whether the key is an option of a catalog. */
   public static boolean isHidden(String key) {
@@ -85,13 +86,14 @@ public record HideCatalogSettings(SparkSession session) implements PlanRule {
   }
 
   /**
-   * Makes Spark redact a JDBC URL that has a secret. The errors of a JDBC catalog quote its URL.
+   * Makes Spark redact a JDBC URL that has a secret, besides what the operator has it redact. The
+   * errors of a JDBC catalog quote its URL, and a coordinator can add such a catalog at any time.
    */
   public static void redactUrls(SparkConf server) {
-    if (CatalogAdapter.configured(server).containsValue(CatalogAdapter.JDBC)) {
-      server.setIfMissing(
-          "spark.redaction.string.regex",
-          "(?i)(?<=jdbc:)\\S{0,2000}(password|pwd|token|secret|@)\\S*");
+    String key = "spark.redaction.string.regex";
+    String present = server.get(key, "");
+    if (!present.contains(URL_WITH_SECRET)) {
+      server.set(key, present.isEmpty() ? URL_WITH_SECRET : URL_WITH_SECRET + "|" + present);
     }
   }
 }

@@ -10,7 +10,9 @@ import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.View;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.CommandExecutionMode;
 import org.apache.spark.sql.execution.CostMode$;
+import org.apache.spark.sql.execution.ExtendedMode$;
 import org.apache.spark.sql.execution.command.ExplainCommand;
 import org.libra.spark.authorization.policies.Restriction;
 import org.libra.spark.authorization.policies.VisibleDetails;
@@ -55,6 +57,9 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
       return plan;
     }
     if (plan instanceof ExplainCommand explain) {
+      if (explain.mode() == ExtendedMode$.MODULE$ && grants.hasPolicies()) {
+        refuseIfRestrictedCommand(explain.logicalPlan());
+      }
       return explain.mode() == CostMode$.MODULE$ ? explainCost(explain) : plan;
     }
     if (!hasUser) {
@@ -76,6 +81,23 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
     return hasView && !hasPoliciesOfItsOwnUser()
         ? new ProtectViews(session, grants).apply(visible)
         : visible;
+  }
+
+  /** The logical plans of a command print the catalog's entries of its tables, with statistics. */
+  private void refuseIfRestrictedCommand(LogicalPlan explained) {
+    LogicalPlan analyzed;
+    try {
+      analyzed =
+          session.sessionState().executePlan(explained, CommandExecutionMode.SKIP()).analyzed();
+    } catch (Exception error) {
+      // EXPLAIN meets the same error, and reports it in its own way.
+      return;
+    }
+    if (analyzed.exists(Command.class::isInstance) && usesOf(analyzed).isBound()) {
+      throw Errors.permissionDenied(
+          "%s may not use EXPLAIN EXTENDED for this command, because a policy applies to one of its tables. Use EXPLAIN."
+              .formatted(Caller.current().name()));
+    }
   }
 
   /** Runs EXPLAIN COST now, because Spark would return a refusal as the text of a plan. */

@@ -143,7 +143,8 @@ final class PolicyExpressions {
     names.add(parsed, analyzed, check(analyzed, table, session));
     Expression expression =
         analyzed
-            .transformUpWithSubqueries(new PlanRewrite<LogicalPlan>(ReaderSettings::withoutCache))
+            .transformUpWithSubqueries(
+                new PlanRewrite<LogicalPlan>(it -> TextInSpark.of(ReaderSettings.withoutCache(it))))
             .expressions()
             .head();
     return SafeExpressions.withoutErrors(

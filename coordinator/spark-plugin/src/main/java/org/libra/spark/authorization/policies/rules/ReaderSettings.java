@@ -10,6 +10,7 @@ import java.util.TreeSet;
 import java.util.function.Predicate;
 import java.util.regex.Pattern;
 import org.apache.spark.internal.config.ConfigEntry;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
 import org.apache.spark.sql.catalyst.expressions.CurrentTime;
 import org.apache.spark.sql.catalyst.expressions.Expression;
@@ -21,9 +22,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.TextBasedFileFormat;
-import org.apache.spark.sql.execution.datasources.jdbc.JDBCRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
-import org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTable;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.internal.SQLConf$;
 import org.apache.spark.sql.types.ArrayType;
@@ -34,9 +33,11 @@ import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
 import org.apache.spark.sql.types.TimestampType;
 import org.apache.spark.sql.types.VariantType;
+import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CaseClass;
+import org.libra.spark.compat.TableFormats;
 import org.libra.spark.session.settings.PoolSettings;
 import org.libra.spark.session.settings.SessionSettings;
 import org.libra.spark.session.settings.SettingRules;
@@ -74,7 +75,7 @@ final class ReaderSettings {
         parts.stream().anyMatch(CurrentTime.class::isInstance)
             || nodes.stream().anyMatch(ReaderSettings::parsesTimestamps)
             // Spark writes a timestamp as text into the condition that it sends to a database.
-            || (nodes.stream().anyMatch(ReaderSettings::isJdbc)
+            || (nodes.stream().anyMatch(TextInSpark::isJdbc)
                 && hasType(parts, TimestampType.class::isInstance));
     return key -> key.equals(TIME_ZONE) ? usesZone : !isHarmless(key, parts);
   }
@@ -118,18 +119,24 @@ final class ReaderSettings {
   }
 
   /**
-   * Keeps a subquery's scan of text from matching an entry of Spark's cache, which a reader may
-   * have filled with other settings.
+   * Keeps a subquery's scan from matching an entry of Spark's cache, which a reader may have filled
+   * with other settings. The scan gets a key that users may not set.
    */
   static LogicalPlan withoutCache(LogicalPlan node) {
+    if (node instanceof HiveTableRelation hive) {
+      CatalogTable entry = hive.tableMeta();
+      return CaseClass.copy(
+          hive, "tableMeta", CaseClass.copy(entry, "properties", withMark(entry.properties())));
+    }
+    if (node instanceof DataSourceV2Relation it && TableFormats.isIcebergTable(it.table())) {
+      var options = withMark(Plans.map(it.options().asCaseSensitiveMap()));
+      return CaseClass.copy(
+          it, "options", new CaseInsensitiveStringMap(CollectionConverters.asJava(options)));
+    }
     if (!(node instanceof LogicalRelation table
-            && table.relation() instanceof HadoopFsRelation files)
-        || !(files.fileFormat() instanceof TextBasedFileFormat || parsesTimestamps(node))) {
+        && table.relation() instanceof HadoopFsRelation files)) {
       return node;
     }
-    // Add an option that users may not set, so that no user's scan equals this one.
-    var options = new HashMap<>(CollectionConverters.asJava(files.options()));
-    options.put("hadoop.libra.policy", "true");
     return CaseClass.copy(
         table,
         "relation",
@@ -139,8 +146,15 @@ final class ReaderSettings {
             files.dataSchema(),
             files.bucketSpec(),
             files.fileFormat(),
-            scala.collection.immutable.Map.from(CollectionConverters.asScala(options)),
+            withMark(files.options()),
             files.sparkSession()));
+  }
+
+  private static scala.collection.immutable.Map<String, String> withMark(
+      scala.collection.Map<String, String> options) {
+    var marked = new HashMap<>(CollectionConverters.asJava(options));
+    marked.put("hadoop.libra.policy", "true");
+    return Plans.map(marked);
   }
 
   private static SQLConf ofServer() {
@@ -203,11 +217,6 @@ final class ReaderSettings {
     }
     return parsed.stream()
         .anyMatch(it -> it.dataType().existsRecursively(TimestampType.class::isInstance));
-  }
-
-  private static boolean isJdbc(LogicalPlan node) {
-    return (node instanceof LogicalRelation old && old.relation() instanceof JDBCRelation)
-        || (node instanceof DataSourceV2Relation it && it.table() instanceof JDBCTable);
   }
 
   private static Map<Pattern, Harmless> readRules() {

@@ -56,8 +56,9 @@ final class VisibleRows {
   /** Begins with all rows and values of a relation. */
   VisibleRows(LogicalPlan relation) {
     this.relation = relation;
-    scan = ((MultiInstanceRelation) relation).newInstance();
-    rows = withPadding(scan);
+    LogicalPlan stored = TextInSpark.of(((MultiInstanceRelation) relation).newInstance());
+    scan = stored.collectLeaves().head();
+    rows = withPadding(stored, relation);
     clear = rows.output();
     values = new ArrayList<>(CollectionConverters.asJava(clear));
   }
@@ -136,7 +137,7 @@ final class VisibleRows {
    * Pads the columns of type CHAR, and marks them for the analyzer. Spark does that above the
    * relation, so a filter such as {@code region <> 'us'} would be true for all rows.
    */
-  private static LogicalPlan withPadding(LogicalPlan relation) {
+  private static LogicalPlan withPadding(LogicalPlan rows, LogicalPlan relation) {
     StructType declared =
         relation instanceof LogicalRelation it
             ? it.catalogTable().get().schema()
@@ -146,7 +147,7 @@ final class VisibleRows {
                     ((DataSourceV2Relation) relation).table().columns());
     StructType marked = CharVarcharUtils.replaceCharVarcharWithStringInSchema(declared);
     List<NamedExpression> columns = new ArrayList<>();
-    for (Attribute column : CollectionConverters.asJava(relation.output())) {
+    for (Attribute column : CollectionConverters.asJava(rows.output())) {
       Option<StructField> field = marked.find(it -> it.name().equalsIgnoreCase(column.name()));
       Attribute typed =
           column.withMetadata(field.isDefined() ? field.get().metadata() : column.metadata());
@@ -163,8 +164,8 @@ final class VisibleRows {
                   Plans.seq(List.of())));
     }
     return columns.stream().anyMatch(Alias.class::isInstance)
-        ? new Project(Plans.seq(columns), relation)
-        : relation;
+        ? new Project(Plans.seq(columns), rows)
+        : rows;
   }
 
   private void replaceColumn(Restriction restriction, String name, PolicyNames names) {
