@@ -82,8 +82,7 @@ def flight_thrift_and_connect_errors_include_the_write_outcome(libra, *_):
     expect(libra.pyspark(lambda spark: spark.sql(script)), "unknown", "TABLE_OR_VIEW_NOT_FOUND")
     expect(libra.pyspark(lambda spark: spark.sql(BAD_ROWS).write.insertInto("ports")), "no", "bad row")
     expect(libra.pyspark(lambda spark: spark.range(1).write.saveAsTable("ports")), "no", "TABLE_OR_VIEW_ALREADY_EXISTS")
-    # Spark drops the table before it runs the query.
-    expect(libra.pyspark(lambda spark: spark.sql(BAD_ROWS).write.saveAsTable("ports", mode="overwrite")), "unknown", "bad row")
+    expect(libra.pyspark(lambda spark: spark.sql(BAD_ROWS).write.saveAsTable("ports", mode="overwrite")), "no", "bad row")
 
 
 def a_metastore_that_dies_after_the_files_have_moved_gives_an_unknown_outcome(libra, faults, files):

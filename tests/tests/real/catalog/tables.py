@@ -223,13 +223,6 @@ def drop_table_if_exists_needs_no_schema(it):
     it.ana.sql(f"DROP TABLE IF EXISTS {it.table}.anything")
 
 
-@case("as_in_plain_spark")
-def a_failed_save_as_table_with_overwrite_leaves_no_table(it):
-    it.ana.range(2).write.saveAsTable(it.table)
-    fails(lambda: it.ana.sql(FAILING).write.saveAsTable(it.table, mode="overwrite"), "USER_RAISED_EXCEPTION")
-    equal(it.ana.catalog.tableExists(it.table), False, "whether the table exists")
-
-
 @case("as_in_plain_spark", "short")
 def a_new_table_never_deletes_files_of_others(it):
     add_file(it.directory, 1)
@@ -268,6 +261,15 @@ def setting_sparks_default_commit_protocol_is_ignored_with_a_warning(it):
     ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 1L AS id")
     fails(lambda: ana.sql(f"INSERT OVERWRITE {table} {FAILING}"), "USER_RAISED_EXCEPTION")
     equal(ids(ana, table), [1], "the table after a failed OVERWRITE")
+
+
+@case("with_the_plug_in")
+def a_failed_save_as_table_keeps_the_table(it):
+    it.ana.range(2).write.saveAsTable(it.table)
+    fails(lambda: it.ana.sql(FAILING).write.saveAsTable(it.table, mode="overwrite"), "USER_RAISED_EXCEPTION")
+    equal(read_often(it.ben, it.table), [0, 1], "after the failure")
+    it.ana.sql("SELECT 'a' AS kind, 5L AS id").write.saveAsTable(it.table, "json", "overwrite", "kind")
+    equal(ids(it.ben, it.table), [5], "with another format and other columns")
 
 
 @case("with_the_plug_in", "short")

@@ -39,6 +39,7 @@ import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.conflicts.FilesRead;
 import org.libra.spark.write.files.Committers;
 import org.libra.spark.write.files.JobDirectory;
+import org.libra.spark.write.files.ReplacedEntry;
 import org.libra.spark.write.files.StagedFiles;
 import org.libra.spark.write.files.UndoableFiles;
 import org.libra.spark.write.files.WrittenPartitions;
@@ -434,8 +435,12 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
       JobContext job, Path root, StagedFiles staged, UndoableFiles files, Runnable onUndone)
       throws IOException {
     Configuration conf = job.getConfiguration();
+    ReplacedEntry entry = command == null ? null : command.replacedEntry(root);
     try {
       staged.checkTargets();
+      if (entry != null) {
+        entry.storeDefinition();
+      }
       deleteReplaced(root, conf, files);
       if (replacesPartitions) {
         staged.replacePartitions(files);
@@ -451,13 +456,17 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
           && conf.getBoolean(FileOutputCommitter.SUCCESSFUL_JOB_OUTPUT_DIR_MARKER, true)) {
         files.markSuccess();
       }
+      if (entry != null) {
+        entry.storePartitions();
+      }
       if (command != null) {
         command.afterJobCommit(root, conf);
       }
       files.finish();
     } catch (Exception error) {
       // Hive's writer commits into a hidden directory, and moves the files itself afterwards.
-      if (files.undo() || table.contains("/.hive-staging_hive_")) {
+      if ((files.undo() && (entry == null || entry.undo()))
+          || table.contains("/.hive-staging_hive_")) {
         onUndone.run();
       } else if (files.replacedFiles() != null) {
         throw new IOException(

@@ -51,12 +51,12 @@ import org.libra.spark.request.Caller;
  * locks.
  */
 @Timeout(300)
-class CommitsTest {
+class CommitsTest extends ReplacementCases {
   private static final String MODE = "SET spark.sql.sources.partitionOverwriteMode = ";
   @TempDir static Path root;
-  private static RemoteWarehouse warehouse;
-  private static ConnectServer.Client admin;
-  private static int tables;
+  static RemoteWarehouse warehouse;
+  static ConnectServer.Client admin;
+  static int tables;
 
   @BeforeAll
   static void start() {
@@ -75,7 +75,7 @@ class CommitsTest {
     RemoteCalls.afterEffect = RemoteCalls.NO_OBSERVER;
   }
 
-  private static String run(ConnectServer.Client client, String sql) {
+  static String run(ConnectServer.Client client, String sql) {
     String answer = client.sql(sql);
     assertFalse(answer.startsWith("ERROR"), sql + ": " + answer);
     return answer;
@@ -91,7 +91,7 @@ class CommitsTest {
   }
 
   /** Returns all paths below a directory, without the ids of jobs. */
-  private static List<String> tree(Path directory) throws IOException {
+  static List<String> tree(Path directory) throws IOException {
     try (var paths = Files.walk(directory)) {
       return paths
           .skip(1)
@@ -123,7 +123,7 @@ class CommitsTest {
     return IntStream.range(0, count).mapToObj(format::formatted).collect(Collectors.joining(" "));
   }
 
-  private static boolean publishes(String call, String target) {
+  static boolean publishes(String call, String target) {
     return call.equals("file.rename") && !target.contains("/_temporary/");
   }
 
@@ -191,7 +191,7 @@ class CommitsTest {
     assertTrue(run(admin, sum + "ours_" + scheme).contains(expected), expected);
   }
 
-  private static String partitions(String table) {
+  static String partitions(String table) {
     return warehouse
         .plain
         .sharedState()

@@ -2,10 +2,12 @@ package org.libra.spark;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
+import java.util.function.Consumer;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
 import org.junit.jupiter.api.BeforeAll;
@@ -71,6 +73,27 @@ class ExpireGrantsTest extends PolicyFixture {
         taker.run(cases[i][2].formatted(name).split(";"));
         assertShared(name, taker == alice);
       }
+    }
+  }
+
+  @Test
+  void saveAsTableKeepsTheOwnerTheGrantsAndThePolicies() {
+    filter("region = 'eu'");
+    Session admin = session("admin");
+    Consumer<String> save =
+        query ->
+            admin.as(
+                () -> {
+                  admin.spark().sql(query).write().mode("overwrite").saveAsTable("pay");
+                  return null;
+                });
+    assertThrows(Exception.class, () -> save.accept("SELECT int(raise_error('no')) AS id"));
+    assertEquals("[1]", bob.run(IDS));
+    // The first write changes the definition, and the second keeps it.
+    for (int id : List.of(3, 5)) {
+      save.accept("SELECT * FROM VALUES (%d, 'eu'), (4, 'us') t(id, region)".formatted(id));
+      assertEquals("[" + id + "]", bob.run(IDS));
+      assertHas(alice.run("DESCRIBE EXTENDED pay"), "[Owner,alice,]");
     }
   }
 

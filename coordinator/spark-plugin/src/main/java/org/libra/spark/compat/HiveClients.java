@@ -130,6 +130,21 @@ public final class HiveClients {
         });
   }
 
+  /** Removes a table from the metastore. Spark's own call would delete a managed table's files. */
+  public void dropKeepingFiles(CatalogTable table) {
+    boolean deletesData = false;
+    boolean ignoresMissingTable = false;
+    client.withHiveState(
+        () ->
+            Reflection.call(
+                loader.cachedHive(),
+                "dropTable",
+                table.database(),
+                table.identifier().table(),
+                deletesData,
+                ignoresMissingTable));
+  }
+
   /** Returns the object whose monitor keeps other threads from using the connection. */
   public Object connectionLock() {
     return loader;

@@ -41,6 +41,7 @@ import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
 import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
 import org.apache.spark.sql.internal.SharedState;
 import org.apache.spark.sql.types.DataType;
+import org.apache.spark.sql.types.StructType;
 import org.sparkproject.guava.cache.Cache;
 import org.sparkproject.guava.cache.CacheBuilder;
 import org.sparkproject.guava.cache.ForwardingCache.SimpleForwardingCache;
@@ -72,6 +73,14 @@ public final class PrivateMembers {
   /** Returns what resolves references in the values of these settings. A copy has its own. */
   public static ConfigReader reader(SparkConf conf) throws ReflectiveOperationException {
     return (ConfigReader) Reflection.method(SparkConf.class, "reader").invoke(conf);
+  }
+
+  /** Removes the metadata that Spark does not store with a table. Spark 4.3 has added a flag. */
+  public static StructType withoutInternalMetadata(StructType schema) {
+    Object functions = org.apache.spark.sql.catalyst.util.package$.MODULE$;
+    boolean hasFlag = !SparkVersion.runtimeVersion().matches("4[.][12][.].*");
+    Object[] arguments = hasFlag ? new Object[] {schema, false} : new Object[] {schema};
+    return (StructType) Reflection.call(functions, "removeInternalMetadata", arguments);
   }
 
   /** Returns the directory that a streaming query writes files to, as the user has given it. */

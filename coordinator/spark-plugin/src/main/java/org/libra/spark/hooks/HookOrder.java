@@ -104,6 +104,7 @@ import org.libra.spark.write.locks.AddTableLocks;
 import org.libra.spark.write.reruns.RerunAfterConflict;
 import org.libra.spark.write.rules.GuardSchemaEvolution;
 import org.libra.spark.write.rules.GuardWrites;
+import org.libra.spark.write.rules.KeepUntilReplaced;
 import org.libra.spark.write.rules.PassSaveModeToCommit;
 import org.libra.spark.write.rules.RecordTargetReads;
 import org.libra.spark.write.rules.RecordVisibleChanges;
@@ -278,6 +279,7 @@ public final class HookOrder {
             "GuardSchemaEvolution",
             it -> observer(plan -> GuardSchemaEvolution.beforeExecution(plan, it))),
         beforeExecution("RecordVisibleChanges", RecordVisibleChanges::new),
+        beforeExecution("KeepUntilReplaced", KeepUntilReplaced::new),
         beforeExecution("PassSaveModeToCommit", PassSaveModeToCommit::new),
         beforeExecution(
             "IgnoreCommitProtocolSetting", session -> new IgnoreCommitProtocolSetting()),

@@ -10,22 +10,18 @@ import org.apache.spark.sql.catalyst.analysis.PersistedView$;
 import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
 import org.apache.spark.sql.catalyst.catalog.CatalogStorageFormat;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
-import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
-import org.apache.spark.sql.errors.QueryCompilationErrors;
 import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.command.DDLUtils;
-import org.apache.spark.sql.execution.datasources.FileIndex;
+import org.apache.spark.sql.execution.command.SaveAsV1TableCommand;
 import org.apache.spark.sql.execution.datasources.RefreshResource;
 import org.apache.spark.sql.execution.datasources.V1WriteCommand;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
-import org.libra.spark.cache.tables.RefreshFileLists;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
-import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.catalog.commands.CommandEffects;
 import org.libra.spark.catalog.commands.CommandEffects.Changes;
@@ -33,10 +29,8 @@ import org.libra.spark.catalog.commands.CommandEffects.Lock;
 import org.libra.spark.catalog.commands.CommandTable;
 import org.libra.spark.catalog.commands.FileInsert;
 import org.libra.spark.common.DriverContext;
-import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
-import org.libra.spark.storage.Directories;
 import org.libra.spark.storage.TableSettings;
 import org.libra.spark.write.conflicts.FileOverwrite;
 import org.libra.spark.write.files.HiveInsert;
@@ -103,7 +97,9 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
       return;
     }
     boolean beginsWithJob =
-        command instanceof V1WriteCommand || effects.changes() == Changes.FILE_CTAS;
+        command instanceof V1WriteCommand
+            || effects.changes() == Changes.FILE_CTAS
+            || (command instanceof SaveAsV1TableCommand save && save.mode() == SaveMode.Overwrite);
     if (!beginsWithJob || !TableSettings.usesLibraCommitProtocol()) {
       locked.needsGrantAtOnce();
     }
@@ -214,37 +210,12 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
     if (mode.contains(SaveMode.Append) && catalog().tableExists(table.identifier())) {
       return;
     }
-    if (mode.contains(SaveMode.Overwrite)) {
-      fields(command, LogicalPlan.class).forEach(query -> refuseIfRead(table.identifier(), query));
-    }
     addTable(table.identifier(), true, locked);
     Option<URI> location = table.storage().locationUri();
     // Spark needs an empty directory for a managed table, and for CREATE TABLE AS with a LOCATION.
     // Register the table, so that files left by a crashed attempt are deleted first.
     if (location.isEmpty() || mode.contains(SaveMode.ErrorIfExists)) {
       locked.creates(table.identifier(), location);
-    }
-  }
-
-  /**
-   * Throws if {@code saveAsTable} in overwrite mode would delete files that its own query reads.
-   * Spark has such a check too, but it misses subqueries, reads by path, and some uncached tables.
-   */
-  private void refuseIfRead(TableIdentifier name, LogicalPlan query) {
-    CatalogTable table = TableEntries.load(name, session);
-    if (table == null
-        || table.tableType() != CatalogTableType.MANAGED()
-        || table.storage().locationUri().isEmpty()) {
-      return;
-    }
-    Path directory = new Path(table.location());
-    for (LogicalPlan node : Plans.allNodes(query)) {
-      FileIndex list = RefreshFileLists.listOf(node);
-      if (list != null
-          && list.rootPaths().exists(root -> Directories.isSameOrAncestor(directory, root))) {
-        throw Errors.throwUnchecked(
-            (Exception) QueryCompilationErrors.cannotOverwriteTableThatIsBeingReadFromError(name));
-      }
     }
   }
 

@@ -43,6 +43,7 @@ import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.conflicts.FilesRead;
 import org.libra.spark.write.files.HiveInsert;
 import org.libra.spark.write.files.JobDirectory;
+import org.libra.spark.write.files.ReplacedEntry;
 import org.libra.spark.write.files.WrittenPartitions;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -93,6 +94,10 @@ public final class LockedCommand implements Plans.Wrapper {
   private HiveInsert hiveInsert;
 
   private volatile WrittenPartitions writtenPartitions;
+
+  private volatile ReplacedEntry replacedEntry;
+
+  private volatile Runnable afterFailure = () -> {};
 
   /** What the statement's overwrites of plain files read of their own targets. */
   private final List<FilesRead> filesRead = new CopyOnWriteArrayList<>();
@@ -164,6 +169,21 @@ public final class LockedCommand implements Plans.Wrapper {
   /** Returns null if Spark loads and adds the partitions itself. */
   public WrittenPartitions writtenPartitions() {
     return writtenPartitions;
+  }
+
+  /** Makes the commit of the statement's job replace the table's entry too. */
+  public void setReplacedEntry(ReplacedEntry entry) {
+    replacedEntry = entry;
+  }
+
+  /** Returns the entry that the commit to this directory replaces; null if there is none. */
+  public ReplacedEntry replacedEntry(Path directory) {
+    return replacedEntry != null && replacedEntry.isWrittenTo(directory) ? replacedEntry : null;
+  }
+
+  /** Sets the action that runs under the locks if the statement fails. It must not fail. */
+  public void runAfterFailure(Runnable action) {
+    afterFailure = action;
   }
 
   /** Call this when a job of the statement has moved its files into the given directory. */
@@ -373,6 +393,7 @@ public final class LockedCommand implements Plans.Wrapper {
           conf,
           () -> result.set(Dataset$.MODULE$.ofRows(session, analyzed).logicalPlan()));
     } catch (Exception error) {
+      afterFailure.run();
       if (hiveInsert != null && hiveInsert.areTargetsUnchanged(conf)) {
         undo.run();
       }
