@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.params.provider.Arguments.arguments;
 import static org.libra.spark.common.Errors.orThrow;
 
+import com.github.luben.zstd.Zstd;
 import java.math.BigDecimal;
 import java.nio.file.Path;
 import java.time.Instant;
@@ -16,6 +17,7 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
+import org.apache.spark.connect.proto.Relation;
 import org.apache.spark.sql.Dataset;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.catalyst.expressions.Alias;
@@ -41,6 +43,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 import org.libra.spark.ServerWithAuthorization.Session;
 import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.parameters.DroppedParserCalls;
+import org.sparkproject.connect.protobuf.TextFormat;
 import scala.jdk.javaapi.CollectionConverters;
 
 class ParametersTest {
@@ -324,16 +327,50 @@ class ParametersTest {
       strings = {
         "literal { date: -141432 }",
         "literal { timestamp: -12219681600000000 }",
-        "unresolved_function { function_name: 'array' arguments { literal { date: -141432 } } }"
+        "unresolved_function { function_name: 'array' arguments { literal { date: -141432 } } }",
+        "literal { array { element_type { date {} } elements { date: -141432 } } }",
+        "literal { array { elements { null {} } elements { array {} } elements { array { elements {"
+            + " date: -141432 } } } } data_type { array { contains_null: true element_type { array"
+            + " { element_type { date {} } } } } } }",
+        "literal { map { keys { date: -141432 } values { integer: 1 } keys { date: -141427 } values"
+            + " { integer: 2 } } data_type { map { key_type { date {} } value_type { integer {} } }"
+            + " } }",
+        "literal { struct { elements { null {} } elements { timestamp: -12219681600000000 } }"
+            + " data_type { struct { fields { name: 'a' nullable: true data_type { long {} } }"
+            + " fields { name: 'b' data_type { timestamp {} } } } } }"
       })
-  void sparkConnectKeepsADayThatTheJulianCalendarLacks(String value) {
-    String rows =
-        server
-            .client("bob")
-            .execute(
-                "root { sql { query: 'SELECT string(:d)' named_arguments { key: 'd' value { %s } } } }"
-                    .formatted(value));
-    assertTrue(rows.contains("1582-10-10"), rows);
+  void sparkConnectKeepsADayThatTheJulianCalendarLacks(String value) throws Exception {
+    String sql =
+        "sql { query: 'SELECT string(:d)' named_arguments { key: 'd' value { %s } } }"
+            .formatted(value);
+    String column =
+        "project { expressions { cast { type_str: 'string' expr { %s } } } }".formatted(value);
+    String nested = "limit { limit: 1 input { limit { limit: 2 input { %s } } } }".formatted(sql);
+    byte[] packed = Zstd.compress(TextFormat.parse(nested, Relation.class).toByteArray());
+    for (String plan :
+        List.of(
+            "root { " + sql + " }",
+            "root { " + column + " }",
+            "root { " + nested + " }",
+            "compressed_operation { op_type: OP_TYPE_RELATION compression_codec: COMPRESSION_CODEC_ZSTD data: '%s' }"
+                .formatted(TextFormat.escapeBytes(packed)))) {
+      String rows = server.client("bob").execute(plan);
+      assertTrue(rows.contains("1582-10-10") && !rows.startsWith("ERROR"), plan + rows);
+    }
+  }
+
+  @ParameterizedTest
+  @ValueSource(
+      strings = {
+        "sql { query: 'SELECT ?' pos_args { date: %d } }",
+        "sample_by { input { sql { query: 'SELECT current_date() d' } } col { expression_string {"
+            + " expression: 'd' } } fractions { stratum { date: %d } fraction: 1 } seed: 1 }"
+      })
+  void sparkConnectRefusesSuchADayWhereOnlyALiteralCanStand(String relation) {
+    String error = server.client("bob").execute("root { " + relation.formatted(-141432) + " }");
+    assertTrue(error.matches("(?s)ERROR.*LIBRA_INVALID_PARAMETER.*DATE '1582-10-10'.*"), error);
+    String earlier = server.client("bob").execute("root { " + relation.formatted(-141438) + " }");
+    assertFalse(earlier.startsWith("ERROR"), earlier);
   }
 
   @Test

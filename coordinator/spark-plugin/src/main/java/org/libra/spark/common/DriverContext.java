@@ -15,6 +15,8 @@ import org.apache.spark.sql.connect.service.SparkConnectService$;
 import org.apache.spark.sql.execution.QueryExecution;
 import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.execution.command.ExplainCommand;
+import org.apache.spark.util.ShutdownHookManager;
+import org.sparkproject.connect.google_protos.rpc.ErrorInfo;
 import org.sparkproject.connect.grpc.Status;
 import scala.Option;
 
@@ -34,14 +36,6 @@ public final class DriverContext {
 
   /** Spark's local property with the scheduler pool. */
   public static final String POOL_PROPERTY = "spark.scheduler.pool";
-
-  /**
-   * The gRPC status with which every call fails after the SparkContext has stopped. Clients do not
-   * retry such a call. Coordinators recognize the status by its text.
-   */
-  public static final Status CONTEXT_STOPPED_STATUS =
-      Status.FAILED_PRECONDITION.withDescription(
-          "the SparkContext of this server has stopped: Spark must be restarted");
 
   /**
    * The local property that holds the start time of a thread's operation, as a value of {@link
@@ -130,6 +124,25 @@ public final class DriverContext {
       last = SparkContext$.MODULE$.getActive().getOrElse(() -> last);
     }
     return last != null && last.isStopped();
+  }
+
+  /**
+   * Returns the gRPC status with which every call fails after the SparkContext has stopped.
+   * Coordinators recognize it by its text. If the process is exiting, they treat it like a closed
+   * port, and wait for the next server.
+   */
+  public static Status statusAfterStop() {
+    return ShutdownHookManager.inShutdown()
+        ? Status.UNAVAILABLE.withDescription("this Spark server is exiting")
+        : Status.FAILED_PRECONDITION.withDescription(
+            "the SparkContext of this server has stopped: Spark must be restarted");
+  }
+
+  /** Returns the exception behind an error of Spark Connect; null if Spark has not kept it. */
+  public static Throwable connectError(String user, String session, ErrorInfo info) {
+    SessionHolder holder = connectSession(user, session);
+    String id = info.getMetadataOrDefault("errorId", "");
+    return holder == null ? null : holder.errorIdToError().getIfPresent(id);
   }
 
   /** Returns an open session of Spark Connect, or null. */

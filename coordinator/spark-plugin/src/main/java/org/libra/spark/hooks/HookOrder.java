@@ -82,6 +82,7 @@ import org.libra.spark.request.Caller;
 import org.libra.spark.resultcache.ResultCache;
 import org.libra.spark.scheduling.FindPreemptibleStages;
 import org.libra.spark.scheduling.ReturnCommandRowsFromDriver;
+import org.libra.spark.scheduling.diagnostics.NestingLimit;
 import org.libra.spark.session.ClearOwnCache;
 import org.libra.spark.session.GlobalTempViewsByUser;
 import org.libra.spark.session.ListOwnUploads;
@@ -185,6 +186,7 @@ public final class HookOrder {
         parser("ProbeGuard", ProbeGuard::wrapParser),
         parser("CheckVariables", CheckVariables::wrapParser),
         parser("CatalogGate", CatalogGate::wrapParser),
+        parser("NestingLimit", (parser, session) -> NestingLimit.wrapParser(parser)),
         beforeAnalysis("RequireLiveCaller", RequireLiveCaller::new),
         beforeAnalysis("ProbeGuard", ProbeGuard::new),
         beforeAnalysis("Replays", session -> observer(Replays::refuseChanges)),

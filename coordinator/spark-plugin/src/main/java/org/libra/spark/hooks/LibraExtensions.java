@@ -22,6 +22,7 @@ import org.libra.spark.grants.HomeDirectoryOfCaller;
 import org.libra.spark.grants.policies.IsMember;
 import org.libra.spark.scheduling.CoreScheduler;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
+import org.libra.spark.scheduling.diagnostics.FatalTaskErrors;
 import org.libra.spark.session.SharedCode;
 import org.libra.spark.session.python.PythonSandbox;
 import org.libra.spark.session.settings.HideCatalogSettings;
@@ -127,6 +128,7 @@ public final class LibraExtensions {
     ProfileCollector.startListening(context);
     CoreScheduler.of(context).watchSharedWork();
     Diagnostics.collectLogs(context);
+    FatalTaskErrors.install(context);
     SparkThreads.startNewThreadForEachFlow();
     IsMember.install();
     HomeDirectoryOfCaller.install();

@@ -71,6 +71,15 @@ public final class ConnectPlans {
     }
   }
 
+  /** Like {@link #decompress}, but returns an unreadable plan unchanged. Spark will refuse it. */
+  public static Plan decompressIfReadable(Plan plan) {
+    try {
+      return decompress(plan);
+    } catch (IOException unreadable) {
+      return plan;
+    }
+  }
+
   /** Looks a field up by name, because older Spark versions lack some fields. */
   private static FieldDescriptor field(Message message, String name) {
     return message.getDescriptorForType().findFieldByName(name);

@@ -24,7 +24,7 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.grants.RequestGrants;
 import org.libra.spark.hooks.LibraExtensions;
-import org.libra.spark.parameters.GregorianArguments;
+import org.libra.spark.parameters.GregorianLiterals;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.registry.LockRegistries;
 import org.libra.spark.request.Caller;
@@ -34,6 +34,7 @@ import org.libra.spark.request.RequestContext;
 import org.libra.spark.request.Ticket;
 import org.libra.spark.resultcache.ResultCache;
 import org.libra.spark.scheduling.diagnostics.CauseRecordingCall;
+import org.libra.spark.scheduling.diagnostics.FatalErrorCall;
 import org.libra.spark.session.ClearOwnCache;
 import org.libra.spark.session.ModelCache;
 import org.libra.spark.session.OperationStarts;
@@ -57,6 +58,7 @@ import org.sparkproject.connect.grpc.ServerCall;
 import org.sparkproject.connect.grpc.ServerCallHandler;
 import org.sparkproject.connect.grpc.ServerInterceptor;
 import org.sparkproject.connect.grpc.Status;
+import org.sparkproject.connect.protobuf.Message;
 import scala.Option;
 
 /**
@@ -134,7 +136,7 @@ public final class ConnectInterceptor implements ServerInterceptor {
       return new ServerCall.Listener<Q>() {};
     }
     if (DriverContext.hasStopped()) {
-      call.close(DriverContext.CONTEXT_STOPPED_STATUS, new Metadata());
+      call.close(DriverContext.statusAfterStop(), new Metadata());
       return new ServerCall.Listener<Q>() {};
     }
     forgetJobProperties();
@@ -176,7 +178,8 @@ public final class ConnectInterceptor implements ServerInterceptor {
     ConflictReportingCall<Q, A> conflictCall = new ConflictReportingCall<>(refusalCall);
     IgnoreCommitProtocolSetting.WarningServerCall<Q, A> warningCall =
         new IgnoreCommitProtocolSetting.WarningServerCall<>(conflictCall);
-    return new SimpleForwardingServerCallListener<Q>(next.startCall(warningCall, headers)) {
+    FatalErrorCall<Q, A> fatalCall = new FatalErrorCall<>(warningCall, operationCall::key);
+    return new SimpleForwardingServerCallListener<Q>(next.startCall(fatalCall, headers)) {
       private Q received;
       private ExecutePlanRequest execution;
       private ConfigRequest config;
@@ -186,8 +189,20 @@ public final class ConnectInterceptor implements ServerInterceptor {
       private boolean isRefused;
 
       @Override
-      @SuppressWarnings("unchecked")
       public void onMessage(Q message) {
+        try {
+          prepareAndPassOn(message);
+        } catch (StackOverflowError tooDeep) {
+          isRefused = true;
+          fatalCall.failAsTooDeep();
+        } catch (GregorianLiterals.Refusal refusal) {
+          isRefused = true;
+          refusal.failCall(call);
+        }
+      }
+
+      @SuppressWarnings("unchecked")
+      private void prepareAndPassOn(Q message) {
         if (isRefused || operationCall.openOrFail(message, user)) {
           isRefused = true;
           return;
@@ -236,7 +251,10 @@ public final class ConnectInterceptor implements ServerInterceptor {
         hidingCall.onRequest(message, caller);
         SessionSettings.onRequest(message, headers);
         ResultCache.onRequest(message, operation, headers, pool);
-        Object exact = GregorianArguments.forSpark(OperationSpellings.forSpark(message));
+        Object exact = OperationSpellings.forSpark(message);
+        if (exact instanceof ExecutePlanRequest || exact instanceof AnalyzePlanRequest) {
+          exact = GregorianLiterals.forSpark((Message) exact, ConnectPlans::decompressIfReadable);
+        }
         super.onMessage((Q) StreamStartCheck.addTo(exact));
       }
 

@@ -33,6 +33,7 @@ import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
 import org.libra.spark.common.SqlTokens;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.parameters.GregorianLiterals;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionObjectFormats.RecordedCall;
 import org.libra.spark.protocol.SessionObjectFormats.Sender;
@@ -293,7 +294,8 @@ final class SessionCalls {
       session.sql(recorded.sql());
       return;
     }
-    Command command = Command.parseFrom(recorded.command());
+    Command command =
+        (Command) GregorianLiterals.forSpark(Command.parseFrom(recorded.command()), plan -> plan);
     SparkConnectPlanner planner = new SparkConnectPlanner(holder, Option.empty());
     if (command.hasCreateDataframeView()) {
       CreateDataFrameViewCommand view = command.getCreateDataframeView();

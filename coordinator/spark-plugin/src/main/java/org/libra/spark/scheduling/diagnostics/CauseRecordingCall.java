@@ -3,7 +3,6 @@ package org.libra.spark.scheduling.diagnostics;
 import org.apache.spark.connect.proto.AnalyzePlanRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.ReattachExecuteRequest;
-import org.apache.spark.sql.connect.service.SessionHolder;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.operations.Operation;
@@ -102,9 +101,7 @@ public final class CauseRecordingCall<Q, A> extends SimpleForwardingServerCall<Q
       diagnostics.hideLog();
     }
     try {
-      SessionHolder session = DriverContext.connectSession(key.sessionUser(), key.session());
-      String id = info.getMetadataOrDefault(ERROR_ID, "");
-      Throwable error = session == null ? null : session.errorIdToError().getIfPresent(id);
+      Throwable error = DriverContext.connectError(key.sessionUser(), key.session(), info);
       if (error != null && error.getCause() != null) {
         // An error from before the optimizer may precede the rule that detects policies, so assume
         // that one applies.
