@@ -89,7 +89,6 @@ PURE = [
     "coordinator/config/src/encoding.rs",
     "coordinator/config/src/placeholders.rs",
     "coordinator/ports/connect/src/plan.rs",
-    "coordinator/ports/connect/src/query_text.rs",
     "coordinator/ports/connect/src/reads.rs",
     "coordinator/ports/connect/src/request.rs",
     "coordinator/ports/connect/src/wire.rs",

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use libra_proto::parameters::with_parameters;
 use libra_proto::registry::{NoteProbe, StatementAccess, StatementRecord, command};
-use libra_proto::sql::{can_write, variable_decides_kind};
+use libra_proto::sql::classify;
 use libra_proto::types::{JobId, UserName};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -61,7 +61,7 @@ impl Drop for Turn {
 
 /// Whether an SQL text can be a query or a metadata statement. The plug-in decides whether it is one.
 pub fn may_be_small(sql: &str) -> bool {
-    !can_write(sql) && !variable_decides_kind(sql)
+    !classify(sql).can_write()
 }
 
 impl Prober {

@@ -5,7 +5,7 @@
 //! gives no evidence.
 
 use libra_proto::registry::{StatementError, StatementRecord, StatementState, Written};
-use libra_proto::sql::{Kind, can_write, is_one_of as is, next_token};
+use libra_proto::sql::{Effects, Steps, Writes, classify};
 use libra_proto::types::ErrorClass;
 
 use crate::spark::{SparkSession, VisibleChanges};
@@ -22,93 +22,35 @@ pub(super) struct Evidence {
     pub(super) has_failed_job: bool,
 }
 
-/// What a statement can change, according to its SQL text.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Effect {
-    Nothing,
-    /// The statement writes rows in Spark jobs and commits them at the end. If it is stopped earlier, it has
-    /// written nothing.
-    Rows,
-    /// Like [`Self::Rows`], but the statement may also delete whole files without a job.
-    Deletion,
-    /// Anything else: DDL, scripts, writes in several steps, and unknown statements. It may have taken effect
-    /// in part. For example, an overwrite deletes the old rows before it writes.
-    Anything,
+/// Finds out how far a cancelled operation had come.
+pub(super) async fn ask_spark(
+    effects: Effects,
+    spark: &SparkSession,
+    operation: &str,
+    known: Evidence,
+) -> Stopped {
+    if effects.only_reads() || known.answered {
+        return when_stopped(effects, known);
+    }
+    let Ok(Some(write)) = spark.stopped_write(operation).await else {
+        return Stopped::Unclear;
+    };
+    match write.map(|it| it.changes) {
+        Some(VisibleChanges::None) => Stopped::BeforeAnyEffect,
+        // The operation's own thread has reported the failed job, so it has ended and can change nothing more.
+        Some(VisibleChanges::NoneSoFar) if known.has_failed_job => Stopped::BeforeAnyEffect,
+        Some(_) => Stopped::Unclear,
+        None => when_stopped(effects, known),
+    }
 }
 
-const READS: [&str; 7] = [
-    "SELECT", "VALUES", "TABLE", "SHOW", "DESCRIBE", "DESC", "EXPLAIN",
-];
-/// The first of these words after `WITH` or `FROM` says what the statement does.
-const VERBS: [&str; 5] = ["SELECT", "INSERT", "MERGE", "UPDATE", "DELETE"];
-
-impl Effect {
-    /// The effect that `sql` can have.
-    pub(super) fn of(sql: &str) -> Self {
-        let mut words = words(sql);
-        let mut verb = words.next().unwrap_or_default();
-        let is_from = is(verb, &["WITH", "FROM"]);
-        if is_from {
-            verb = words.find(|word| is(word, &VERBS)).unwrap_or("SELECT");
-        }
-        if is(verb, &READS) {
-            Self::Nothing
-        } else if evolves_schema(sql) {
-            Self::Anything
-        } else if is(verb, &["UPDATE", "MERGE"]) {
-            Self::Rows
-        } else if is(verb, &["DELETE"]) {
-            Self::Deletion
-        } else if is(verb, &["INSERT"]) {
-            let appends = words.next().is_some_and(|word| is(word, &["INTO"]));
-            let has_another = is_from && words.any(|word| is(word, &["INSERT"]));
-            if appends && !has_another {
-                Self::Rows
-            } else {
-                Self::Anything
-            }
-        } else if is(verb, &["CREATE"]) && creates_table_from_query(words) {
-            Self::Rows
-        } else {
-            Self::Anything
-        }
-    }
-
-    /// Whether the statement writes in Spark jobs and commits at the end.
-    pub(super) fn is_by_jobs(self) -> bool {
-        matches!(self, Self::Rows | Self::Deletion)
-    }
-
-    /// Finds out how far a cancelled operation had come.
-    pub(super) async fn ask_spark(
-        self,
-        spark: &SparkSession,
-        operation: &str,
-        known: Evidence,
-    ) -> Stopped {
-        if self == Self::Nothing || known.answered {
-            return self.when_stopped(known);
-        }
-        let Ok(Some(write)) = spark.stopped_write(operation).await else {
-            return Stopped::Unclear;
-        };
-        match write.map(|it| it.changes) {
-            Some(VisibleChanges::None) => Stopped::BeforeAnyEffect,
-            // The operation's own thread has reported the failed job, so it has ended and can change nothing more.
-            Some(VisibleChanges::NoneSoFar) if known.has_failed_job => Stopped::BeforeAnyEffect,
-            Some(_) => Stopped::Unclear,
-            None => self.when_stopped(known),
-        }
-    }
-
-    /// How far an operation with this effect had come when Spark cancelled it.
-    pub(super) fn when_stopped(self, evidence: Evidence) -> Stopped {
-        match self {
-            Self::Nothing => Stopped::BeforeAnyEffect,
-            _ if evidence.answered => Stopped::AfterItsEnd,
-            Self::Rows | Self::Deletion if evidence.has_failed_job => Stopped::BeforeAnyEffect,
-            _ => Stopped::Unclear,
-        }
+/// How far an operation with these effects had come when Spark cancelled it.
+pub(super) fn when_stopped(effects: Effects, evidence: Evidence) -> Stopped {
+    match effects.writes {
+        _ if effects.only_reads() => Stopped::BeforeAnyEffect,
+        _ if evidence.answered => Stopped::AfterItsEnd,
+        Writes::Rows | Writes::Deletion if evidence.has_failed_job => Stopped::BeforeAnyEffect,
+        _ => Stopped::Unclear,
     }
 }
 
@@ -120,22 +62,19 @@ pub async fn end_of_cancelled(
     error: Option<&StatementError>,
 ) -> (StatementState, Option<StatementError>) {
     let forwarded = statement.forwarded.as_ref();
-    let effect = if forwarded.is_some_and(|forwarded| forwarded.only_reads) {
-        Effect::Nothing
+    let effects = if forwarded.is_some_and(|forwarded| forwarded.only_reads) {
+        Effects::QUERY
     } else if statement.has_plan_around_sql() {
-        Effect::Anything
+        Effects::UNKNOWN
     } else {
-        Effect::of(&statement.code)
+        classify(&statement.code)
     };
     let has_failed_job = error.is_some_and(|it| it.error_class == "SPARK_JOB_CANCELLED");
     let known = Evidence {
         answered: false,
         has_failed_job,
     };
-    match effect
-        .ask_spark(spark, &statement.operation_id, known)
-        .await
-    {
+    match ask_spark(effects, spark, &statement.operation_id, known).await {
         Stopped::BeforeAnyEffect => (StatementState::Cancelled, None),
         Stopped::Unclear | Stopped::AfterItsEnd => {
             let error = ErrorClass::OutcomeUnknown.error(MAY_HAVE_WRITTEN);
@@ -201,10 +140,11 @@ fn has_failed_before_changes(
     changes: Option<VisibleChanges>,
 ) -> bool {
     let class = error.error_class.as_str();
-    let first = words(&statement.code).next().unwrap_or_default();
+    let effects = classify(&statement.code);
     // In a script or a procedure, a later step can fail with any error.
-    let has_steps = is(first, &["BEGIN", "EXECUTE", "CALL"]);
-    let is_unknown_procedure = is(first, &["CALL"]) && class == "FAILED_TO_LOAD_ROUTINE";
+    let has_steps = matches!(effects.steps, Steps::Script | Steps::Procedure);
+    let is_unknown_procedure =
+        effects.steps == Steps::Procedure && class == "FAILED_TO_LOAD_ROUTINE";
     match changes {
         Some(VisibleChanges::None | VisibleChanges::NoneSoFar) => true,
         Some(VisibleChanges::InCommand) => {
@@ -218,14 +158,16 @@ fn has_failed_before_changes(
         None if has_steps => {
             // A script is parsed completely before it runs, except for SQL text that it computes at run time.
             let code = statement.code.to_ascii_uppercase();
-            let computes_text = code.contains("IMMEDIATE") || code.contains("IDENTIFIER");
+            let computes_text = ["IMMEDIATE", "IDENTIFIER", "${"]
+                .iter()
+                .any(|it| code.contains(it));
             is_unknown_procedure || (class == "PARSE_SYNTAX_ERROR" && !computes_text)
         }
         None => {
             // A client's plan around a query is analyzed before anything runs. A command inside such a plan can run
             // earlier.
-            let runs_command = statement.has_plan_around_sql() && can_write(&statement.code);
-            !runs_command && !evolves_schema(&statement.code) && is_of_analysis(error)
+            let runs_command = statement.has_plan_around_sql() && effects.can_write();
+            !runs_command && effects.steps == Steps::One && is_of_analysis(error)
         }
     }
 }
@@ -279,109 +221,9 @@ fn is_of_analysis(error: &StatementError) -> bool {
     points_into_text || CLASSES.contains(&class) || PREFIXES.iter().any(|it| class.starts_with(it))
 }
 
-/// Whether a write has the clause `WITH SCHEMA EVOLUTION`. Spark alters its table during the analysis, before any job.
-fn evolves_schema(sql: &str) -> bool {
-    let words: Vec<_> = words(sql).collect();
-    words.windows(4).any(|clause| {
-        is(clause[0], &["MERGE", "INSERT"])
-            && is(clause[1], &["WITH"])
-            && is(clause[2], &["SCHEMA"])
-            && is(clause[3], &["EVOLUTION"])
-    })
-}
-
-/// Whether a `CREATE` statement makes its table visible only after all rows are written. `words` are the words after
-/// `CREATE`. False for Hive tables (`STORED AS`), which exist before their rows, and for partitioned tables, whose
-/// partitions are registered later.
-fn creates_table_from_query<'a>(mut words: impl Iterator<Item = &'a str>) -> bool {
-    let deciding = ["SELECT", "PARTITIONED", "STORED"];
-    words.next().is_some_and(|word| is(word, &["TABLE"]))
-        && words
-            .find(|word| is(word, &deciding))
-            .is_some_and(|word| is(word, &["SELECT"]))
-}
-
-/// The words outside of strings, comments and parentheses. The first word is included even in parentheses:
-/// `(SELECT 1)` is a statement too.
-fn words(sql: &str) -> impl Iterator<Item = &str> {
-    let (mut at, mut depth, mut is_first) = (0, 0_usize, true);
-    std::iter::from_fn(move || {
-        loop {
-            let token = next_token(sql, at)?;
-            at = token.end;
-            let text = &sql[token.start..token.end];
-            match (token.kind, text) {
-                (Kind::Word, _) if is_first || depth == 0 => {
-                    is_first = false;
-                    return Some(text);
-                }
-                (Kind::Other, "(") => depth += 1,
-                (Kind::Other, ")") => depth = depth.saturating_sub(1),
-                _ => {}
-            }
-        }
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn sql_text_is_classified_by_its_possible_side_effects() {
-        for (sql, expected) in [
-            ("SELECT 1", Effect::Nothing),
-            ("  -- INSERT\n /* DROP */ ( select 1 )", Effect::Nothing),
-            ("with a as (select 1) select * from a", Effect::Nothing),
-            (
-                "WITH c AS (SELECT * FROM log WHERE op = 'delete') SELECT update, c.merge FROM c",
-                Effect::Nothing,
-            ),
-            ("WITH c AS (DELETE) SELECT 'INSERT'", Effect::Nothing),
-            ("FROM t |> WHERE a = 1", Effect::Nothing),
-            (
-                "WITH a AS (SELECT 1) INSERT INTO t SELECT * FROM a",
-                Effect::Rows,
-            ),
-            (
-                r"WITH a AS (SELECT r'\') INSERT INTO t SELECT * FROM a",
-                Effect::Rows,
-            ),
-            ("FROM s INSERT INTO t SELECT *", Effect::Rows),
-            (
-                "FROM s INSERT INTO t SELECT a INSERT INTO u SELECT b",
-                Effect::Anything,
-            ),
-            ("insert into t values (1)", Effect::Rows),
-            ("INSERT OVERWRITE t SELECT 1", Effect::Anything),
-            ("MERGE INTO t USING s ON a = b", Effect::Rows),
-            (
-                "MERGE WITH SCHEMA EVOLUTION INTO t USING s ON a = b",
-                Effect::Anything,
-            ),
-            ("DELETE FROM t WHERE a = 1", Effect::Deletion),
-            ("CREATE TABLE t AS SELECT 1", Effect::Rows),
-            (
-                "CREATE TABLE t USING parquet PARTITIONED BY (a) AS SELECT 1 AS a",
-                Effect::Anything,
-            ),
-            ("CREATE TABLE t STORED AS orc AS SELECT 1", Effect::Anything),
-            ("CREATE OR REPLACE TABLE t AS SELECT 1", Effect::Anything),
-            ("CREATE TABLE t (id INT)", Effect::Anything),
-            ("CREATE VIEW v AS SELECT 1", Effect::Anything),
-            ("DROP TABLE t", Effect::Anything),
-            (
-                "BEGIN INSERT INTO t VALUES (1); SELECT 1; END",
-                Effect::Anything,
-            ),
-            ("EXECUTE IMMEDIATE 'DROP TABLE t'", Effect::Anything),
-            ("-", Effect::Anything),
-            ("/* never closed", Effect::Anything),
-            ("", Effect::Anything),
-        ] {
-            assert_eq!(Effect::of(sql), expected, "{sql}");
-        }
-    }
 
     #[test]
     fn a_failed_statement_is_assumed_to_have_effects_unless_proven_otherwise() {
@@ -452,20 +294,20 @@ mod tests {
             answered,
             has_failed_job,
         };
-        for (effect, evidence, expected) in [
-            (Effect::Nothing, of(true, true), Stopped::BeforeAnyEffect),
-            (Effect::Rows, of(false, true), Stopped::BeforeAnyEffect),
-            (Effect::Rows, of(false, false), Stopped::Unclear),
-            (Effect::Rows, of(true, true), Stopped::AfterItsEnd),
-            (Effect::Deletion, of(false, true), Stopped::BeforeAnyEffect),
-            (Effect::Deletion, of(false, false), Stopped::Unclear),
-            (Effect::Anything, of(false, true), Stopped::Unclear),
+        let (insert, delete) = ("INSERT INTO t TABLE s", "DELETE FROM t");
+        for (sql, evidence, expected) in [
+            ("SELECT 1", of(true, true), Stopped::BeforeAnyEffect),
+            (insert, of(false, true), Stopped::BeforeAnyEffect),
+            (insert, of(false, false), Stopped::Unclear),
+            (insert, of(true, true), Stopped::AfterItsEnd),
+            (delete, of(false, true), Stopped::BeforeAnyEffect),
+            (delete, of(false, false), Stopped::Unclear),
+            ("DROP TABLE t", of(false, true), Stopped::Unclear),
+            ("FROM t ${rest}", of(false, true), Stopped::Unclear),
+            ("USE s", of(false, false), Stopped::Unclear),
         ] {
-            assert_eq!(
-                effect.when_stopped(evidence),
-                expected,
-                "{effect:?} {evidence:?}"
-            );
+            let found = when_stopped(classify(sql), evidence);
+            assert_eq!(found, expected, "{sql} {evidence:?}");
         }
     }
 }

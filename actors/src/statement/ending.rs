@@ -8,7 +8,7 @@ use std::time::Duration;
 use libra_proto::registry::{
     Finish, RejectionCode, SessionStateChange, StatementState, Written, command,
 };
-use libra_proto::sql::may_change_session;
+use libra_proto::sql::classify;
 use libra_proto::types::ErrorClass;
 use tokio::time::{sleep, timeout};
 use tracing::{Instrument as _, Span};
@@ -136,7 +136,7 @@ impl Runner {
     /// What the statement has changed in its session. `None` if the statement cannot change the session, or if no
     /// plug-in records the changes. An error says why Spark did not report the changes.
     async fn session_changes(&self) -> Result<Option<SessionStateChange>, String> {
-        if !may_change_session(&self.statement.code) {
+        if !classify(&self.statement.code).may_change_session() {
             return Ok(None);
         }
         let id = self.statement.session_id.parse().ok();

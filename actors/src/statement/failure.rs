@@ -1,9 +1,11 @@
 //! Converts errors from Spark and from the result store into input for the statement machine.
 
+use libra_proto::sql::Effects;
+
 use crate::ports::StoreError;
 use crate::spark::{OperationState, SparkError, SparkErrorKind};
 
-use super::effect::{Effect, Evidence};
+use super::effect::{Evidence, when_stopped};
 use super::machine::{Failure, KnownStatus, Stopped};
 
 /// Converts Spark's error for one operation. If Spark has cancelled the operation, `stopped` says how far the operation
@@ -34,16 +36,15 @@ pub(super) fn failure_of(error: SparkError, stopped: Stopped) -> Failure {
     }
 }
 
-/// Converts the status that Spark reports for an operation. `effect` is what the operation's statement can
-/// change.
-pub(super) fn known(status: Option<OperationState>, effect: Effect) -> KnownStatus {
+/// Converts the status that Spark reports for an operation. `effects` are those of the operation's statement.
+pub(super) fn known(status: Option<OperationState>, effects: Effects) -> KnownStatus {
     match status {
         Some(OperationState::Running) => KnownStatus::Running,
         Some(OperationState::Terminating) => KnownStatus::Ending,
         Some(OperationState::Succeeded) => KnownStatus::Succeeded,
         Some(OperationState::Failed) => KnownStatus::Failed,
         Some(OperationState::Cancelled) => {
-            KnownStatus::Cancelled(effect.when_stopped(Evidence::default()))
+            KnownStatus::Cancelled(when_stopped(effects, Evidence::default()))
         }
         Some(OperationState::Unknown | OperationState::Unspecified) | None => KnownStatus::Unknown,
     }

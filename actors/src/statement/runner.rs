@@ -8,6 +8,7 @@ use std::time::Duration;
 use libra_proto::parameters::with_parameters;
 use libra_proto::registry::{GuardedWrite, StatementRecord, StatementSource, Written};
 use libra_proto::safety::{self, Safety};
+use libra_proto::sql::{Effects, classify};
 use libra_proto::types::{Epoch, ErrorClass, JobId, NodeId, UserName};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -26,7 +27,7 @@ use crate::spark::{
     Body, Poisoned, Response, ResponseStream, SparkError, SparkErrorKind, SparkSession,
 };
 
-use super::effect::{Effect, Evidence};
+use super::effect::{Evidence, ask_spark, when_stopped};
 use super::failure::{failure_of, known, not_stored};
 use super::machine::{
     Action, End, Event, Failure, Intents, Limits, Machine, Now, RecoveryState, Stopped,
@@ -216,8 +217,8 @@ impl Runner {
     }
 
     /// What the statement can change.
-    pub(super) fn effect(&self) -> Effect {
-        Effect::of(&self.statement.code)
+    pub(super) fn effects(&self) -> Effects {
+        classify(&self.statement.code)
     }
 
     /// The statement's write as the registry has it now, if it can continue after the loss of the server.
@@ -249,7 +250,7 @@ impl Runner {
                 remembers_operations: self.remembers_operations,
                 seen: stored.begun,
                 stored_whole: stored.complete || stored.truncated,
-                only_reads: self.effect() == Effect::Nothing,
+                only_reads: self.effects().only_reads(),
                 session_continues: self.session_continues,
             },
         );
@@ -342,7 +343,7 @@ impl Runner {
                 self.read(attached, writer, machine, begun).await
             }
             Action::AskStatus => match self.spark.status(operation).await {
-                Ok(status) => Event::Status(known(status, self.effect())),
+                Ok(status) => Event::Status(known(status, self.effects())),
                 Err(error) => Event::Failed(failure_of(error, Stopped::Unclear)),
             },
             Action::Poison => match timeout(POISON_LIMIT, self.spark.poison(operation)).await {
@@ -488,19 +489,17 @@ impl Runner {
             return Failure::Statement(*error.error);
         }
         let has_failed_job = error.kind == SparkErrorKind::JobCancelled;
-        let (effect, known) = (
-            self.effect(),
+        let (effects, known) = (
+            self.effects(),
             Evidence {
                 answered,
                 has_failed_job,
             },
         );
         let stopped = if error.is_cancel() {
-            effect
-                .ask_spark(&self.spark, &self.statement.operation_id, known)
-                .await
+            ask_spark(effects, &self.spark, &self.statement.operation_id, known).await
         } else {
-            effect.when_stopped(known)
+            when_stopped(effects, known)
         };
         failure_of(error, stopped)
     }

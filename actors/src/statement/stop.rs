@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use libra_proto::sql::Writes;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::failpoint;
@@ -37,7 +38,7 @@ impl Runner {
     pub(super) async fn stop(&self) -> Event {
         self.until_stopping().await;
         let limit = Duration::from_millis(self.limits.stop_ms);
-        let writes = self.effect().is_by_jobs();
+        let writes = matches!(self.effects().writes, Writes::Rows | Writes::Deletion);
         let begun = Instant::now();
         let (mut answered, mut waits_since, mut pause) = (begun, begun, MIN_PAUSE);
         loop {

@@ -5,13 +5,10 @@ mod blocks;
 mod effects;
 mod result_cache;
 mod script;
+pub mod unclassified;
 
-pub(crate) use effects::words;
-pub use effects::{
-    can_write, is_one_of, is_query, may_add_to_session, may_change_session, may_name_table,
-    only_reads, variable_decides_kind,
-};
-pub use result_cache::{is_connection_setup, query_hash};
+pub use effects::{Effects, Output, SessionEffect, Steps, Writes, classify};
+pub use result_cache::{is_connection_setup, may_name_table, query_hash};
 pub use script::{Script, split};
 
 /// Keywords that auto-completion offers, separated by spaces.
@@ -33,6 +30,18 @@ pub const BYTE_ORDER_MARK: char = '\u{feff}';
 /// Quotes a name for SQL.
 pub fn quoted(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
+}
+
+/// Whether `words` contains the word, in upper or lower case.
+pub fn is_one_of(word: &str, words: &[&str]) -> bool {
+    words.iter().any(|it| it.eq_ignore_ascii_case(word))
+}
+
+/// The words of a statement, without comments, strings and quoted names.
+pub(crate) fn words(sql: &str) -> impl Iterator<Item = &str> {
+    let tokens = std::iter::successors(next_token(sql, 0), |it| next_token(sql, it.end));
+    let words = tokens.filter(|token| token.kind == Kind::Word);
+    words.map(|token| &sql[token.start..token.end])
 }
 
 /// The kind of a token.

@@ -3,11 +3,15 @@
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use super::effects::{is_one_of, words};
-use super::{Kind, next_token};
+use super::{Kind, is_one_of, next_token, words};
 
 /// Maximum length of a setup statement. Clients send nothing longer when they connect.
 const MAX_SETUP_BYTES: usize = 1_024;
+
+/// Whether a query may name a table. False for a query such as `SELECT 1`.
+pub fn may_name_table(sql: &str) -> bool {
+    words(sql).any(|word| is_one_of(word, &["FROM", "TABLE", "JOIN"]))
+}
 
 /// Whether the statement selects a schema, changes a setting or tests a connection, and depends on no rows and no clock.
 pub fn is_connection_setup(sql: &str) -> bool {

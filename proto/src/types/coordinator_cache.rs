@@ -2,7 +2,7 @@
 
 use super::ids::JobId;
 use crate::registry::{CacheEntryTerms, StatementRecord, StatementState};
-use crate::sql::{is_one_of, may_change_session, words};
+use crate::sql::{is_one_of, words};
 
 impl StatementRecord {
     /// The statement whose cache entry this one has hit. `None` unless it was a hit in the coordinator cache.
@@ -50,6 +50,6 @@ impl StatementRecord {
 
     /// Whether Libra sends the statement to Spark itself, and it may change the state of its session.
     pub fn may_change_session(&self) -> bool {
-        !self.only_reads && self.forwarded.is_none() && may_change_session(&self.code)
+        !self.only_reads && self.forwarded.is_none() && self.sql_effects().may_change_session
     }
 }

@@ -1,7 +1,7 @@
 //! Whether a statement has changed data, and how error messages say that.
 
-use crate::registry::{StatementRecord, StatementState, Written};
-use crate::sql::can_write;
+use crate::registry::{SqlEffects, StatementRecord, StatementState, Written};
+use crate::sql::unclassified;
 
 impl Written {
     /// The value as the APIs write it. Empty if it is unspecified.
@@ -38,10 +38,16 @@ impl Written {
 }
 
 impl StatementRecord {
+    /// What the statement's text can do. The answer is the same in all builds, so `apply` can use it.
+    pub fn sql_effects(&self) -> SqlEffects {
+        self.effects
+            .unwrap_or_else(|| unclassified::effects(&self.code))
+    }
+
     /// Whether the statement can change tables, files or the catalog. True in doubt.
     pub fn can_write(&self) -> bool {
         !self.is_query()
-            && (self.has_unknown_kind || self.has_plan_around_sql() || can_write(&self.code))
+            && (self.has_unknown_kind || self.has_plan_around_sql() || self.sql_effects().can_write)
     }
 
     /// Whether a client has sent a plan that does more than its SQL text, for example write the selected rows.

@@ -23,7 +23,6 @@ mod plan;
 mod plan_names;
 mod probes;
 mod queries;
-mod query_text;
 mod reads;
 mod recorded;
 mod request;

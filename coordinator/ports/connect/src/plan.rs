@@ -12,10 +12,9 @@ use bytes::Bytes;
 use libra_actors::probes::may_be_small;
 use libra_actors::spark::ProbedPlan;
 use libra_proto::registry::Forwarded;
-use libra_proto::sql::may_change_session;
+use libra_proto::sql::classify;
 
 use super::plan_names::{UNKNOWN, command, relation, subject};
-use super::query_text::is_query;
 use super::reads::relation_only_reads;
 use super::wire::{Value, only, only_bytes, values};
 
@@ -103,7 +102,7 @@ impl Execution {
         let only_reads = number == ROOT && relation_only_reads(&operation);
         let command = only(&operation, |_| number == COMMAND).map(|(command, _)| command);
         let leaves_session_unchanged = match (command, steps.sql) {
-            (None | Some(SQL_COMMAND), Some(sql)) => !may_change_session(sql),
+            (None | Some(SQL_COMMAND), Some(sql)) => !classify(sql).may_change_session(),
             (Some(command), _) => WRITES.contains(&command),
             (None, None) => false,
         };
@@ -298,7 +297,7 @@ fn of_sql_command(body: &[u8]) -> Option<(Steps<'_>, Kind)> {
         _ => Steps::default().then(value.bytes()?),
     };
     // Only an SQL text without other relations can be recognized as a query: other relations may contain commands.
-    let is_query = steps.names.len() == 1 && steps.sql.is_some_and(is_query);
+    let is_query = steps.names.len() == 1 && steps.sql.is_some_and(|it| classify(it).is_query());
     let kind = if is_query { Kind::Analysis } else { Kind::Work };
     Some((steps, kind))
 }

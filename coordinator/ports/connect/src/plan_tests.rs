@@ -185,62 +185,6 @@ fn a_command_with_duplicate_fields_is_classified_as_work() {
 }
 
 #[test]
-fn only_unambiguous_queries_are_classified_as_queries() {
-    let queries = [
-        "SELECT 1",
-        " \n(( select a FROM t) UNION SELECT b FROM u)",
-        "VALUES (1), (2)",
-        "TABLE t",
-        "FROM t SELECT a",
-        "FROM t |> WHERE a = 1",
-        "WITH a AS (SELECT 1) SELECT updated_at FROM a",
-        "WITH RECURSIVE a(n) MAX RECURSION LEVEL 5 AS (SELECT 1) SELECT * FROM a",
-        "/* {\"app\": \"dbt\"} */ -- b\nSELECT /*+ BROADCAST(t) */ r'\\' FROM t -- INSERT",
-        "SELECT 'DELETE', update FROM t",
-    ];
-    for text in queries {
-        assert!(is_query(text), "{text}");
-    }
-    let others = [
-        "",
-        "(",
-        "1",
-        "SELECTED",
-        "`SELECT`",
-        "INSERT INTO t SELECT 1",
-        "DROP TABLE t",
-        "SHOW TABLES",
-        "EXPLAIN SELECT 1",
-        "SET a = 1",
-        "CREATE TABLE t AS SELECT 1",
-        "CACHE TABLE t AS SELECT 1",
-        "EXECUTE IMMEDIATE 'SELECT 1'",
-        "BEGIN SELECT 1; END",
-        "select: BEGIN DROP TABLE t; END",
-        "FROM s INSERT INTO t SELECT *",
-        "FROM s INSERT INTO t SELECT a INSERT INTO u SELECT b",
-        "WITH a AS (SELECT 1) INSERT INTO t SELECT * FROM a",
-        "WITH a AS (SELECT 1) UPDATE t SET b = 1",
-        "WITH a AS (SELECT 1) DELETE FROM t",
-        "with a as (select 1) merge into t using a on b = c when matched then delete",
-        "WITH a AS (SELECT 1)/**/INSERT/**/INTO t SELECT * FROM a",
-        // Spark reads all three as an INSERT.
-        "FROM a JOIN b ON c = 1e+5INSERT INTO t SELECT *",
-        "FROM a JOIN b ON c = 1e+5dINSERT INTO t SELECT *",
-        "FROM s ınſert INTO t SELECT *",
-        "/* /*+ */ DROP TABLE t /* */ SELECT 1",
-        "-- \\\nSELECT\nDROP TABLE t",
-        "/* SELECT 1",
-        "/*+ a */ SELECT 1",
-        "SELECT${a}",
-        "FROM t ${a}",
-    ];
-    for text in others {
-        assert!(!is_query(text), "{text}");
-    }
-}
-
-#[test]
 fn a_compressed_plan_is_parsed_only_within_the_size_limit() {
     let compressed = |op_type: u32, operation: &[u8]| {
         let data = zstd::bulk::compress(operation, 1).unwrap();

@@ -11,7 +11,8 @@
 
 use std::io::{BufRead, BufReader, Read as _};
 
-use super::query_text::is_query;
+use libra_proto::sql::classify;
+
 use super::wire::{Fields, Value, only_bytes, values};
 
 /// Plans with more levels count as writing.
@@ -154,7 +155,7 @@ fn only_reads(source: impl BufRead) -> Option<()> {
                 let field_end = reader.at.checked_add(length).filter(|it| *it <= end)?;
                 match content {
                     Content::Data => reader.skip(length)?,
-                    Content::Query => is_query(&reader.text(length)?).then_some(())?,
+                    Content::Query => classify(&reader.text(length)?).is_query().then_some(())?,
                     Content::Message(message) if open.len() < MAX_LEVELS => {
                         open.push((message, field_end));
                     }

@@ -11,7 +11,8 @@
 //! - `settings`: the settings that Libra obeys itself, and those that it refuses.
 //!
 //! **Invariant:** sessions, statements and cursors are in the registry, so any node can answer the next call. Only a
-//! result that is too large to be stored must be read through one node.
+//! result that is too large to be stored must be read through one node. A statement that was sent over a binary
+//! connection ends with that connection.
 
 mod binary;
 mod call;

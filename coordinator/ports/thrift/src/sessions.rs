@@ -104,7 +104,8 @@ impl Session {
         mut request: SubmitRequest,
         overlay: &[(&str, &str)],
     ) -> Result<StatementSnapshot, ServiceError> {
-        if call.sender.sessions.is_none() {
+        let is_binary = call.sender.sessions.is_some();
+        if !is_binary {
             // An earlier SET may have gone through another node.
             call.services.core.catch_up(&self.caller).await?;
         }
@@ -139,15 +140,19 @@ impl Session {
             idempotency_key,
             body_hash,
             source: StatementSource::Thrift,
-            client: Some(Client::InOpenSession),
+            client: Some(if is_binary {
+                Client::OnConnection
+            } else {
+                Client::InOpenSession
+            }),
             trace_context: None,
         };
-        Ok(call
-            .services
-            .statements
-            .submit(&self.caller, submission)
-            .await?
-            .statement)
+        let statements = &call.services.statements;
+        let statement = statements.submit(&self.caller, submission).await?.statement;
+        if is_binary {
+            statements.end_with_connection(statement.job(), call.sender.peer.closed.clone());
+        }
+        Ok(statement)
     }
 }
 
@@ -349,7 +354,7 @@ pub(crate) async fn info(call: &Call<'_>) -> Result<Fields, Failure> {
 }
 
 /// Closes the sessions of a binary connection that has ended, unless the client goes on with them elsewhere. Their
-/// queries are cancelled, but their writes may end.
+/// statements were cancelled with the connection, but a commit that has begun may end.
 pub(crate) fn close_abandoned(services: &Services, sender: &Sender) {
     for (handle, caller) in sender
         .sessions
@@ -361,7 +366,7 @@ pub(crate) fn close_abandoned(services: &Services, sender: &Sender) {
             loop {
                 sleep(RECONNECT_TIME).await;
                 let caller = with_leader_wait(caller.clone());
-                match close_unless_it_writes(&services, &caller, handle, &connection).await {
+                match close_unless_busy(&services, &caller, handle, &connection).await {
                     Ok(false) => {}
                     Err(error) if error.code == ErrorCode::NoLeader => {}
                     Ok(true) => return,
@@ -375,7 +380,7 @@ pub(crate) fn close_abandoned(services: &Services, sender: &Sender) {
 }
 
 /// Returns false if the caller must try again later.
-async fn close_unless_it_writes(
+async fn close_unless_busy(
     services: &Services,
     caller: &Caller,
     handle: Uuid,
@@ -390,15 +395,8 @@ async fn close_unless_it_writes(
         .statements
         .active_statements(caller, &session.id)
         .await?;
-    for query in active.iter().filter(|it| it.record.only_reads) {
-        services
-            .statements
-            .cancel(caller, query.job(), None)
-            .await?;
-    }
-    let has_writes = active.iter().any(|it| !it.record.only_reads);
-    if !has_writes {
+    if active.is_empty() {
         services.sessions.close_session(caller, &session.id).await?;
     }
-    Ok(!has_writes)
+    Ok(active.is_empty())
 }

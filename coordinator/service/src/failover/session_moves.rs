@@ -22,7 +22,7 @@ use libra_proto::registry::{
     StatementRecord, command,
 };
 use libra_proto::safety::{self, Safety};
-use libra_proto::sql::may_change_session;
+use libra_proto::sql::classify;
 use libra_proto::types::{ErrorClass, JobId, SessionId, suspended_server_name};
 use libra_raft::registry::Registry;
 use libra_storage::live::LiveStatuses;
@@ -609,7 +609,7 @@ fn can_be_left_behind(statement: &StatementRecord, waits_for_reader: bool) -> bo
     match &statement.forwarded {
         Some(forwarded) => forwarded.leaves_session_unchanged,
         // A move restarts the statement's runner. Rows that go straight to a reader are not stored, and would be lost.
-        None => !may_change_session(&statement.code) && !waits_for_reader,
+        None => !classify(&statement.code).may_change_session() && !waits_for_reader,
     }
 }
 

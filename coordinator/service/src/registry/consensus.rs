@@ -4,7 +4,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use libra_actors::ports::RegistryPort as _;
-use libra_proto::registry::{Command, Rejection, Unreachable, applied, command};
+use libra_proto::registry::{Command, Rejection, RejectionCode, Unreachable, applied, command};
 use libra_proto::types::NodeId;
 use libra_raft::registry::Registry;
 use libra_raft::{Outcome, ProposeError};
@@ -16,6 +16,9 @@ use crate::{Caller, Core, ErrorCode, ServiceError};
 
 // Pause between two attempts to reach a leader. An election takes ten times as long.
 const RETRY_EVERY: Duration = Duration::from_millis(25);
+
+// Pause before a command is proposed again because the registry did not answer.
+const COMMIT_AGAIN_AFTER: Duration = Duration::from_millis(200);
 
 // A proposal may run this long past its deadline, because the registry waits until the deadline before it reports what
 // it knows about the outcome.
@@ -94,6 +97,21 @@ impl Core {
     ) -> Result<applied::Result, ServiceError> {
         let outcome = self.try_propose(caller, kind).await?;
         outcome.map_err(|rejection| refused(&rejection))
+    }
+
+    /// Proposes a command again and again until the registry answers. If the registry refuses the command because its
+    /// epoch is too old, returns the session's current epoch.
+    pub(crate) async fn commit(&self, kind: command::Kind) -> Option<u64> {
+        loop {
+            let caller = self.caller(Instant::now());
+            match self.try_propose(&caller, kind.clone()).await {
+                Ok(Err(refusal)) if refusal.code() == RejectionCode::StaleEpoch => {
+                    return Some(refusal.limit);
+                }
+                Ok(_) => return None,
+                Err(_) => sleep(COMMIT_AGAIN_AFTER).await,
+            }
+        }
     }
 
     /// Proposes a change of tokens, users or groups, and waits up to 3 s for all live nodes to apply it. Returns

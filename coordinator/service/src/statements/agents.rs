@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use libra_api::SubmitRequest;
 use libra_config::McpMode;
 use libra_proto::registry::{NoteAnswer, Sharing, StatementSource, command};
-use libra_proto::sql::{can_write, may_add_to_session};
+use libra_proto::sql::classify;
 use libra_proto::types::{JobId, quoted_name};
 use libra_raft::registry::{Registry, SHARED_SESSION};
 use serde_json::{Value, json};
@@ -105,7 +105,7 @@ impl AgentWork {
                 sql,
                 parameters,
                 again,
-            } if can_write(sql) => {
+            } if classify(sql).can_write() => {
                 let text = sql.trim().trim_end_matches(';').trim_end();
                 let parameters = parameters
                     .as_ref()
@@ -252,7 +252,7 @@ impl StatementService {
 /// Refuses SQL that may leave state in the session. `ALTER` and `DROP` are allowed, because an agent's session has no
 /// temporary objects for them to change.
 fn check_stateless(sql: &str) -> Result<(), ServiceError> {
-    if !may_add_to_session(sql) {
+    if !classify(sql).may_add_to_session() {
         return Ok(());
     }
     let allowed = "one Spark SQL statement that creates no session state (no USE, SET, CACHE, CALL, variables, \

@@ -2,24 +2,21 @@
 //! itself: `libra_connect` forwards them to Spark.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use libra_actors::probes::Prober;
 use libra_proto::registry::{
-    Attend, CancelStatements, Finish, Forwarded, NoteSessionState, RejectionCode, SessionRecord,
+    Attend, CancelStatements, Finish, Forwarded, NoteSessionState, SessionRecord,
     SessionStateChange, StatementError, StatementRecord, StatementSource, StatementState,
     StreamingQuery, Submit, UpdateOperation, Written, applied, command,
 };
+use libra_proto::sql::classify;
 use libra_proto::types::{JobId, SessionId};
 use libra_raft::registry::Registry;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::statements::dbt::label_dbt_statement;
 use crate::statements::tags::check_tags;
 use crate::{Caller, OperationService, ServiceError};
-
-/// Pause before a command is proposed again because the registry did not answer.
-const RETRY_EVERY: Duration = Duration::from_millis(200);
 
 /// An operation of a Spark Connect client, which Libra forwards to Spark.
 #[derive(Debug, Clone)]
@@ -149,6 +146,7 @@ impl OperationService {
             user: caller.user.to_string(),
             limiting_pool: self.pools.limiting_pool(caller, &operation.pool),
             pool: operation.pool,
+            effects: Some(classify(&operation.code).into()),
             code: operation.code,
             description: operation.description,
             tags: operation.statement_tags,
@@ -239,7 +237,7 @@ impl OperationService {
             boot_id: self.core.options.process.identity.boot_id(),
             has_left,
         };
-        self.commit(command::Kind::Attend(connection)).await;
+        self.core.commit(command::Kind::Attend(connection)).await;
     }
 
     /// The operations that have not ended and whose clients are connected to this node, according to the registry.
@@ -270,7 +268,9 @@ impl OperationService {
             is_finished: false,
             streaming_query: Some(query),
         };
-        self.commit(command::Kind::UpdateOperation(update)).await;
+        self.core
+            .commit(command::Kind::UpdateOperation(update))
+            .await;
     }
 
     /// Records what a call has changed in a client's session. `change` comes from Libra's plug-in in Spark.
@@ -279,7 +279,9 @@ impl OperationService {
             session_id: id.to_string(),
             change: Some(change),
         };
-        self.commit(command::Kind::NoteSessionState(proposal)).await;
+        self.core
+            .commit(command::Kind::NoteSessionState(proposal))
+            .await;
     }
 
     /// Commits how an operation has ended. Has no effect if the registry already knows the end. `failure`: its error, and
@@ -314,23 +316,8 @@ impl OperationService {
         let mut epoch = self.core.view(epoch_of).unwrap_or_default();
         // The registry refuses the command if the session has moved since the epoch was read. Then the loop tries
         // again with the newer epoch.
-        while let Some(newer) = self.commit(finish(epoch)).await {
+        while let Some(newer) = self.core.commit(finish(epoch)).await {
             epoch = newer;
-        }
-    }
-
-    /// Proposes a command again and again until the registry answers. If the registry refuses the command because its
-    /// epoch is too old, returns the session's current epoch.
-    async fn commit(&self, kind: command::Kind) -> Option<u64> {
-        loop {
-            let caller = self.core.caller(Instant::now());
-            match self.core.try_propose(&caller, kind.clone()).await {
-                Ok(Err(refusal)) if refusal.code() == RejectionCode::StaleEpoch => {
-                    return Some(refusal.limit);
-                }
-                Ok(_) => return None,
-                Err(_) => sleep(RETRY_EVERY).await,
-            }
         }
     }
 

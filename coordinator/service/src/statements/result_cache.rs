@@ -8,7 +8,7 @@ use libra_api::SubmitRequest;
 use libra_proto::registry::{
     CacheLookup, StatementRecord, StatementSource, StatementState, Submit,
 };
-use libra_proto::sql::{is_query, may_name_table, query_hash};
+use libra_proto::sql::{classify, may_name_table, query_hash};
 use libra_proto::types::JobId;
 use serde_json::json;
 
@@ -43,7 +43,7 @@ impl StatementService {
         request: &SubmitRequest,
         source: StatementSource,
     ) -> Option<Box<CacheLookup>> {
-        if !is_query(&request.code) {
+        if !classify(&request.code).is_query() {
             return None;
         }
         let mut cache = Box::<CacheLookup>::default();

@@ -7,7 +7,7 @@ use libra_actors::failpoint;
 use libra_api::SubmitRequest;
 use libra_proto::parameters::{InvalidParameter, with_parameters};
 use libra_proto::registry::{Mode, StatementSource, Submit, applied, command};
-use libra_proto::sql::{may_add_to_session, only_reads};
+use libra_proto::sql::classify;
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::{JobId, SessionId, refusal_of_set};
 use libra_raft::registry::SHARED_SESSION;
@@ -47,6 +47,8 @@ pub struct Submission {
 pub enum Client {
     /// A client that has opened its session before.
     InOpenSession,
+    /// Like [`Self::InOpenSession`], but the client cannot reattach: see [`StatementService::end_with_connection`].
+    OnConnection,
     /// Like [`Self::InOpenSession`], but each statement waits until the earlier ones have ended.
     InOrder,
     /// A program that uses the REST API. It has chosen this id for its session. The program's first statement creates
@@ -65,7 +67,9 @@ impl Client {
                 i32::MAX.to_string(),
             )]
             .into(),
-            Self::InOpenSession | Self::InOrder | Self::Program(_) => BTreeMap::new(),
+            Self::InOpenSession | Self::OnConnection | Self::InOrder | Self::Program(_) => {
+                BTreeMap::new()
+            }
         }
     }
 }
@@ -345,7 +349,9 @@ impl StatementService {
         let group = self.pools.group_for(caller, &pool);
         let is_client = submission.client.is_some();
         let (session, create_if_missing) = match (submission.client, mode) {
-            (Some(Client::InOpenSession | Client::InOrder), _) => (submission.session, None),
+            (Some(Client::InOpenSession | Client::OnConnection | Client::InOrder), _) => {
+                (submission.session, None)
+            }
             (_, Mode::Shared | Mode::Unspecified)
                 if !self
                     .sessions
@@ -402,11 +408,17 @@ impl StatementService {
         let refused = refusal_of_set(&request.code, is_thrift);
         let mut access = self.privileges.statement_access(caller);
         access.is_reader |= caller.only_reads;
+        let effects = classify(&request.code);
         let mut submit = Submit {
             failed: refused.map(Box::new),
             session_id: session.to_string(),
-            changes_session: may_add_to_session(&request.code),
-            only_reads: only_reads(&request.code),
+            changes_session: effects.may_add_to_session(),
+            only_reads: effects.only_reads(),
+            effects: Some(effects.into()),
+            connection_node: match submission.client {
+                Some(Client::OnConnection) => self.core.options.node_id.0,
+                _ => 0,
+            },
             in_order: submission.client == Some(Client::InOrder),
             user: caller.user.to_string(),
             limiting_pool: self.pools.limiting_pool(caller, &pool),

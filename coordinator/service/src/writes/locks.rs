@@ -11,6 +11,7 @@ use libra_raft::registry::Registry;
 use serde_json::json;
 use tokio::time::Instant;
 
+use super::connections::check_connections;
 use crate::{BackgroundService, Caller, ServerService, ServiceError};
 
 /// The registry keeps the names of changed directories for a long time.
@@ -40,6 +41,7 @@ impl ServerService {
             });
         let process = owner.process.clone();
         if has_news {
+            check_connections(&self.core, caller, &owner, &report.writes).await?;
             let owner = Some(LockOwner {
                 sequence: report.sequence,
                 locks: report.locks.iter().map(with_short_directories).collect(),
@@ -47,7 +49,7 @@ impl ServerService {
             });
             self.core
                 .propose(
-                    caller,
+                    &self.core.with_new_deadline(caller),
                     command::Kind::SyncLocks(SyncLocks {
                         owner,
                         writes: report.writes.clone(),

@@ -233,6 +233,7 @@ impl Step<'_> {
             Kind::PutFile(command) => self.put_file(command),
             Kind::PutFileReplicas(command) => self.put_file_replicas(command),
             Kind::RemoveFiles(command) => self.remove_files(command),
+            Kind::CheckConnection(command) => self.check_connection(command),
             Kind::SyncLocks(command) => self.sync_locks(command),
             Kind::ReportCacheLookup(command) => self.report_cache_lookup(command),
             Kind::NoteWriter(command) => self.record_writer(command),

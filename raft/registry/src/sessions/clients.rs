@@ -120,6 +120,7 @@ impl Step<'_> {
 
     /// Records that all clients of a node have lost their connection, because the node's process has ended.
     pub(crate) fn disconnect_clients(&mut self, node_id: u64) {
+        self.cancel_with_connections_of(node_id);
         let is_connected = |statement: &StatementRecord| {
             let forwarded = statement.forwarded.as_ref();
             forwarded.is_some_and(|it| it.node_id == node_id && it.left_at_ms == 0)

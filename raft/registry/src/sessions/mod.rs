@@ -1,10 +1,12 @@
 //! Sessions, from their creation to their end.
 //!
-//! Commands: [`lifecycle`], [`closing`], [`clients`] and [`displacement`]. A session changes its node in [`moves`], and
-//! its Spark server in [`session_state`] and [`suspension`]. Reads: [`default_sessions`] and [`retention`].
+//! Commands: [`lifecycle`], [`closing`], [`clients`], [`connections`] and [`displacement`]. A session changes its node
+//! in [`moves`], and its Spark server in [`session_state`] and [`suspension`].
+//! Reads: [`default_sessions`] and [`retention`].
 
 mod clients;
 mod closing;
+mod connections;
 mod default_sessions;
 mod displacement;
 pub(crate) mod lifecycle;

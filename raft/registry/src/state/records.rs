@@ -265,6 +265,13 @@ pub(crate) fn has_intent(statement: &StatementRecord) -> bool {
     statement.cancel_requested_at_ms != 0 || statement.timed_out_at_ms != 0
 }
 
+/// Whether the statement's client may have lost its connection, and may take the write for failed.
+pub(crate) fn may_have_lost_client(statement: &StatementRecord) -> bool {
+    statement.connection.is_some_and(|it| {
+        it.asked == 0 || it.confirmed != it.asked || statement.cancel_requested_at_ms != 0
+    })
+}
+
 /// Creates the value of `CreateSession.idempotency_key`: the key (`<path>\n<key>`), a line break, and the hash of the
 /// request body in hex. An empty key gives an empty value.
 pub fn session_key(key: &str, body_hash: &[u8]) -> String {

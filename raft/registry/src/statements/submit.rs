@@ -4,8 +4,8 @@ use libra_proto::registry::{
     CreateSession, Rejection, RejectionCode, SessionRecord, SessionState, StatementError,
     StatementRecord, StatementSource, StatementState, Submit, Submitted, Written, applied,
 };
-use libra_proto::sql::variable_decides_kind;
-use libra_proto::types::{JobId, SECOND_LEVEL};
+use libra_proto::sql::unclassified::has_unknown_kind;
+use libra_proto::types::{FOURTH_LEVEL, JobId, SECOND_LEVEL};
 
 use super::cache::coordinator_cache_reads::Lookup;
 use crate::apply::{Outcome, Step, malformed, refuse_ended};
@@ -373,6 +373,9 @@ impl Step<'_> {
     ) -> StatementRecord {
         let starts = state == StatementState::Running;
         let incarnation = session.incarnation.as_ref();
+        let effects = command
+            .effects
+            .filter(|_| self.registry.feature_level() >= FOURTH_LEVEL);
         let mut record = StatementRecord {
             job: job.0,
             session_id: command.session_id.clone(),
@@ -416,7 +419,10 @@ impl Step<'_> {
                 .unwrap_or_default(),
             only_reads: command.only_reads,
             has_unknown_kind: self.registry.feature_level() >= SECOND_LEVEL
-                && variable_decides_kind(&command.code),
+                && effects.is_none()
+                && has_unknown_kind(&command.code),
+            effects,
+            connection: self.new_connection_check(command),
             // A client sends a forwarded operation to Spark itself, so no other node needs the user's privileges.
             access: command
                 .access

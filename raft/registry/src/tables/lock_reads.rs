@@ -97,7 +97,7 @@ impl Registry {
     }
 
     /// The running statement that has this attempt as its current attempt.
-    pub(super) fn with_current_attempt(
+    pub(crate) fn with_current_attempt(
         &self,
         owner: &LockOwner,
         attempt: &str,

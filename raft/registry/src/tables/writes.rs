@@ -7,11 +7,10 @@ use libra_proto::registry::{
     LockOwner, ResolveWrite, StatementRecord, StatementState, WriteRequest, Written, resolve_write,
 };
 use libra_proto::safety::{self, Safety};
-use libra_proto::sql::may_change_session;
 use libra_proto::types::{ErrorClass, JobId, THIRD_LEVEL};
 
 use crate::apply::{Outcome, Step, done, malformed};
-use crate::state::records::{has_intent, holds_slot};
+use crate::state::records::{has_intent, holds_slot, may_have_lost_client};
 use crate::statements::ends::{End, timeout_error};
 
 /// Attempts are limited, because the write itself may have crashed its server.
@@ -29,8 +28,14 @@ impl Step<'_> {
             .write
             .as_ref()
             .is_some_and(|it| it.attempt.is_empty());
+        let has_grant = statement.write.as_ref().is_some_and(|it| it.has_grant);
+        // A commit that has its grant goes on without the client.
+        let is_abandoned = request.asks_for_grant && !has_grant && may_have_lost_client(statement);
         if is_first_report && self.end_if_session_differs(job) {
             return self.keep_slot(job);
+        }
+        if is_abandoned {
+            self.cancel_one(job);
         }
         let locks = owner.locks.iter();
         let locks = locks.filter(|it| it.attempt == request.attempt && !it.name.is_empty());
@@ -49,7 +54,7 @@ impl Step<'_> {
             }
             write.attempt.clone_from(&request.attempt);
             write.process.clone_from(&owner.process);
-            if request.asks_for_grant && !safety::is_off(Safety::WriteGate) {
+            if request.asks_for_grant && !is_abandoned && !safety::is_off(Safety::WriteGate) {
                 // A later receipt does not cover an earlier change that had no receipt.
                 if !write.has_grant || write.has_receipt() {
                     write.receipt.clone_from(&request.receipt);
@@ -142,7 +147,7 @@ impl Step<'_> {
         let may_be_changing = self.registry.running_statements().any(|other| {
             let changes_session = || match &other.forwarded {
                 Some(forwarded) => !forwarded.leaves_session_unchanged,
-                None => may_change_session(&other.code),
+                None => other.sql_effects().may_change_session,
             };
             other.session_id == *id
                 && other.write.is_none()
@@ -172,6 +177,12 @@ impl Step<'_> {
             || (write.has_grant && class == Some(ErrorClass::ServerLost))
         {
             in_doubt("the statement's session or client ended before Libra could check the commit")
+        } else if !write.has_grant
+            && statement.connection.is_some()
+            && statement.cancel_requested_at_ms != 0
+        {
+            // The refusal of its grant can reach the write before the interrupt does.
+            End::cancelled()
         } else if write.has_grant || end.written != Written::Unknown {
             end
         } else if class == Some(ErrorClass::OutcomeUnknown) {

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use libra_middleware::Access;
-use libra_proto::sql::is_query;
+use libra_proto::sql::classify;
 use libra_proto::types::JobId;
 use libra_service::clock::now_ms;
 use libra_service::{
@@ -206,7 +206,7 @@ impl Call {
             let page = reader.page(offset, bookmark.rows, RenderOptions::default());
             page.await.map_err(|error| unreadable(bookmark.job, error))
         };
-        let source = if is_query(&statement.record.code) {
+        let source = if classify(&statement.record.code).is_query() {
             Source::Query
         } else {
             Source::Command

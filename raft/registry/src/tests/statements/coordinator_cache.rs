@@ -19,7 +19,7 @@ use libra_proto::registry::StatementState::{Failed, Succeeded};
 use libra_proto::registry::TableWriters;
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
-use libra_proto::sql::{is_query, only_reads};
+use libra_proto::sql::classify;
 use libra_proto::types::JobId;
 
 use crate::Registry;
@@ -70,8 +70,8 @@ impl Bench {
         };
         let mut submit = Submit {
             code: code.to_owned(),
-            only_reads: only_reads(code),
-            cache: is_query(code).then(|| cache.into()),
+            only_reads: classify(code).only_reads(),
+            cache: classify(code).is_query().then(|| cache.into()),
             allows_coordinator_cache: true,
             ..self.next_submit("a", "default")
         };

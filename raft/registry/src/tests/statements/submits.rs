@@ -248,6 +248,24 @@ fn sessions_cannot_be_created_before_the_settings_are_seeded() {
 }
 
 #[test]
+fn the_proposer_says_what_a_text_can_do_from_the_fourth_level() {
+    let code = "EXPLAIN EXECUTE IMMEDIATE 'DROP TABLE t'";
+    for (level, expected) in [(3, false), (4, true)] {
+        let mut bench = Bench::with_open_session(1);
+        bench.registry.records.feature_level = level;
+        let statement = bench.accept(Submit {
+            code: code.to_owned(),
+            effects: Some(libra_proto::sql::classify(code).into()),
+            connection_node: 1,
+            ..submit_to("a", "default", "op")
+        });
+        assert_eq!(statement.can_write(), expected);
+        assert_eq!(statement.may_change_session(), expected);
+        assert_eq!(statement.connection.is_some(), expected);
+    }
+}
+
+#[test]
 fn a_text_that_a_variable_can_turn_into_a_write_counts_as_a_write() {
     let mut bench = Bench::with_open_session(1);
     for (code, can_write) in [("FROM t ${rest}", true), ("SELECT ${column}", false)] {

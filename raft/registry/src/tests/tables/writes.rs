@@ -121,6 +121,63 @@ fn termination() -> Kind {
     Kind::RecordTermination(RecordTermination { process, evidence })
 }
 
+/// Like [`guarded`], for a write that ends with its client's connection to node 7. The answers are to these questions of
+/// the leader; 0 is a new question.
+fn on_connection(checks: &[u32]) -> Bench {
+    let mut bench = bench();
+    bench.register(&[7]);
+    bench.accept(Submit {
+        code: "INSERT INTO t VALUES (1)".to_owned(),
+        connection_node: 7,
+        ..submit_to("a", "default", "op")
+    });
+    assert!(bench.asks(&attempt("spark-a"), None));
+    for confirms in checks.iter().copied() {
+        bench.done(Kind::CheckConnection(CheckConnection { job: 1, confirms }));
+    }
+    bench
+}
+
+fn lose_node(bench: &mut Bench) {
+    let boot = bench.registry.records.nodes[&7].boot_id.clone();
+    bench.done(crate::tests::nodes_bench::down(7, &boot));
+}
+
+#[test]
+fn a_write_on_a_connection_gets_its_grant_only_after_an_answer_to_the_last_question() {
+    for (checks, is_granted) in [
+        (&[][..], false),
+        (&[0], false),
+        (&[0, 1], true),
+        (&[0, 1, 0], false),
+        (&[0, 0, 1], false),
+        (&[0, 0, 2], true),
+    ] {
+        let mut bench = on_connection(checks);
+        let answer = bench.asks(&attempt("spark-a"), Some("receipt"));
+        assert_eq!(answer, is_granted, "{checks:?}");
+        let is_cancelled = bench.statement(1).cancel_requested_at_ms != 0;
+        assert_eq!(is_cancelled, !is_granted, "{checks:?}");
+    }
+}
+
+#[test]
+fn a_lost_connection_cancels_its_write_unless_the_commit_has_its_grant() {
+    let mut bench = on_connection(&[0, 1]);
+    lose_node(&mut bench);
+    assert!(!bench.asks(&attempt("spark-a"), Some("receipt")));
+    bench.done(ends_unknown(1));
+    assert_eq!(bench.state(1), StatementState::Cancelled);
+    assert_eq!(bench.statement(1).written(), Written::No);
+
+    let mut bench = on_connection(&[0, 1]);
+    assert!(bench.asks(&attempt("spark-a"), Some("receipt")));
+    lose_node(&mut bench);
+    assert!(bench.asks(&attempt("spark-a"), Some("the next version")));
+    bench.done(ends(1, StatementState::Succeeded));
+    assert_eq!(bench.statement(1).written(), Written::Yes);
+}
+
 #[test]
 fn each_run_after_a_conflict_counts_once_and_leaves_the_second_attempt() {
     let mut bench = guarded(None);
