@@ -397,6 +397,16 @@ class NoEffectsTest {
   }
 
   @Test
+  void aStreamWithANewCheckpointIsRefusedBeforeItHasAnEffect() {
+    test.run("ann", "CREATE TABLE hr.claimed (id BIGINT) USING parquet");
+    streamDirectly("SELECT id", "hr.claimed", Map.of());
+    for (String sink : List.of("table_name: 'hr.claimed'", "path: '$DIR/hr/claimed'")) {
+      assertRefusedWithoutChange(
+          startOfStream(sink + " <checkpointLocation=$DIR/checkpoint>"), "takes only one");
+    }
+  }
+
+  @Test
   void schemaEvolutionChangesNoTableBeforeItsChecksAndCountsAsAChange() throws IOException {
     for (String table : List.of("bound", "free")) {
       test.write("$DIR/evolving/" + table, "id BIGINT");

@@ -1,6 +1,7 @@
 package org.libra.spark;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.libra.spark.FailedWrites.changesOf;
 import static org.libra.spark.ServerWithAuthorization.DENIED;
@@ -9,9 +10,15 @@ import static org.libra.spark.write.conflicts.WriteConflict.ERROR_CLASS;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.Arrays;
+import java.util.List;
 import java.util.Map;
+import java.util.UUID;
 import java.util.concurrent.Callable;
+import java.util.concurrent.atomic.AtomicReference;
+import org.apache.commons.io.FileUtils;
 import org.apache.spark.sql.execution.streaming.checkpointing.FileSystemBasedCheckpointFileManager;
+import org.apache.spark.sql.streaming.StreamingQuery;
 import org.apache.spark.sql.streaming.Trigger;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
@@ -185,6 +192,95 @@ class WriteConflictsTest {
             () -> Files.move(uncommitted, entry).toString());
     assertEquals("none", overlap.first());
     assertEquals("[1,1][2,2][3,1]", run(other, "SELECT * FROM s$t"));
+  }
+
+  @Test
+  void aMicroBatchDoesNotCommitWhileAnOverwriteChecksAndDeletesTheFiles() {
+    run(other, "INSERT INTO $t VALUES (3, 1)");
+    String directory = "file://" + warehouse.resolve("s" + table) + "/";
+    Path entry = warehouse.resolve("s" + table + "/_spark_metadata/2");
+    AtomicReference<Overlap.Background> overwrite = new AtomicReference<>();
+    Callable<String> lockAsOverwrite =
+        () -> {
+          ClusterLock lock = ClusterLock.takeDirectories(directory, List.of(directory), true);
+          Callable<String> observe =
+              () -> {
+                try (lock) {
+                  while (!Files.exists(entry) && !isAnyStreamWaitingForLock()) {
+                    Thread.sleep(10);
+                  }
+                  return Files.exists(entry) ? "committed" : "waits";
+                }
+              };
+          overwrite.set(new Overlap.Background(observe));
+          return "";
+        };
+    assertEquals(
+        "", Overlap.of(() -> stream("if(id = 3, hold(id), id) > 0"), lockAsOverwrite).first());
+    assertEquals("waits", overwrite.get().result());
+    assertEquals("[1,1][2,2][3,1]", run(other, "SELECT * FROM s$t"));
+  }
+
+  private static boolean isAnyStreamWaitingForLock() {
+    return Thread.getAllStackTraces().values().stream()
+        .map(Arrays::toString)
+        .anyMatch(it -> it.matches(".*Object.wait.*awaitAcquired.*StreamCommitProtocol.*"));
+  }
+
+  @Test
+  void aLogTakesOnlyItsOwnCheckpointEvenIfItHasNoClaim() throws IOException {
+    stream("true");
+    Path checkpoint = Path.of(expand("$d-checkpoint"));
+    Path first = Files.move(checkpoint, Path.of(expand("$d-first")));
+    assertStreamIsRefused();
+    // An earlier release has written logs without a claim.
+    try (var claims =
+        Files.newDirectoryStream(warehouse.resolve("s" + table + "/_spark_metadata"), "_query-*")) {
+      Files.delete(claims.iterator().next());
+    }
+    assertStreamIsRefused();
+
+    FileUtils.copyDirectory(first.toFile(), checkpoint.toFile());
+    run(other, "INSERT INTO $t VALUES (3, 1)");
+    stream("true");
+    assertEquals("[1,1][2,2][3,1]", run(other, "SELECT * FROM s$t"));
+
+    // Neither another query that has come as far, nor an older state of the same one, may go on.
+    Files.delete(checkpoint.resolve(".metadata.crc"));
+    Files.writeString(checkpoint.resolve("metadata"), "{\"id\":\"" + UUID.randomUUID() + "\"}");
+    assertStreamIsRefused();
+    FileUtils.deleteDirectory(checkpoint.toFile());
+    Files.move(first, checkpoint);
+    assertStreamIsRefused();
+  }
+
+  private void assertStreamIsRefused() {
+    String error = assertThrows(Exception.class, () -> stream("true")).getMessage();
+    assertTrue(error.contains(".s" + table + ". A file-based table"), error);
+  }
+
+  @Test
+  void aStreamFailsIfAnotherHasTakenItsTruncatedTable() throws Exception {
+    var rows = writer.as(() -> writer.spark().readStream().table(table).writeStream());
+    StreamingQuery earlier =
+        writer.as(
+            () ->
+                Errors.orThrow(
+                    () ->
+                        rows.option("checkpointLocation", expand("$d-earlier"))
+                            .toTable("s" + table)));
+    try {
+      earlier.processAllAvailable();
+      run(other, "TRUNCATE TABLE s$t");
+      // This query writes the micro-batches 0 and 1, so Spark would skip the next one of the first.
+      stream("true");
+      run(other, "INSERT INTO $t VALUES (3, 1)");
+      String error =
+          assertThrows(Exception.class, () -> earlier.awaitTermination(120_000)).toString();
+      assertTrue(error.contains(ERROR_CLASS), error);
+    } finally {
+      earlier.stop();
+    }
   }
 
   @Test

@@ -192,8 +192,11 @@ public final class StreamStartCheck {
                   // The catalog resolves a relative location of a new table.
                   .filter(path -> path.isAbsolute() || !command.hasTableName());
       if (directory.isPresent()) {
-        new StreamLog(directory.get(), session.sessionState().newHadoopConf())
-            .refuseToHideFiles(table, session);
+        StreamLog log = new StreamLog(directory.get(), session.sessionState().newHadoopConf());
+        log.refuseToHideFiles(table, session);
+        if (checkpoint().isPresent()) {
+          log.refuseOtherQuery(new Path(checkpoint().get()), table);
+        }
       }
     }
 

@@ -10,7 +10,6 @@ import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
-import java.util.stream.Stream;
 import org.apache.commons.codec.digest.DigestUtils;
 import org.apache.commons.lang3.math.NumberUtils;
 import org.apache.hadoop.fs.FileStatus;
@@ -200,7 +199,7 @@ public record ManagedCheckpoints(SparkSession session, Supplier<String> user) im
     Optional<String> fileToAdd(List<String> entries) {
       Optional<String> known = idInLog(entries);
       if (known.isPresent() && !known.get().equals(id)) {
-        throw usedByAnotherQuery(table);
+        throw StreamLog.usedByAnotherQuery(table.qualifiedName());
       }
       return known.isPresent() ? Optional.empty() : Optional.of(CLAIM + id);
     }
@@ -213,27 +212,16 @@ public record ManagedCheckpoints(SparkSession session, Supplier<String> user) im
     String writer = writerOf(user.get(), query);
     List<String> entries = namesIn(logOf(table));
     String id = idInLog(entries).orElseGet(() -> UUID.randomUUID() + "-" + writer);
-    // A query with its own checkpointLocation ignores the claim, and may have added batches.
+    // The checkpoint may have been deleted, or the log may be that of a checkpointLocation.
     if (!id.endsWith(writer)
         || lastBatch(entries) > lastBatch(namesIn(new Path(root, id + "/" + query + "/offsets")))) {
-      throw usedByAnotherQuery(table);
+      throw StreamLog.usedByAnotherQuery(table.qualifiedName());
     }
     return id;
   }
 
   private static String writerOf(String user, String query) {
     return digest(List.of(String.valueOf(user), query));
-  }
-
-  private static RuntimeException usedByAnotherQuery(CatalogTable table) {
-    return Errors.raise(
-        "UNSUPPORTED_FEATURE",
-        "0A000",
-        "A streaming query with another checkpoint has used "
-            + table.qualifiedName()
-            + ". A file-based table takes only one, because Spark would skip the rows of a"
-            + " second. Start the query with the same user, queryName and sources as before, or"
-            + " with its checkpointLocation. Or truncate the table, or use Delta or Iceberg.");
   }
 
   /** Returns the highest number among the files of a log, or -1. */
@@ -295,9 +283,7 @@ public record ManagedCheckpoints(SparkSession session, Supplier<String> user) im
   }
 
   private List<String> namesIn(Path directory) throws IOException {
-    return Stream.of(Directories.list(files(directory), directory))
-        .map(it -> it.getPath().getName())
-        .toList();
+    return StreamLog.namesIn(files(directory), directory);
   }
 
   private FileSystem files(Path path) throws IOException {

@@ -18,15 +18,18 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.streaming.WriteToStreamStatement;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.Table;
+import org.apache.spark.sql.execution.streaming.runtime.StreamMetadata;
 import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.storage.Directories;
 import org.libra.spark.write.WriteAttempts;
+import org.libra.spark.write.conflicts.WriteConflict;
 import org.libra.spark.write.locks.ClusterLock;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
+import scala.jdk.javaapi.OptionConverters;
 
 /**
  * The directory {@code _spark_metadata}, in which a streaming query lists the files that it has
@@ -36,10 +39,13 @@ import scala.jdk.javaapi.CollectionConverters;
  * an empty log when it builds the sink, before any check. So the plug-in removes an empty log at
  * once, and {@linkplain #open opens} the log after the last check, under a lock that excludes
  * commits.
+ *
+ * <p>A log belongs to one query, which claims it with the id in its checkpoint. Spark skips each
+ * micro-batch whose number is in the log, whichever query has written it.
  */
 public final class StreamLog {
-  /** Begins the name of the empty file that a start adds to a log without micro-batches. */
-  private static final String START_MARKER = "_start-";
+  /** Begins the name of the empty file by which a query claims the log. The rest is its id. */
+  private static final String CLAIM = "_query-";
 
   private static final String IGNORE_LOGS = SQLConf.FILESTREAM_SINK_METADATA_IGNORED().key();
 
@@ -48,8 +54,11 @@ public final class StreamLog {
   private final Configuration conf;
   private final FileSystem files;
 
-  /** The file that {@link #open} has added; null if there is none. */
-  private Path marker;
+  /** Whether {@link #open} has created the log. */
+  private boolean isNew;
+
+  /** The claim that {@link #open} has added; null if there is none. */
+  private Path addedClaim;
 
   /** Describes the log of an output directory. Neither of them need exist. */
   public StreamLog(Path directory, Configuration conf) {
@@ -99,7 +108,6 @@ public final class StreamLog {
    * Throws {@code UNSUPPORTED_FEATURE} if a new log would hide data files.
    *
    * @param table the table of the directory, whose partitions can lie elsewhere
-   * @param session may be null if there is no table
    */
   public void refuseToHideFiles(Option<CatalogTable> table, SparkSession session) {
     if (!isIgnoredByAllSessions()
@@ -108,7 +116,7 @@ public final class StreamLog {
           "UNSUPPORTED_FEATURE",
           "0A000",
           "A streaming query cannot write to "
-              + (table.isDefined() ? table.get().qualifiedName() : directory)
+              + nameOf(table)
               + ", because it has files that no streaming query has written. Spark would then read"
               + " only the files in the query's _spark_metadata log, and hide the present rows."
               + " Write to an empty table or directory, or use a format such as Delta or Iceberg.");
@@ -155,27 +163,95 @@ public final class StreamLog {
   }
 
   /** Returns the names of the files in the log. */
-  List<String> entries() throws IOException {
-    return Stream.of(Directories.list(files, log)).map(it -> it.getPath().getName()).toList();
+  private List<String> entries() throws IOException {
+    return namesIn(files, log);
+  }
+
+  static List<String> namesIn(FileSystem files, Path directory) throws IOException {
+    return Stream.of(Directories.list(files, directory)).map(it -> it.getPath().getName()).toList();
   }
 
   /**
-   * Creates the log of a query that has passed all checks, unless it exists. Throws if it would
-   * hide files, such as those of an INSERT that has committed since the first check.
+   * Throws {@code UNSUPPORTED_FEATURE} if the log belongs to a query with another checkpoint. A log
+   * without a claim belongs to a checkpoint that has reached the log's last micro-batch.
+   */
+  public void refuseOtherQuery(Path checkpoint, Option<CatalogTable> table) throws IOException {
+    List<String> entries = entries();
+    if (entries.isEmpty()) {
+      return;
+    }
+    long written = ManagedCheckpoints.lastBatch(entries);
+    long planned = lastPlannedBatch(checkpoint);
+    Optional<String> own = queryIdIn(checkpoint).map(id -> CLAIM + id);
+    List<String> claims = entries.stream().filter(it -> it.startsWith(CLAIM)).toList();
+    // Spark records a micro-batch in the checkpoint just before the sink gets it.
+    boolean isOwn =
+        claims.isEmpty()
+            ? written < 0 || planned <= written + 1
+            : claims.equals(own.stream().toList());
+    if (!isOwn || planned < written) {
+      throw usedByAnotherQuery(nameOf(table));
+    }
+  }
+
+  static RuntimeException usedByAnotherQuery(String target) {
+    return Errors.raise(
+        "UNSUPPORTED_FEATURE",
+        "0A000",
+        "A streaming query with another checkpoint has used "
+            + target
+            + ". A file-based table or directory takes only one, because Spark would skip the rows"
+            + " of a second. Start the query with the same checkpointLocation as before, or else"
+            + " with the same user, queryName and sources. Or truncate the table, write to an empty"
+            + " directory, or use Delta or Iceberg.");
+  }
+
+  private String nameOf(Option<CatalogTable> table) {
+    return table.isDefined() ? table.get().qualifiedName() : directory.toString();
+  }
+
+  private long lastPlannedBatch(Path checkpoint) throws IOException {
+    Path offsets = new Path(checkpoint, "offsets");
+    return ManagedCheckpoints.lastBatch(namesIn(offsets.getFileSystem(conf), offsets));
+  }
+
+  private Optional<String> queryIdIn(Path checkpoint) {
+    return OptionConverters.toJava(StreamMetadata.read(new Path(checkpoint, "metadata"), conf))
+        .map(StreamMetadata::id);
+  }
+
+  /** Gives a new checkpoint its id. Spark would do that only after the last rule. */
+  private String createQueryId(Path checkpoint) {
+    StreamMetadata metadata = new StreamMetadata(UUID.randomUUID().toString());
+    StreamMetadata.write(metadata, new Path(checkpoint, "metadata"), conf);
+    return metadata.id();
+  }
+
+  /**
+   * Creates and claims the log of a query that has passed all checks. Throws if it would hide
+   * files, such as those of an INSERT that has committed since the first check, or if the log
+   * belongs to another query.
    *
+   * @param checkpoint the query's checkpoint, whose lock the caller holds
    * @param claim the reservation of the table for a managed checkpoint; empty for other checkpoints
    */
   void open(
-      Option<CatalogTable> table, Optional<ManagedCheckpoints.Claim> claim, SparkSession session)
+      Path checkpoint,
+      Option<CatalogTable> table,
+      Optional<ManagedCheckpoints.Claim> claim,
+      SparkSession session)
       throws IOException {
-    try (ClusterLock lock = lock()) {
+    try (ClusterLock lock = lock(true)) {
       refuseToHideFiles(table, session);
+      refuseOtherQuery(checkpoint, table);
       List<String> entries = entries();
       List<String> added = new ArrayList<>();
       claim.flatMap(it -> it.fileToAdd(entries)).ifPresent(added::add);
-      if (ManagedCheckpoints.lastBatch(entries) < 0) {
-        marker = new Path(log, START_MARKER + UUID.randomUUID());
-        added.add(marker.getName());
+      String own = CLAIM + queryIdIn(checkpoint).orElseGet(() -> createQueryId(checkpoint));
+      if (!entries.contains(own)) {
+        isNew = entries.isEmpty();
+        addedClaim = new Path(log, own);
+        added.add(own);
       }
       WriteAttempts.awaitGrantForLocks(ClusterLock.inRegistry(List.of(lock)));
       for (String name : added) {
@@ -185,25 +261,45 @@ public final class StreamLog {
     }
   }
 
-  /** Undoes {@link #open} for a query that has failed to start. Another query may keep the log. */
+  /** Undoes {@link #open} for a query that has failed to start. */
   void closeUnused() throws IOException {
-    if (marker == null) {
+    if (addedClaim == null) {
       return;
     }
-    try (ClusterLock lock = lock()) {
-      files.delete(marker, false);
-      List<String> entries = entries();
-      if (ManagedCheckpoints.lastBatch(entries) < 0
-          && entries.stream().noneMatch(name -> name.startsWith(START_MARKER))
-          && !hasDataFiles(directory)) {
+    try (ClusterLock lock = lock(true)) {
+      // Without the claim, the table was truncated, and the log may be that of another query.
+      if (files.exists(addedClaim)) {
+        boolean isUnused = isNew && !hasDataFiles(directory);
         lock.checkStillHeld();
-        files.delete(log, true);
+        files.delete(isUnused ? log : addedClaim, true);
       }
     }
   }
 
-  private ClusterLock lock() throws IOException {
+  /**
+   * Throws a {@link WriteConflict} if the table was overwritten, truncated or dropped since the
+   * query has claimed its log. A new log would lack the earlier micro-batches, and hide other rows.
+   */
+  public void checkClaim(String queryId) throws IOException {
+    if (!files.exists(new Path(log, CLAIM + queryId))) {
+      throw WriteConflict.of(directory.toString(), null);
+    }
+  }
+
+  /**
+   * Runs the step that adds a micro-batch to the log. The lock keeps it from falling between an
+   * overwrite's check of what it has read, and that overwrite's deletion of the files.
+   */
+  public void commit(String queryId, Runnable addBatch) throws IOException {
+    try (ClusterLock lock = lock(false)) {
+      checkClaim(queryId);
+      WriteAttempts.awaitGrantForLocks(ClusterLock.inRegistry(List.of(lock)));
+      addBatch.run();
+    }
+  }
+
+  private ClusterLock lock(boolean isExclusive) throws IOException {
     String name = Directories.nameInRegistry(directory);
-    return ClusterLock.takeDirectories(name, List.of(name), true);
+    return ClusterLock.takeDirectories(name, List.of(name), isExclusive);
   }
 }

@@ -14,6 +14,7 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.streaming.WriteToStream;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.streaming.runtime.StreamExecution;
+import org.apache.spark.sql.execution.streaming.sources.WriteToMicroBatchDataSourceV1;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.streaming.StreamingQueryException;
 import org.libra.spark.common.DriverContext;
@@ -114,6 +115,11 @@ public final class StreamWatcher {
       } else if (SparkThreads.isOfStream(Thread.currentThread())) {
         // A short query could end between two polls.
         ALL.forEach(StreamWatcher::findQuery);
+        if (plan instanceof WriteToMicroBatchDataSourceV1 batch) {
+          // If the log were that of another query by now, Spark could skip this micro-batch.
+          StreamLog.of(batch.sink(), session)
+              .ifPresent(log -> Errors.orThrow(() -> log.checkClaim(batch.queryId())));
+        }
       }
     };
   }
@@ -155,7 +161,11 @@ public final class StreamWatcher {
       }
       log = StreamLog.of(plan.sink(), session).orElse(null);
       if (log != null) {
-        log.open(plan.catalogTable(), ManagedCheckpoints.Claim.of(plan, user), session);
+        log.open(
+            new Path(checkpoint),
+            plan.catalogTable(),
+            ManagedCheckpoints.Claim.of(plan, user),
+            session);
       }
       ALL.add(this);
       Thread thread = new Thread(null, this::watch, "libra-stream", 0, false);
