@@ -66,7 +66,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>An OVERWRITE deletes the old files when it commits the new ones, not before it begins. So the
  * table stays unchanged if the query fails. A commit that fails is undone, see {@link
  * UndoableFiles}. A commit locks only the partitions that it changes, and {@link StagedFiles} moves
- * them in parallel. An OVERWRITE that has read its own table first checks its {@link FilesRead}.
+ * them in parallel. A write that has read its own table first checks its {@link FilesRead}.
  *
  * <p>All this applies only to the committers of Hadoop, Parquet and s3a. Other committers work as
  * in plain Spark, except that the table's directory is locked during the commit.
@@ -306,7 +306,7 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
         // A streaming query has started since the statement was planned.
         throw RefuseHiddenWrites.refusal(table);
       }
-      reads.forEach(it -> it.checkUnchanged(replacesPartitions ? changed : replaced));
+      reads.forEach(it -> it.checkUnchanged(changed));
       UndoableFiles files =
           new UndoableFiles(fs, root, jobId, isExclusive ? changed : Set.of(), this::beforeStep);
       publish(

@@ -80,7 +80,7 @@ class WriteConflictsTest {
     return session.run(expand(statements).split(";"));
   }
 
-  /** Each row has a preparation, and an overwrite that would lose a new row of partition 1. */
+  /** Each row has a preparation, and a write that would miss a new row of partition 1. */
   @ParameterizedTest
   @CsvSource(
       delimiter = '|',
@@ -98,8 +98,11 @@ class WriteConflictsTest {
           CACHE TABLE c$t AS SELECT * FROM $t | INSERT OVERWRITE $t SELECT hold(id), p FROM c$t
           # It does not replace the new row, but its own rows would be outdated.
           SELECT 1 | INSERT OVERWRITE $t SELECT hold(id), 2 FROM $t WHERE p = 1
+          # An append would add the same row again.
+          SELECT 1 | INSERT INTO $t SELECT hold(int(id)), 1 FROM range(3, 4) WHERE NOT EXISTS (SELECT * FROM $t WHERE id = 3)
+          SELECT 1 | INSERT INTO $t SELECT hold(max(id)) + 1, 1 FROM parquet.`$d/p=1/*.parquet`
           """)
-  void anOverwriteFailsIfWhatItHasReadHasChanged(String preparation, String overwrite) {
+  void aWriteFailsIfWhatItHasReadHasChanged(String preparation, String overwrite) {
     run(writer, preparation);
     Overlap overlap =
         Overlap.of(
@@ -119,6 +122,8 @@ class WriteConflictsTest {
           INSERT OVERWRITE $t SELECT hold(id) + 10, p FROM (SELECT * FROM $t) WHERE P = 1 | INSERT OVERWRITE $t SELECT id + 20, p FROM $t WHERE p = 2 | [11,1][22,2]
           INSERT OVERWRITE $t SELECT hold(id) + 10, p FROM parquet.`$d` WHERE p = 1 | INSERT INTO $t VALUES (3, 2) | [11,1][2,2][3,2]
           INSERT OVERWRITE $t SELECT hold(id) + 10, p FROM $t WHERE (p = 1 AND id = 1) OR (p = 3 AND id = 3) | INSERT INTO $t VALUES (3, 2) | [11,1][2,2][3,2]
+          # An append reads another partition.
+          INSERT INTO $t SELECT hold(id) + 10, p FROM $t WHERE p = 1 | INSERT INTO $t VALUES (3, 2) | [1,1][11,1][2,2][3,2]
           # The statement's first commit is no conflict for its second.
           FROM $t INSERT OVERWRITE $t SELECT hold(id) + 10, p WHERE p = 1 INSERT OVERWRITE $t SELECT id + 20, p WHERE p = 2 | RESET spark.sql.ansi.enabled | [11,1][22,2]
           # An overwrite that reads nothing comes second in the serial order.

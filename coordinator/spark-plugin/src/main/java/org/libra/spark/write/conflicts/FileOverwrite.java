@@ -20,7 +20,7 @@ import org.libra.spark.storage.Directories;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * A command that replaces plain files.
+ * A command that replaces plain files, or appends to them.
  *
  * @param name the name of the table, or the directory, for error messages
  * @param options the options of the write, which can have credentials for the directory
@@ -35,13 +35,13 @@ public record FileOverwrite(
     if (insert != null) {
       Path directory = insert.directory();
       String name = insert.table().fold(directory::toString, FileOverwrite::nameOf);
-      return insert.insert().mode() == SaveMode.Overwrite
+      SaveMode mode = insert.insert().mode();
+      return mode == SaveMode.Overwrite || mode == SaveMode.Append
           ? new FileOverwrite(name, directory, CollectionConverters.asJava(insert.options()), false)
           : null;
     }
     Lock lock = CommandTable.of(command).lock();
-    if ((lock != Lock.HIVE_INSERT && lock != Lock.DIRECTORY)
-        || !NodeField.OVERWRITE.isSetIn(command)) {
+    if (lock != Lock.HIVE_INSERT && lock != Lock.DIRECTORY) {
       return null;
     }
     if (lock == Lock.HIVE_INSERT) {
@@ -59,7 +59,7 @@ public record FileOverwrite(
     return table.identifier().unquotedString();
   }
 
-  /** Returns whether a command of the plan replaces files of a directory that the plan reads. */
+  /** Returns whether a command of the plan writes to a directory that the plan reads. */
   public static boolean readsItsTarget(LogicalPlan plan) {
     return Plans.commands(plan).stream()
         .map(FileOverwrite::of)

@@ -42,11 +42,11 @@ import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * The files of its own target that an overwrite of plain files reads. The commit lists them again
- * under its lock, and fails if they differ.
+ * The files of its own target that a write of plain files reads. The commit lists them again under
+ * its lock, and fails if they differ.
  *
- * <p>Only the partitions that the query's filters select count, so overwrites of different
- * partitions do not conflict.
+ * <p>Only the partitions that the query's filters select count, so writes to different partitions
+ * do not conflict.
  *
  * <p><b>Invariant:</b> no recorded listing is newer than the one that the query's scan uses. So a
  * commit that the scan has missed always shows as a difference.
@@ -104,7 +104,7 @@ public final class FilesRead {
   }
 
   /**
-   * Returns one object for each target that the plan both reads and overwrites.
+   * Returns one object for each target that the plan both reads and writes.
    *
    * @param plan has the file lists with which it will run, and is not optimized yet
    */
@@ -251,7 +251,7 @@ public final class FilesRead {
   }
 
   /**
-   * Returns the directories that the commit must lock besides those that it changes. Two overwrites
+   * Returns the directories that the commit must lock besides those that it changes. Two writes
    * that read each other's partitions could otherwise both pass their checks.
    */
   public synchronized Set<Path> directoriesToLock() {
@@ -269,9 +269,9 @@ public final class FilesRead {
    * Throws a {@link WriteConflict} if another statement has changed what the query has read. Call
    * this under the commit's lock, before the first change.
    *
-   * @param replaced the directories whose files the commit will delete
+   * @param changed the directories in which the commit will add or delete files
    */
-  public synchronized void checkUnchanged(Set<Path> replaced) {
+  public synchronized void checkUnchanged(Set<Path> changed) {
     if (!pending.isEmpty()) {
       throw new IllegalStateException(
           "nothing was written: the plug-in has not seen the scans of " + overwrite.name());
@@ -286,7 +286,7 @@ public final class FilesRead {
       Collection<Path> inTarget =
           overwrite.usesHiveWriter()
               ? List.of(overwrite.directory())
-              : replaced.stream()
+              : changed.stream()
                   .filter(it -> Directories.isSameOrAncestor(overwrite.directory(), it))
                   .toList();
       if (!allFiles.containsAll(withoutOwnChanges(filesBelow(inTarget)))) {

@@ -6,6 +6,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import org.apache.spark.sql.catalyst.plans.logical.AppendData;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.OverwriteByExpression;
 import org.apache.spark.sql.catalyst.plans.logical.OverwritePartitionsDynamic;
@@ -24,11 +25,11 @@ import org.libra.spark.compat.iceberg.IcebergReads;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * What an overwrite of an Iceberg table has read of that table. There are two checks:
+ * What an overwrite or an append has read of its own Iceberg table. There are two checks:
  *
  * <ul>
  *   <li>Write options make Iceberg validate the replaced rows. That check is part of the commit, so
- *       it also sees writers that take no lock. Iceberg has none for REPLACE TABLE.
+ *       it also sees writers that take no lock. Iceberg has none for REPLACE TABLE and appends.
  *   <li>Under the commit's lock, {@link #checkUnchanged} validates the rows that were read.
  * </ul>
  *
@@ -42,7 +43,7 @@ public record SnapshotRead(String tableName, Long snapshot, List<Object> filters
   private static final String ISOLATION_OPTION = "isolation-level";
   private static final String VALIDATION_OPTION = "validate-from-snapshot-id";
 
-  /** Adds the options to each overwrite that reads its target. The plan is not optimized yet. */
+  /** Adds the options to each write that reads its target. The plan is not optimized yet. */
   public static LogicalPlan addOptions(LogicalPlan plan) {
     List<LogicalPlan> commands = Plans.commands(plan);
     if (commands.stream().noneMatch(it -> targetOf(it) != null)) {
@@ -79,7 +80,7 @@ public record SnapshotRead(String tableName, Long snapshot, List<Object> filters
       options.put(SNAPSHOT_OPTION, Objects.toString(snapshot, ""));
     }
     boolean isChosenByUser = options.keySet().stream().anyMatch(ISOLATION_OPTION::equalsIgnoreCase);
-    if (!isChosenByUser && !(target instanceof StagedTable)) {
+    if (!isChosenByUser && !(target instanceof StagedTable) && !(write instanceof AppendData)) {
       options.put(ISOLATION_OPTION, "serializable");
       if (snapshot != null) {
         options.put(VALIDATION_OPTION, snapshot.toString());
@@ -95,9 +96,12 @@ public record SnapshotRead(String tableName, Long snapshot, List<Object> filters
             CaseClass.copy(relation, "options", new CaseInsensitiveStringMap(options)));
   }
 
-  /** Returns the Iceberg table that a command overwrites; null for all other commands. */
+  /**
+   * Returns the Iceberg table that a command overwrites or appends to; null for all other commands.
+   */
   private static Table targetOf(LogicalPlan command) {
-    return (command instanceof OverwriteByExpression
+    return (command instanceof AppendData
+                || command instanceof OverwriteByExpression
                 || command instanceof OverwritePartitionsDynamic)
             && ((V2WriteCommand) command).table() instanceof DataSourceV2Relation relation
             && IcebergReads.isDataTable(relation.table())
@@ -107,12 +111,14 @@ public record SnapshotRead(String tableName, Long snapshot, List<Object> filters
 
   private static Map<String, String> optionsOf(LogicalPlan write) {
     return CollectionConverters.asJava(
-        write instanceof OverwriteByExpression byExpression
-            ? byExpression.writeOptions()
-            : ((OverwritePartitionsDynamic) write).writeOptions());
+        write instanceof AppendData append
+            ? append.writeOptions()
+            : write instanceof OverwriteByExpression byExpression
+                ? byExpression.writeOptions()
+                : ((OverwritePartitionsDynamic) write).writeOptions());
   }
 
-  /** Returns null unless the optimized command is an overwrite that has read its target. */
+  /** Returns null unless the optimized command has read its target. */
   public static SnapshotRead of(LogicalPlan write) {
     Table target = targetOf(write);
     String snapshot = target == null ? null : optionsOf(write).get(SNAPSHOT_OPTION);

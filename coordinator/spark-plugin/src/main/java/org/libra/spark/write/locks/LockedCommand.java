@@ -99,7 +99,7 @@ public final class LockedCommand implements Plans.Wrapper {
 
   private volatile Runnable afterFailure = () -> {};
 
-  /** What the statement's overwrites of plain files read of their own targets. */
+  /** What the statement's writes of plain files read of their own targets. */
   private final List<FilesRead> filesRead = new CopyOnWriteArrayList<>();
 
   /** Whether the statement's commit must find this object, even if there are no table locks. */

@@ -116,7 +116,7 @@ public record RerunAfterConflict(SparkSession session) implements PlanRule {
             : new LockedCommand(session, plan);
     Unresolved statement = Operations.findOfThread().get(STATEMENT);
     WriteTarget target = statement == null ? null : WriteTarget.of(command.plan(), session);
-    // An overwrite of plain files can lose a conflict only if it reads its target.
+    // A write of plain files can lose a conflict only if it reads its target.
     return target == null
             || (target instanceof WriteTarget.Files
                 && !FileOverwrite.readsItsTarget(command.plan()))

@@ -8,7 +8,7 @@ import org.libra.spark.write.conflicts.FilesRead;
 import org.libra.spark.write.conflicts.SnapshotRead;
 import org.libra.spark.write.locks.LockedCommand;
 
-/** Records what an overwrite reads of its own target, so that its commit can check it (I34). */
+/** Records what a write reads of its own target, so that its commit can check it (I34). */
 public record RecordTargetReads(SparkSession session) implements PlanRule {
 
   @Override
