@@ -32,6 +32,7 @@ QUERY = "SELECT sum(id) FROM small"
 CASES = {
     "SELECT 1": ("SELECT 1", "default", None),
     "small query": ("SELECT sum(id) FROM small WHERE id < {number}", "default", None),
+    "small query of a partition": ("SELECT sum(id) FROM days WHERE day = 1 AND id < {number}", "default", None),
     "cache hit in Spark": (QUERY, "default", "spark"),
     "cache hit in the coordinator": (QUERY, "dashboards", "coordinator"),
     "INSERT": ("INSERT INTO small VALUES (1)", "default", None),
@@ -120,6 +121,7 @@ class Build:
 
     def continue_as_plain_user(self):
         self.call("GRANT SELECT, MODIFY ON TABLE small TO ann")
+        self.call("GRANT SELECT ON TABLE days TO ann")
         variables = {"LIBRA_TOKEN": self.token, "LIBRA_ADMIN_ENDPOINT": self.admin_port}
         self.token = subprocess.check_output([self.program, "admin", "tokens", "create", "--user", "ann"], env=variables, text=True).split()[-1]
 
@@ -186,6 +188,7 @@ def compare_latencies(builds, calls):
     for build in builds:
         build.wait_for_first_answer()
         build.call("CREATE TABLE small USING parquet AS SELECT 1 AS id")
+        build.call("CREATE TABLE days USING parquet PARTITIONED BY (day) AS SELECT 1 AS id, 1 AS day")
         build.request("PUT", "pools/dashboards", {"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "maxStalenessSeconds": 600})
         if build.token:
             build.continue_as_plain_user()

@@ -1,4 +1,6 @@
-"""Draws pairs of statements, runs the second while the first is held, and checks the table. `mod.rs` starts this.
+"""Draws pairs of statements, runs the second while the first is held, and checks the table and its readers.
+
+`mod.rs` starts this.
 
     main.py SETUP_AS_JSON
 
@@ -11,6 +13,9 @@ import json
 import random
 import re
 import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import model
@@ -19,11 +24,15 @@ from model import Statement, Table
 
 SETUP = json.loads(sys.argv[1])
 ADMIN, ALICE, BOB = (Rest(SETUP["rest"], SETUP["tokens"][user]) for user in ("admin", "alice", "bob"))
-HOLD, HELD = Path(SETUP["holdDirectory"], "hold"), Path(SETUP["holdDirectory"], "held")
+HOLD, HELD, PAUSE, PAUSED = (Path(SETUP["holdDirectory"], name) for name in ("hold", "held", "pause", "paused"))
 # Hive's writer holds its locks for the whole statement, so it needs fewer pairs.
 FORMATS = ["parquet", "iceberg", "delta"] * 3 + ["hive"]
 SCHEMAS = {"iceberg": "ice.pairs"} | dict.fromkeys(("parquet", "hive", "delta"), "spark_catalog.pairs")
 MAX_ROWS = 40
+# With {t} for the table, and {d} for its directory. Only Parquet is read by path.
+READS = ["TABLE {t}", "SELECT * FROM {t} WHERE p = 0 UNION ALL SELECT * FROM {t} WHERE p > 0", "SELECT id, v, p FROM parquet.`{d}`"]
+# A reader of Hive's writer can wait without a sign, because that writer moves files while it holds the catalog's client.
+MAX_PAUSE_S = 3
 
 counts, broken = collections.Counter(), []
 numbers = itertools.count(10)
@@ -44,7 +53,8 @@ class Series:
         self.firsts = self.decks([it for it in kinds if it.writes_files])
         self.seconds = self.decks(kinds)
         self.groups = deck(list(itertools.product(self.firsts, self.seconds)), self.rng)
-        self.name = self.table = None
+        self.reads = deck(READS if format == "parquet" else READS[:2], self.rng)
+        self.name = self.table = self.directory = None
 
     def decks(self, kinds):
         return {it.group: deck([kind for kind in kinds if kind.group == it.group], self.rng) for it in kinds}
@@ -63,6 +73,8 @@ class Series:
         rows = ", ".join(map(str, model.FIRST_ROWS))
         ALICE.sql(f"CREATE TABLE {self.name} {storage} PARTITIONED BY (p) AS SELECT /*+ COALESCE(1) */ * FROM VALUES {rows} AS new(id, v, p)")
         self.table = Table(model.FIRST_ROWS, model.FIRST_OWNER)
+        if self.format == "parquet":
+            self.directory = next(value for name, value, _ in ADMIN.sql(f"DESCRIBE EXTENDED {self.name}") if name == "Location")
 
     def statement(self, kind, partition, is_dynamic):
         key = next(row[0] for row in self.table.rows if row[2] == partition)
@@ -80,7 +92,9 @@ class Series:
         first, second = (self.statement(kind, partition, is_dynamic) for kind, partition in kinds)
         for user in (ALICE, BOB):
             user.sql(f"SET spark.sql.sources.partitionOverwriteMode = {'dynamic' if is_dynamic else 'static'}")
-        ended, was_held, has_waited = overlap(first.sql(self.name), second.sql(self.name))
+        with Reader(next(self.reads).format(t=self.name, d=self.directory), self.format in model.FILES) as reader:
+            ended, was_held, has_waited = overlap(first.sql(self.name), second.sql(self.name), reader.meet_next_commit)
+        reads = reader.rows()
         outcomes = [(first, ended[0]["written"]), (second, ended[1]["written"])]
         before, self.table = self.table, self.read()
 
@@ -97,11 +111,12 @@ class Series:
         })
 
         wrong = model.violation(before, outcomes, self.table)
-        if wrong and model.is_listed_difference(before, outcomes, self.table):
-            counts[f"listed difference: {model.READING_APPEND}"] += 1
-        elif wrong:
+        if wrong:
             counts[f"wrong {wrong} on {self.format}"] += 1
             broken.append(f"no serial order explains the {wrong}: {description}; before: {before}; after: {self.table}")
+        if wrong != "rows" and not model.are_whole(reads, before, outcomes, self.table):
+            counts[f"wrong read on {self.format}"] += 1
+            broken.append(f"`{reader.sql}` has read a part of a commit: {description}; before: {before}; reads: {reads}")
         # Without these checks, a plug-in that refuses or delays all writes would pass.
         if errors[1] or (errors[0] and (has_waited or not was_held)):
             broken.append(f"a statement has failed without a concurrent commit: {description}")
@@ -109,6 +124,68 @@ class Series:
             broken.append(f"a statement has neither run again nor failed with a conflict that allows no second run: {description}")
         if are_independent(first, second) and (has_waited or any(errors) or ended[0]["attempts"] > 1):
             broken.append(f"backfills of different partitions did not run in parallel: {description}")
+
+
+class Reader:
+    """Runs a query in the middle of commits of plain files. For a table format, it runs beside the last commit."""
+
+    def __init__(self, sql, can_pause):
+        self.sql, self.can_pause, self.statements = sql, can_pause, []
+        self.is_over, self.thread = threading.Event(), ThreadPoolExecutor(1)
+
+    def __enter__(self):
+        self.watching = self.thread.submit(self.read_in_pauses)
+        if self.can_pause:
+            PAUSE.touch()
+        return self
+
+    def __exit__(self, *_):
+        PAUSE.unlink(missing_ok=True)
+        self.is_over.set()
+        self.thread.shutdown()
+        self.watching.result()
+
+    def meet_next_commit(self):
+        if self.can_pause:
+            PAUSE.touch()
+        else:
+            self.statements.append(ADMIN.submit(self.sql))
+
+    def read_in_pauses(self):
+        while not self.is_over.wait(0.02):
+            if PAUSED.exists():
+                try:
+                    self.statements.append(self.read_until_blocked())
+                finally:
+                    PAUSED.unlink()
+
+    def read_until_blocked(self):
+        """A query that waits for a commit soon asks for its lock."""
+        locks = count_locks()
+        statement, deadline = ADMIN.submit(self.sql), time.monotonic() + MAX_PAUSE_S
+        counts["reads in a paused commit"] += 1
+        while not has_ended(statement) and time.monotonic() < deadline:
+            if count_locks() > locks:
+                counts["reads that waited for a commit"] += 1
+                break
+            time.sleep(0.1)
+            statement = ADMIN.current(statement)
+        return statement
+
+    def rows(self):
+        """The sorted rows of each query that has succeeded."""
+        found = []
+        for statement in map(ADMIN.ended, self.statements):
+            if statement["state"] == "succeeded":
+                found.append(tuple(sorted(map(tuple, ADMIN.rows_of(statement)))))
+            else:
+                counts[f"reads that failed with {statement['error'].get('errorClass')}"] += 1
+        counts.update({"reads": len(self.statements), "reads with rows": len(found)})
+        return found
+
+
+def count_locks():
+    return sum(float(line.split()[-1]) for line in ADMIN.page("/metrics").splitlines() if line.startswith("libra_table_locks{"))
 
 
 def may_lose(first, second):
@@ -120,7 +197,7 @@ def are_independent(first, second):
     return first.kind is second.kind is model.BACKFILL and first.q != second.q and first.is_dynamic and first.format != "hive"
 
 
-def overlap(first_sql, second_sql):
+def overlap(first_sql, second_sql, before_release):
     """Alice's statement is held until Bob's has ended or waits for hers. Returns both, whether hers was held, and whether his waited."""
     HOLD.touch()
     first = ALICE.submit(first_sql)
@@ -130,6 +207,7 @@ def overlap(first_sql, second_sql):
     second = BOB.submit(second_sql)
     while not has_ended(second) and first["jobId"] not in second.get("waitingFor", {}).get("jobIds", []):
         second = BOB.current(second, wait=1)
+    before_release()
     HELD.unlink(missing_ok=True)
     return [ALICE.ended(first), BOB.ended(second)], was_held, not has_ended(second)
 
@@ -149,6 +227,9 @@ def main():
         has_found_all = SETUP["faultsToFind"] and all(counts[fault] for fault in SETUP["faultsToFind"])
         if counts["pairs"] >= SETUP["count"] or has_found_all:
             break
+    # Without this check, a plug-in that fails all these reads would pass.
+    if 2 * counts["reads with rows"] < counts["reads"]:
+        broken.append("most reads beside a commit have failed")
     print(json.dumps({"counts": counts, "broken": broken}))
 
 

@@ -2,8 +2,10 @@
 //!
 //! **Invariant (I34):** the rows and the owner equal those of some serial order of the statements that say `written: yes`.
 //!
-//! This file starts the processes. `HoldingFileSystem.java` holds the first statement of a pair at its first data file.
-//! `main.py` draws and runs the pairs, and `model.py` has the statements and the check.
+//! **Invariant (I40):** each query beside them sees the table before or after a commit of that order, or fails.
+//!
+//! This file starts the processes. `HoldingFileSystem.java` holds the first statement of a pair at its first data file,
+//! and pauses commits for a query. `main.py` draws and runs the pairs, and `model.py` has the statements and the checks.
 
 use std::path::Path;
 use std::process::Command;
@@ -37,8 +39,9 @@ const SPARK_SETTINGS: &str = "
     spark.sql.codegen.wholeStage=false
     spark.driver.memory=1500m";
 
-/// The first two edits let an overwrite lose rows. The others let a REPLACE undo a change of the owner.
-const WITHOUT_FIXES: [Edit; 4] = [
+/// The first two edits let an overwrite lose rows. The next two let a REPLACE undo a change of the owner, and the last
+/// lets a query read a part of a commit.
+const WITHOUT_FIXES: [Edit; 5] = [
     [
         "write/rules/RecordTargetReads.java",
         "command.filesRead().addAll(FilesRead.of(plan, session));",
@@ -59,10 +62,16 @@ const WITHOUT_FIXES: [Edit; 4] = [
         "!Objects.equals(definitionOf(present), definition)",
         "false",
     ],
+    [
+        "cache/listings/WholeCommits.java",
+        "LockRegistries.OF_PROCESS.current()",
+        "null",
+    ],
 ];
 
 /// The counts of `main.py` that show each fault of [`WITHOUT_FIXES`].
-const FAULTS: [&str; 4] = [
+const FAULTS: [&str; 5] = [
+    "wrong read on parquet",
     "wrong rows on parquet",
     "wrong rows on iceberg",
     "wrong owner on delta",
@@ -75,7 +84,7 @@ pub(super) struct SerialOrder {
     /// Only the pairs whose name matches this regular expression, such as `iceberg: compaction beside append`.
     #[arg(long, default_value = "")]
     only: String,
-    /// Takes the checks of I34 out of a copy of the plug-in. The run passes when it has found each of the faults.
+    /// Takes the checks of I34 and I40 out of a copy of the plug-in. The run passes when it has found each of the faults.
     #[arg(long)]
     without_fixes: bool,
 }

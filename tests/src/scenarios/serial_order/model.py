@@ -10,8 +10,6 @@ from collections.abc import Callable
 FILES, LAKE = ("parquet", "hive"), ("delta", "iceberg")
 FIRST_OWNER = "alice"
 FIRST_ROWS = ((1, 1, 0), (2, 2, 0), (3, 3, 1), (4, 4, 1))
-# The only case that no serial order needs to explain. deploy/docs/differences.md lists it by this name.
-READING_APPEND = "An append that reads its target"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -108,7 +106,7 @@ KINDS = [
     Kind("append", "appends", "INSERT INTO {t} VALUES ({n}, 0, {q})", lambda it, rows: [*rows, (it.n, 0, it.q)]),
     Kind("append to more partitions", "appends", "INSERT INTO {t} VALUES ({n}, 0, 0), ({n}, 0, 1), ({n}, 0, 2)",
          lambda it, rows: rows + [(it.n, 0, p) for p in range(3)]),
-    Kind(READING_APPEND, "appends", "INSERT INTO {t} SELECT {n}, int(count(*)), {q} FROM {t}",
+    Kind("append that reads its target", "appends", "INSERT INTO {t} SELECT {n}, int(count(*)), {q} FROM {t}",
          lambda it, rows: [*rows, (it.n, len(rows), it.q)]),
     Kind("OPTIMIZE", "maintains", "OPTIMIZE {t} ZORDER BY (id)", formats=("delta",)),
     Kind("rewrite_data_files", "maintains", "CALL ice.system.rewrite_data_files('{t}', options => map('rewrite-all', 'true'))",
@@ -118,32 +116,26 @@ KINDS = [
 ]
 
 
-def serial_results(before, outcomes):
-    """The tables that a serial order can leave. `outcomes` has pairs of a statement and its `written`."""
+def serial_histories(before, outcomes):
+    """For each serial order, the tables from before its first statement to after its last.
+
+    `outcomes` has pairs of a statement and its `written`.
+    """
     choices = [{"yes": [[statement]], "no": [[]], "unknown": [[statement], []]}[written] for statement, written in outcomes]
-    results = set()
     for chosen in itertools.product(*choices):
         for order in itertools.permutations(itertools.chain(*chosen)):
-            table = before
-            for statement in order:
-                table = statement.apply(table)
-            results.add(table)
-    return results
+            yield list(itertools.accumulate(order, lambda table, statement: statement.apply(table), initial=before))
 
 
-def is_listed_difference(before, outcomes, after):
-    """Whether the held statement is a `READING_APPEND` that has added its rows for the old table, after the other statement."""
-    (first, written), second = outcomes
-    # Delta rejects such an append.
-    if first.kind.name != READING_APPEND or written != "yes" or first.format == "delta":
-        return False
-    added = tuple(row for row in first.apply(before).rows if row[0] == first.n)
-    return any(after == Table(tuple(sorted(it.rows + added)), it.owner) for it in serial_results(before, [second]))
+def are_whole(reads, before, outcomes, after):
+    """Whether one serial order that leaves `after` passes through the rows of each read."""
+    histories = (it for it in serial_histories(before, outcomes) if it[-1].rows == after.rows)
+    return any(set(reads) <= {table.rows for table in history} for history in histories)
 
 
 def violation(before, outcomes, after):
     """Says what no serial order explains: "rows" or "owner". None if one explains the table."""
-    possible = serial_results(before, outcomes)
+    possible = {history[-1] for history in serial_histories(before, outcomes)}
     if after in possible:
         return None
     return "owner" if after.rows in {it.rows for it in possible} else "rows"

@@ -1,9 +1,8 @@
-"""The checker must reject the known faults, and accept only what is listed. `mod.rs` runs these tests."""
+"""The checker must reject the known faults. `mod.rs` runs these tests."""
 
 import unittest
-from pathlib import Path
 
-from model import FIRST_ROWS, KINDS, READING_APPEND, Statement, Table, is_listed_difference, violation
+from model import FIRST_ROWS, KINDS, Statement, Table, are_whole, violation
 
 BEFORE = Table(FIRST_ROWS, "alice")
 
@@ -20,7 +19,6 @@ class CheckerTest(unittest.TestCase):
     def test_a_compaction_must_keep_a_concurrent_row(self):
         outcomes = [(statement("compaction", 10), "yes"), (statement("append", 11), "yes")]
         self.assertEqual(violation(BEFORE, outcomes, BEFORE), "rows")
-        self.assertFalse(is_listed_difference(BEFORE, outcomes, BEFORE))
         self.assertIsNone(violation(BEFORE, outcomes, with_rows((11, 0, 0))))
 
     def test_a_replacement_must_keep_the_new_owner(self):
@@ -41,13 +39,17 @@ class CheckerTest(unittest.TestCase):
             self.assertEqual(violation(BEFORE, outcomes, BEFORE), without_row)
             self.assertEqual(violation(BEFORE, outcomes, with_rows((10, 0, 0))), with_row)
 
-    def test_two_reading_appends_are_a_listed_difference(self):
-        outcomes = [(statement(READING_APPEND, 10), "yes"), (statement(READING_APPEND, 11), "yes")]
-        after = with_rows((10, 4, 0), (11, 4, 0))
-        self.assertEqual(violation(BEFORE, outcomes, after), "rows")
-        self.assertTrue(is_listed_difference(BEFORE, outcomes, after))
-        self.assertFalse(is_listed_difference(BEFORE, outcomes, with_rows((10, 4, 0))))
-        self.assertIn(READING_APPEND, (Path(__file__).parents[4] / "deploy/docs/differences.md").read_text())
+    def test_the_second_of_two_reading_appends_must_see_the_first(self):
+        outcomes = [(statement("append that reads its target", n), "yes") for n in (10, 11)]
+        self.assertEqual(violation(BEFORE, outcomes, with_rows((10, 4, 0), (11, 4, 0))), "rows")
+        self.assertIsNone(violation(BEFORE, outcomes, with_rows((10, 4, 0), (11, 5, 0))))
+
+    def test_reads_must_see_whole_commits_in_one_order(self):
+        outcomes = [(statement("append to more partitions", 10), "yes"), (statement("append", 11), "yes")]
+        first, second = [(10, 0, p) for p in range(3)], [(11, 0, 0)]
+        for added, expected in [([[], first, first + second], True), ([second], True), ([first[:2]], False), ([first, second], False)]:
+            reads = [with_rows(*rows).rows for rows in added]
+            self.assertEqual(are_whole(reads, BEFORE, outcomes, with_rows(*first, *second)), expected)
 
 
 if __name__ == "__main__":

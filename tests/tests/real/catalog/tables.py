@@ -561,6 +561,31 @@ def concurrent_inserts_and_overwrites_are_serializable(it):
         assert found in [sorted(values * 2) for values in allowed], f"{found} after {first} and {second}"
 
 
+@case("with_the_plug_in")
+def a_reader_on_another_server_sees_only_whole_commits(it):
+    for table, layout in [(it.table, ""), (f"{it.table}_days", "PARTITIONED BY (day)")]:
+        rows = "SELECT id, id AS day FROM range(0, 20, 1, 20)"
+        it.ana.sql(f"CREATE TABLE {table} USING parquet {layout} AS {rows}")
+        directory = str(location(it.ben, table))
+        it.ben.sql(f"CREATE OR REPLACE TEMP VIEW stored AS SELECT * FROM {by_path(directory)}")
+        queries = [
+            lambda: it.ben.table(table).count(),
+            lambda: it.ben.read.parquet(directory).count(),
+            lambda: it.ben.sql("BEGIN SELECT count(*) FROM stored; END").collect()[0][0],
+        ]
+        writes = [f"INSERT {mode} {table} {rows}" for mode in ("INTO", "OVERWRITE")] * 3
+        counts = []
+        with ThreadPoolExecutor(1) as thread:
+            writing = thread.submit(lambda: [it.ana.sql(sql) for sql in writes])
+            while not writing.done():
+                for query in queries:
+                    error = error_of(lambda: counts.append(query()))
+                    # An overwrite can delete a file after the query has listed it.
+                    assert not error or any(name in error for name in ("FILE_NOT_EXIST", "FileNotFoundException", "INCOMPLETE_COMMIT")), error
+            writing.result()
+        assert counts and set(counts) <= {20, 40}, counts
+
+
 @case("with_the_plug_in", "short")
 def the_leftovers_of_a_failed_write_block_no_new_table(it):
     it.ana.sql(f"CREATE TABLE {it.table} (id LONG) USING parquet")

@@ -120,6 +120,9 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
     replacesPartitions = dynamicPartitionOverwrite;
     WrittenPartitions ofStatement = command == null ? null : command.writtenPartitions();
     partitions = ofStatement != null && ofStatement.isWrittenBy(path) ? ofStatement : null;
+    if (command != null) {
+      command.endCommit();
+    }
   }
 
   /**
@@ -232,6 +235,10 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
   private boolean deleteNow(Path path, Configuration conf) {
     WriteAttempts.beginChangeBeforeCommit();
     awaitGrant();
+    if (command != null) {
+      // The new files come only with the job's end.
+      command.changesFromNowOn(Set.of(path));
+    }
     boolean[] isDeleted = {false};
     TableVersions.runAndBumpVersions(
         Set.of(path),
@@ -490,8 +497,13 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
     Set<Path> versioned = new HashSet<>(changed);
     versioned.removeIf(path -> Directories.isSameOrAncestor(root, path));
     versioned.add(root);
-    TableVersions.runAndBumpVersions(
-        versioned, conf, () -> step.accept(WriteAttempts.beginCommit()));
+    if (command != null && command.changesPartitionsAfterJob()) {
+      command.changesFromNowOn(versioned);
+      step.accept(WriteAttempts.beginCommit());
+    } else {
+      TableVersions.runAndBumpVersions(
+          versioned, conf, () -> step.accept(WriteAttempts.beginCommit()));
+    }
   }
 
   private static void awaitGrant(ClusterLock... locks) {

@@ -4,12 +4,15 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.function.Consumer;
 import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.QueuedLock;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
+import org.libra.spark.protocol.Protocol;
 import org.libra.spark.registry.LockRegistries;
 import org.libra.spark.registry.LockRegistryClient;
+import org.sparkproject.connect.grpc.Metadata;
 
 /** Answers in place of a registry with {@code tables.writers: plugin}. It grants each lock. */
 final class KnownWriters {
@@ -21,14 +24,25 @@ final class KnownWriters {
 
   /** Runs an action, during which all statements of this JVM use a new registry. */
   static void during(Runnable action) {
+    new KnownWriters().answerDuring(1, action);
+  }
+
+  /** Runs an action with the header that names a new registry, which has this listing epoch. */
+  static void named(long epoch, Consumer<Metadata> action) {
     KnownWriters registry = new KnownWriters();
-    Thread poller = new Thread(registry::answerReports);
+    Metadata headers = new Metadata();
+    headers.put(Protocol.REGISTRY_ID_HEADER, registry.id);
+    registry.answerDuring(epoch, () -> action.accept(headers));
+  }
+
+  private void answerDuring(long listingEpoch, Runnable action) {
+    Thread poller = new Thread(this::answerReports);
     poller.start();
     try {
-      registry.setEpoch(1);
+      setEpoch(listingEpoch);
       action.run();
     } finally {
-      registry.setEpoch(0);
+      setEpoch(0);
       poller.interrupt();
       Errors.orThrow(() -> poller.join());
     }

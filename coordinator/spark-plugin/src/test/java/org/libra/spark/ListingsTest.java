@@ -4,6 +4,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
+import static org.libra.spark.CommitRace.withHeaders;
 import static org.libra.spark.CountedQuery.cached;
 import static org.libra.spark.CountedQuery.run;
 import static org.libra.spark.CountedQuery.sumOf;
@@ -21,6 +22,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.CyclicBarrier;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.UnaryOperator;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.apache.hadoop.fs.FileStatus;
@@ -236,6 +238,120 @@ class ListingsTest {
             .formatted(sumOf(t, parts), t, parts);
     assertEquals("5", run(admin, script).value());
     KnownWriters.during(() -> assertEquals("8", run(admin, script).value()));
+  }
+
+  /**
+   * Each row has the listing epoch, the format of a table {@code $t} in {@code $d}, a write, the
+   * source of a query, and the sum after the write. The table has two files or partitions of id 1.
+   */
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      quoteCharacter = '"',
+      textBlock =
+          """
+          0 | USING csv | INSERT OVERWRITE $t $new | $t | 20
+          1 | USING csv | INSERT INTO $t $new | $t | 22
+          0 | USING csv | INSERT INTO $t $new | stored | 22
+          0 | USING parquet | INSERT OVERWRITE $t $new | parquet.`$d` | 20
+          0 | USING parquet | INSERT INTO $t $new | parquet.`$d/*.parquet` | 22
+          1 | USING csv PARTITIONED BY (p) | INSERT INTO $t $new | $t | 22
+          0 | USING csv PARTITIONED BY (p) | INSERT OVERWRITE $t $new | $t WHERE p > 0 | 20
+          1 | USING csv PARTITIONED BY (p) | INSERT OVERWRITE $t WITH (partitionOverwriteMode = 'dynamic') $new | cached | 21
+          0 | USING csv PARTITIONED BY (p) | TRUNCATE TABLE $t | $t | 0
+          0 | STORED AS textfile | INSERT INTO $t $new | $t | 22
+          """)
+  void aQueryDuringACommitSeesAllOfItOrNothing(
+      long epoch, String format, String write, String source, int after) {
+    assumeTrue(RemoteWarehouse.HAS_HIVE);
+    String t = "t" + ++lastNumber;
+    UnaryOperator<String> expand =
+        it ->
+            it.replace("$t", t)
+                .replace("$d", pathOf(t).toString())
+                .replace("$new", "SELECT 10, int(id) FROM range(2, 4, 1, 2)");
+    KnownWriters.named(
+        epoch,
+        registry -> {
+          Client writer = withHeaders(admin, registry);
+          Client reader = withHeaders(warehouse.server.client("admin"), registry);
+          run(writer, expand.apply("CREATE TABLE $t (id INT, p INT) " + format));
+          run(writer, expand.apply("INSERT INTO $t SELECT 1, int(id) FROM range(1, 3, 1, 2)"));
+          switch (source) {
+            case "stored" ->
+                run(
+                    reader,
+                    expand.apply("CREATE TEMP VIEW stored (id INT) USING csv OPTIONS (path '$d')"));
+            case "cached" -> run(reader, expand.apply("CACHE TABLE cached AS TABLE $t"));
+            default -> {}
+          }
+          String query = sumOf(expand.apply(source), "(SELECT 0 AS id)");
+          List<String> sums =
+              CommitRace.readAtEachStep(
+                  () -> run(writer, expand.apply(write)), () -> run(reader, query).value());
+          run(reader, "CLEAR CACHE");
+          assertTrue(sums.contains(String.valueOf(after)), sums.toString());
+          assertTrue(List.of("2", String.valueOf(after)).containsAll(sums), sums.toString());
+        });
+  }
+
+  /** A whole INSERT into partitions 0 and 5 runs when the query begins to list a partition. */
+  @ParameterizedTest
+  @CsvSource({
+    "0, p >= 0, false, p=0, 22",
+    // The query cannot have the old files of partition 1 any more, nor drop those of partition 0.
+    "1, p = 0, p = 1 OR p = 5, p=1, LIBRA_TABLE_INCOMPLETE_COMMIT",
+    "1, p = 1, p = 0 OR p = 5, p=0, 22"
+  })
+  void aCommitDuringAListingIsSeenAsAWhole(
+      long epoch, String first, String second, String directory, String expected) {
+    String t = partitioned(2);
+    KnownWriters.named(
+        epoch,
+        registry -> {
+          Client writer = withHeaders(admin, registry);
+          Client reader = withHeaders(warehouse.server.client("admin"), registry);
+          CommitRace.writeBeforeListing(
+              directory, () -> run(writer, "INSERT INTO " + t + " VALUES (10, 0), (10, 5)"));
+          String answer = reader.sql(sumOf(t + " WHERE " + first, t + " WHERE " + second));
+          assertTrue(
+              answer.contains("<<" + expected + ">>") || answer.contains("[" + expected + "]"),
+              answer);
+        });
+  }
+
+  @ParameterizedTest
+  @ValueSource(
+      strings = {"SELECT * FROM csv.`%s/*`", "CREATE TEMP VIEW v USING csv OPTIONS (path '%s/*')"})
+  void aWildcardFailsOnlyIfACommitOverlapsItsExpansionAndMatchesIt(String sql) {
+    String t = flat(1);
+    String other = flat(1);
+    KnownWriters.named(
+        0,
+        registry -> {
+          for (String written : List.of(t, other)) {
+            CommitRace.writeBeforeListing(
+                t,
+                () -> run(withHeaders(admin, registry), "INSERT INTO " + written + " VALUES (1)"));
+            Client reader = withHeaders(warehouse.server.client("admin"), registry);
+            String pattern = pathOf("[t]" + t.substring(1)).toString();
+            String answer = reader.sql(sql.formatted(pattern));
+            assertEquals(written.equals(t), answer.startsWith("ERROR"), answer);
+            assertEquals(
+                written.equals(t), answer.contains("LIBRA_TABLE_INCOMPLETE_COMMIT"), answer);
+          }
+        });
+  }
+
+  @Test
+  void aViewOfAWildcardFailsWhenAFileThatItHasMatchedIsGone() {
+    String t = flat(2);
+    run(
+        admin,
+        "CREATE TEMP VIEW matched (id INT) USING csv OPTIONS (path '%s/*')".formatted(pathOf(t)));
+    run(admin, "INSERT OVERWRITE " + t + " VALUES (1)");
+    String answer = admin.sql(sumOf("matched"));
+    assertTrue(answer.contains("FILE_NOT_EXIST"), answer);
   }
 
   @Test

@@ -1,7 +1,9 @@
 package org.libra.spark.catalog;
 
+import java.util.Arrays;
 import java.util.LinkedHashSet;
 import java.util.List;
+import java.util.Locale;
 import java.util.Optional;
 import java.util.Set;
 import java.util.stream.Stream;
@@ -18,6 +20,8 @@ import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.V1Table;
+import org.apache.spark.sql.types.StructField;
+import org.apache.spark.sql.types.StructType;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.TableFormats;
 import scala.Option;
@@ -127,5 +131,27 @@ public final class TableEntries {
     } catch (Exception unavailable) {
       return false;
     }
+  }
+
+  /** Returns whether a table still exists with this layout. Appended columns are allowed. */
+  public static boolean hasSameLayout(CatalogTable planned, SparkSession session) {
+    CatalogTable present = load(planned.identifier(), session);
+    int columns = planned.dataSchema().size();
+    return present != null && layout(present, columns).equals(layout(planned, columns));
+  }
+
+  /**
+   * Returns a table's location, format, partitioning, bucketing and first {@code columns} data
+   * columns.
+   */
+  private static List<Object> layout(CatalogTable table, int columns) {
+    StructField[] first =
+        Arrays.stream(table.dataSchema().fields()).limit(columns).toArray(StructField[]::new);
+    return List.of(
+        table.storage().locationUri(),
+        table.provider(),
+        new StructType(first).catalogString().toLowerCase(Locale.ROOT),
+        table.partitionColumnNames(),
+        table.bucketSpec());
   }
 }

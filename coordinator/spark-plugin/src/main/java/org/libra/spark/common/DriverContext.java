@@ -82,6 +82,9 @@ public final class DriverContext {
    */
   public static final String METADATA_JOB_PROPERTY = "libra.readsMetadata";
 
+  /** The local property that identifies the running command that holds table locks. */
+  public static final String LOCKED_COMMAND_PROPERTY = "libra.lockedCommand";
+
   /** The local properties that tie a thread and its jobs to one operation. */
   public static final List<String> OPERATION_PROPERTIES =
       List.of(

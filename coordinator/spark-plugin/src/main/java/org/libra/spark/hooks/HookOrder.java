@@ -62,6 +62,7 @@ import org.libra.spark.cache.iceberg.KeepIcebergMetadata;
 import org.libra.spark.cache.tables.InlineCurrentUser;
 import org.libra.spark.cache.tables.InvalidateCatalogFunctions;
 import org.libra.spark.cache.tables.InvalidateStaleTables;
+import org.libra.spark.cache.tables.ListBeforeScans;
 import org.libra.spark.cache.tables.ProtectCachesFromRefusals;
 import org.libra.spark.cache.tables.ReadsInAnalysis;
 import org.libra.spark.cache.tables.RefreshCachedSnapshots;
@@ -293,12 +294,14 @@ public final class HookOrder {
         beforeExecution("RecordTargetReads", RecordTargetReads::new),
         beforeExecution("RefreshStaleCacheEntries", RefreshStaleCacheEntries::new),
         beforeExecution("DeltaLogs", session -> plan -> DeltaLogs.choosePartitions(plan, session)),
+        afterOptimization("ListBeforeScans", ListBeforeScans::afterOptimization),
         afterOptimization("RecordTargetReads", RecordTargetReads::afterOptimization),
         planner("IcebergCommits", session -> new IcebergCommits()),
         planner("RefuseRowChangesInFiles", session -> new RefuseRowChangesInFiles()),
         columnar("SizeVacuum", SizeVacuum::new),
         executedPlan(
             "RecordVisibleChanges", (plan, session) -> RecordVisibleChanges.afterPlanning()),
+        executedPlan("ListBeforeScans", ListBeforeScans::beforeStage),
         adaptivePlan("VerifyExecutedWrites", VerifyExecutedWrites::check),
         executedPlan("VerifyExecutedWrites", VerifyExecutedWrites::check));
   }

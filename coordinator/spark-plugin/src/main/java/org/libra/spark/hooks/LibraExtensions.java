@@ -168,7 +168,7 @@ public final class LibraExtensions {
     RerunAfterConflict.registerSetting();
     HomeDirectories.configure(context);
     StoreCredentials.redact(context.conf());
-    ListingHook.install(context.conf(), ReadsInAnalysis::list);
+    ListingHook.install(context.conf(), ReadsInAnalysis.SOURCE);
     DeltaCommits.install(context.conf());
     context.hadoopConfiguration().setIfUnset(VECTORED_READS, "false");
     RecordUserInTableFormats.configureDeltaUserMetadata(context.conf());

@@ -4,6 +4,7 @@ import java.util.ArrayList;
 import java.util.Collections;
 import java.util.Comparator;
 import java.util.List;
+import java.util.Map;
 import java.util.NavigableMap;
 import java.util.TreeMap;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
@@ -28,6 +29,7 @@ public final class DirectoryVersions {
 
   private List<String> changing = List.of();
   private long latest;
+  private long latestLearnedAt = System.nanoTime();
   private long listingEpoch;
   private long epochLearnedAt;
 
@@ -49,6 +51,7 @@ public final class DirectoryVersions {
               if (number > known) {
                 directories.put(directory, new Version(floor.registryId(), number, now));
                 latest = Math.max(latest, number);
+                latestLearnedAt = now;
               }
             });
     if (answer.versionFloor() > floor.number()) {
@@ -60,6 +63,26 @@ public final class DirectoryVersions {
       listingEpoch = answer.listingEpoch();
       epochLearnedAt = now;
     }
+  }
+
+  List<String> changing() {
+    return changing;
+  }
+
+  /**
+   * Returns the directories of whose version this process has heard since a {@link
+   * System#nanoTime}. The empty name stands for all directories.
+   */
+  List<String> learnedSince(long time) {
+    if (floor.number() > 0 && floor.learnedAt() - time >= 0) {
+      return List.of("");
+    }
+    return latestLearnedAt - time < 0
+        ? List.of()
+        : directories.entrySet().stream()
+            .filter(it -> it.getValue().learnedAt() - time >= 0)
+            .map(Map.Entry::getKey)
+            .toList();
   }
 
   boolean coverAllWriters() {

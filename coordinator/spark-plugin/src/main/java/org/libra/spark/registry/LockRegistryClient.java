@@ -1,12 +1,15 @@
 package org.libra.spark.registry;
 
 import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
+import java.util.stream.Stream;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.LockMessages;
@@ -34,6 +37,17 @@ public final class LockRegistryClient {
    * is safe: the reader lists the files again, and a later report delivers the release.
    */
   private static final long ANSWER_NANOS = TimeUnit.SECONDS.toNanos(1);
+
+  /**
+   * The names of the directories that commits change, by the registry's last answer.
+   *
+   * @param running those of the commits in progress, except that of the thread's own command
+   */
+  public record Changes(List<String> running, List<String> ended, List<AbandonedCommit> abandoned) {
+    public List<String> all() {
+      return Stream.concat(running.stream(), ended.stream()).toList();
+    }
+  }
 
   private final Set<Lock> locks = new LinkedHashSet<>();
 
@@ -158,6 +172,36 @@ public final class LockRegistryClient {
     return abandoned;
   }
 
+  /** Returns the commits that may have run since a {@link System#nanoTime}, without asking. */
+  public synchronized Changes changesSince(long time) {
+    List<String> running = new ArrayList<>(versions.changing());
+    String command = DriverContext.localProperty(DriverContext.LOCKED_COMMAND_PROPERTY);
+    for (Lock lock : locks) {
+      if (command != null && command.equals(lock.command) && lock.ticket != 0) {
+        // The registry shortens a long name to that of an ancestor.
+        lock.changes.forEach(
+            own ->
+                running.stream()
+                    .filter(own::startsWith)
+                    .max(Comparator.comparingInt(String::length))
+                    .ifPresent(running::remove));
+      }
+    }
+    return new Changes(running, versions.learnedSince(time), abandoned);
+  }
+
+  /** Waits at most {@code nanos} until this process hears that any commit has ended. */
+  public synchronized void awaitNewVersion(long nanos) throws InterruptedException {
+    long known = versions.latest();
+    await(() -> versions.latest() > known, nanos);
+  }
+
+  /** Waits for an answer that covers all writes until now. There is no timeout. */
+  public synchronized void awaitAnswer() throws InterruptedException {
+    long asked = nextSequence();
+    await(() -> answeredSequence >= asked, Long.MAX_VALUE);
+  }
+
   /** Waits for an answer that covers all writes until {@code since}. False after a timeout. */
   public synchronized boolean refresh(long since) throws InterruptedException {
     if (freshAt - since >= 0) {
@@ -184,6 +228,13 @@ public final class LockRegistryClient {
   /** Like {@link #requestLock}, for a lock that the registry does not count as a write's target. */
   public synchronized Lock requestAdvisoryLock(String name, boolean isExclusive) {
     return new Lock(name, isExclusive, List.of(), "");
+  }
+
+  /**
+   * Like {@link #requestLocks}, for exclusive locks of the kind of {@link #requestAdvisoryLock}.
+   */
+  public synchronized List<Lock> requestAdvisoryLocks(List<String> names) {
+    return names.stream().map(name -> requestAdvisoryLock(name, true)).toList();
   }
 
   /**
@@ -294,6 +345,8 @@ public final class LockRegistryClient {
   public final class Lock {
     private final long id = nextSequence();
     private final String operation = DriverContext.clientOperationId();
+    private final String command =
+        DriverContext.localProperty(DriverContext.LOCKED_COMMAND_PROPERTY);
     private final String attempt;
     private final String name;
     private final boolean isExclusive;
@@ -332,6 +385,12 @@ public final class LockRegistryClient {
       } else {
         waitsFor = queued.waitsFor();
         ticket = waitsFor.isEmpty() ? queued.ticket() : 0;
+      }
+    }
+
+    public boolean isHeld() {
+      synchronized (LockRegistryClient.this) {
+        return ticket != 0;
       }
     }
 

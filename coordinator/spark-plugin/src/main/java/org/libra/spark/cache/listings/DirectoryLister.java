@@ -91,6 +91,10 @@ public final class DirectoryLister {
             : FileInputFormat.getInputPathFilter(new JobConf(hadoop));
   }
 
+  boolean ignoresMissingFiles() {
+    return ignoresMissingFiles;
+  }
+
   /** Returns whether listings may be cached. A path filter may select other files next time. */
   boolean allowsCaching() {
     return filter == null

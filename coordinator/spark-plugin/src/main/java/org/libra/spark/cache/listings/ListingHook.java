@@ -1,9 +1,10 @@
 package org.libra.spark.cache.listings;
 
-import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.function.BooleanSupplier;
 import java.util.function.Function;
+import java.util.function.Supplier;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.SparkConf;
@@ -33,7 +34,15 @@ public final class ListingHook extends FileStatusCache {
    * Lists the root that an index asks for, and perhaps other roots too. Returns null to let Spark
    * list it.
    */
-  public interface Source extends Function<Path, Answer> {}
+  public interface Source extends Function<Path, Answer> {
+    /**
+     * Gets the root for which it had no answer, as soon as Spark has listed all roots. Returns
+     * whether that listing is known to show only whole commits.
+     */
+    default boolean checkListingOfSpark(Path root) {
+      return false;
+    }
+  }
 
   private static final Source NO_SOURCE = root -> null;
 
@@ -41,6 +50,11 @@ public final class ListingHook extends FileStatusCache {
   private Source source;
   private Source sourceOfRefresh = NO_SOURCE;
   private Answer answer;
+
+  /** Calls {@link Source#checkListingOfSpark}; null unless Spark is listing the roots. */
+  private BooleanSupplier checkOfSpark;
+
+  private boolean isWhole;
   private long sparkListedAt = System.nanoTime();
 
   /** Creates the cache for a new index. */
@@ -81,31 +95,85 @@ public final class ListingHook extends FileStatusCache {
     }
   }
 
-  /** Refreshes an index, if possible with the listings of the current statement. */
-  public static void refresh(FileIndex index, Validity validity, SparkSession session) {
+  /** Returns whether the files of an index are already known to show only whole commits. */
+  public static boolean isWhole(FileIndex index) {
     ListingHook hook = of(index);
     if (hook == null) {
-      index.refresh();
-      return;
+      return false;
     }
-    InMemoryFileIndex files = (InMemoryFileIndex) index;
+    synchronized (hook) {
+      return hook.isWhole;
+    }
+  }
+
+  /**
+   * Refreshes an index with whole commits, if possible from the listings of the current statement.
+   *
+   * @return false if the index keeps its files: a root that was a file is gone, or {@link
+   *     WholeCommits#list} has returned null
+   */
+  public static boolean refresh(FileIndex index, Validity validity, SparkSession session) {
+    if (!(index instanceof InMemoryFileIndex files)) {
+      // Other indexes list only when they are used.
+      index.refresh();
+      return true;
+    }
+    List<Path> roots = CollectionConverters.asJava(index.rootPaths());
+    ListingHook hook = of(index);
+    if (hook == null) {
+      return refreshBySpark(index, roots);
+    }
     var options = CollectionConverters.asJava(PrivateMembers.optionsOf(files));
     var lister = new DirectoryLister(session, files.hadoopConf(), options);
-    List<Path> roots = CollectionConverters.asJava(index.rootPaths());
-    synchronized (hook) {
-      Map<Path, Long> listedAt = new HashMap<>();
-      roots.forEach(root -> listedAt.put(root, hook.listedAt(root)));
-      hook.sourceOfRefresh =
-          first -> {
-            Map<Path, FileList> lists = StatementListings.list(lister, roots, validity);
-            // Never replace a listing with an older one, because a later statement of the session
-            // may use the index too.
-            boolean isOlder =
-                roots.stream().anyMatch(it -> lists.get(it).listedAt() - listedAt.get(it) < 0);
-            return new Answer(isOlder ? lister.list(roots) : lists, validity);
-          };
-      index.refresh();
+    Map<Path, FileList> lists = StatementListings.listWhole(lister, roots, validity);
+    if (lists != null && hook.hasNewerThan(lists)) {
+      lists = StatementListings.listWhole(lister, roots, Validity.unique());
     }
+    if (lists == null || (!lister.ignoresMissingFiles() && hasLostRootFile(files, lists))) {
+      return false;
+    }
+    return hook.replaceFiles(index, new Answer(lists, validity)) || refreshBySpark(index, roots);
+  }
+
+  /**
+   * The roots of a wildcard are the files that it has once matched. Without those that an overwrite
+   * has replaced, a read would succeed with too few rows.
+   */
+  private static boolean hasLostRootFile(InMemoryFileIndex index, Map<Path, FileList> lists) {
+    synchronized (index) {
+      return lists.keySet().stream()
+          .anyMatch(it -> lists.get(it).files().length == 0 && index.leafFiles().contains(it));
+    }
+  }
+
+  private static boolean refreshBySpark(FileIndex index, List<Path> roots) {
+    Supplier<Boolean> refresh =
+        () -> {
+          synchronized (index) {
+            index.refresh();
+          }
+          return true;
+        };
+    return WholeCommits.in(roots).list(refresh) != null;
+  }
+
+  /** Returns false if the index has not asked for the files, and has listed them itself. */
+  private boolean replaceFiles(FileIndex index, Answer files) {
+    synchronized (index) {
+      synchronized (this) {
+        // Never replace a listing with an older one, because a later statement of the session may
+        // use the index too.
+        if (!hasNewerThan(files.files())) {
+          sourceOfRefresh = root -> files;
+          index.refresh();
+        }
+        return isWhole;
+      }
+    }
+  }
+
+  private synchronized boolean hasNewerThan(Map<Path, FileList> lists) {
+    return lists.keySet().stream().anyMatch(it -> lists.get(it).listedAt() - listedAt(it) < 0);
   }
 
   private FileList listOf(Path root) {
@@ -119,14 +187,25 @@ public final class ListingHook extends FileStatusCache {
   @Override
   public synchronized Option<FileStatus[]> getLeafFiles(Path root) {
     if (answer == null) {
-      answer = source.apply(root);
+      Source asked = source;
       source = NO_SOURCE;
+      answer = asked.apply(root);
+      if (answer != null) {
+        isWhole = answer.files().values().stream().allMatch(FileList::isWhole);
+      } else if (asked != NO_SOURCE) {
+        checkOfSpark = () -> asked.checkListingOfSpark(root);
+      }
     }
+    isWhole &= listOf(root) != null;
     return listOf(root) == null ? ofSpark.getLeafFiles(root) : Option.apply(listOf(root).files());
   }
 
   @Override
-  public void putLeafFiles(Path root, FileStatus[] files) {
+  public synchronized void putLeafFiles(Path root, FileStatus[] files) {
+    if (checkOfSpark != null) {
+      isWhole = checkOfSpark.getAsBoolean();
+      checkOfSpark = null;
+    }
     ofSpark.putLeafFiles(root, files);
   }
 
@@ -137,6 +216,8 @@ public final class ListingHook extends FileStatusCache {
   @Override
   public synchronized void invalidateAll() {
     answer = null;
+    checkOfSpark = null;
+    isWhole = false;
     sparkListedAt = System.nanoTime();
     source = sourceOfRefresh;
     sourceOfRefresh = NO_SOURCE;

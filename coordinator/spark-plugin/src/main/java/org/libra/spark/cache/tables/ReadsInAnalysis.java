@@ -1,14 +1,18 @@
 package org.libra.spark.cache.tables;
 
 import com.google.common.collect.MapMaker;
+import java.io.IOException;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import org.apache.commons.lang3.StringUtils;
+import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.QueryPlanningTracker;
 import org.apache.spark.sql.catalyst.analysis.AnalysisContext;
@@ -17,12 +21,22 @@ import org.apache.spark.sql.catalyst.catalog.UnresolvedCatalogRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.SubqueryAlias;
 import org.apache.spark.sql.catalyst.plans.logical.UnresolvedDataSource;
+import org.apache.spark.sql.catalyst.util.CaseInsensitiveMap$;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
 import org.libra.spark.cache.listings.DirectoryLister;
+import org.libra.spark.cache.listings.FileList;
 import org.libra.spark.cache.listings.ListingHook;
+import org.libra.spark.cache.listings.ReadScope;
 import org.libra.spark.cache.listings.StatementListings;
 import org.libra.spark.cache.listings.Validity;
+import org.libra.spark.cache.listings.WholeCommits;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
+import org.libra.spark.common.operations.Attachment;
+import org.libra.spark.common.operations.Operations;
+import org.libra.spark.registry.LockRegistries;
+import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -31,6 +45,9 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>The {@link ListingHook} learns only the directory. But options can have credentials, and other
  * formats select files by other rules. So this class finds the read that the directory belongs to.
  * If that is not certain, Spark lists the directory itself.
+ *
+ * <p>Spark expands the wildcards of a path and infers its schema only once. So such a read gets
+ * {@link WholeCommits} at once. The files of a table are checked later, and only if they are read.
  */
 public final class ReadsInAnalysis {
   private static final Set<String> FILE_FORMATS =
@@ -39,8 +56,39 @@ public final class ReadsInAnalysis {
   private static final Map<QueryPlanningTracker, ReadsInAnalysis> ALL =
       new MapMaker().weakKeys().makeMap();
 
+  /** The analysis of {@code CREATE TEMP VIEW … USING}, which lists its path only when it runs. */
+  private static final Attachment<ReadsInAnalysis> OF_NEW_VIEW = Attachment.whileRunning();
+
   /** A read as the user has written it. The path is null unless it is the only one, of files. */
   private record Read(String path, Map<String, String> options) {}
+
+  /** A read by path that Spark lists itself, and the time since when no commit may overlap it. */
+  private record Watch(WholeCommits commits, long since) {}
+
+  /** Answers the indexes that the analysis of this thread creates. */
+  public static final ListingHook.Source SOURCE =
+      new ListingHook.Source() {
+        @Override
+        public ListingHook.Answer apply(Path root) {
+          ReadsInAnalysis analysis = current();
+          return analysis == null ? null : analysis.list(root);
+        }
+
+        @Override
+        public boolean checkListingOfSpark(Path root) {
+          ReadsInAnalysis analysis = current();
+          return analysis != null && analysis.requireWhole(root);
+        }
+      };
+
+  /**
+   * The watches by the directories that contain their reads. Empty if the plug-in has listed it.
+   */
+  private final Map<Path, List<Watch>> watches = new ConcurrentHashMap<>();
+
+  private final Set<List<String>> watchedPaths = ConcurrentHashMap.newKeySet();
+  /** Spark would hide this error behind its own, if it came while Spark resolves a path in SQL. */
+  private volatile Exception failure;
 
   private final Set<Read> reads = ConcurrentHashMap.newKeySet();
   private final Validity withoutRequest = Validity.unique();
@@ -57,15 +105,26 @@ public final class ReadsInAnalysis {
   }
 
   private void add(LogicalPlan node) {
-    if (node instanceof UnresolvedRelation it) {
+    if (node instanceof CreateTempViewUsing view && isFileFormat(view.provider())) {
+      Option<String> path = CaseInsensitiveMap$.MODULE$.apply(view.options()).get("path");
+      watch(CollectionConverters.asJava(path.toList()));
+      Operations.ofThread().attach(OF_NEW_VIEW, this);
+    } else if (node instanceof UnresolvedRelation it) {
       var name = it.multipartIdentifier();
       boolean isPath = name.size() == 2 && isFileFormat(name.head());
       reads.add(
           new Read(isPath ? name.last() : null, new HashMap<>(it.options().asCaseSensitiveMap())));
+      if (isPath) {
+        watchUnlessPlain(List.of(name.last()));
+      }
     } else if (node instanceof UnresolvedDataSource it) {
       List<String> paths = new ArrayList<>(CollectionConverters.asJava(it.paths()));
       it.options().get("path").foreach(paths::add);
-      boolean isPath = paths.size() == 1 && isFileFormat(it.format()) && !it.isStreaming();
+      boolean readsFiles = isFileFormat(it.format()) && !it.isStreaming();
+      boolean isPath = paths.size() == 1 && readsFiles;
+      if (readsFiles) {
+        watchUnlessPlain(paths);
+      }
       reads.add(
           new Read(
               isPath ? paths.get(0) : null,
@@ -77,10 +136,84 @@ public final class ReadsInAnalysis {
     return FILE_FORMATS.contains(name.toLowerCase(Locale.ROOT));
   }
 
-  /** Returns the files of a directory that the current analysis reads, or null. */
-  public static ListingHook.Answer list(Path root) {
-    ReadsInAnalysis analysis = QueryPlanningTracker.get().map(ALL::get).getOrElse(() -> null);
-    return analysis == null ? null : analysis.listIfCertain(root);
+  /** Call this after the analysis. Throws if a commit has overlapped a listing of Spark. */
+  static void requireWholeListings() {
+    ReadsInAnalysis analysis = current();
+    if (analysis != null && analysis.failure != null) {
+      throw Errors.throwUnchecked(analysis.failure);
+    }
+  }
+
+  private static ReadsInAnalysis current() {
+    Option<QueryPlanningTracker> analysis = QueryPlanningTracker.get();
+    return analysis.isDefined()
+        ? ALL.get(analysis.get())
+        : Operations.findOfThread().get(OF_NEW_VIEW);
+  }
+
+  /** Watches several paths or a wildcard. The hook is asked only after Spark has expanded them. */
+  private void watchUnlessPlain(List<String> paths) {
+    if (paths.size() != 1 || StringUtils.containsAny(paths.get(0), "{}[]*?\\")) {
+      watch(paths);
+    }
+  }
+
+  private void watch(List<String> paths) {
+    if (paths.isEmpty()
+        || LockRegistries.OF_PROCESS.current() == null
+        || !watchedPaths.add(paths)) {
+      return;
+    }
+    ReadScope scope = new ReadScope(List.of());
+    try {
+      FileSystem byDefault = FileSystem.get(SparkSession.active().sessionState().newHadoopConf());
+      for (String text : paths) {
+        scope.addPattern(
+            new Path(text).makeQualified(byDefault.getUri(), byDefault.getWorkingDirectory()));
+      }
+    } catch (IOException | IllegalArgumentException invalid) {
+      // Spark reports an invalid path.
+      return;
+    }
+    watch(scope);
+  }
+
+  private void watch(ReadScope scope) {
+    WholeCommits commits = new WholeCommits(scope);
+    Watch watch = new Watch(commits, commits.awaitCommits());
+    scope.roots().forEach(it -> watches.computeIfAbsent(it, root -> new ArrayList<>()).add(watch));
+  }
+
+  /** Returns null if the root belongs to no read by path so far. */
+  private List<Watch> watchesOf(Path root) {
+    return root == null
+        ? null
+        : watches.containsKey(root) ? watches.get(root) : watchesOf(root.getParent());
+  }
+
+  /** Returns false if nothing has watched Spark's listing of this root. */
+  private boolean requireWhole(Path root) {
+    List<Watch> found = Objects.requireNonNullElse(watchesOf(root), List.of());
+    try {
+      found.forEach(it -> it.commits().requireWhole(it.since()));
+    } catch (Exception error) {
+      if (QueryPlanningTracker.get().isEmpty()) {
+        throw error;
+      }
+      failure = error;
+    }
+    return !found.isEmpty();
+  }
+
+  private ListingHook.Answer list(Path root) {
+    ListingHook.Answer answer = listIfCertain(root);
+    if (answer == null
+        && watchesOf(root) == null
+        && reads.stream().anyMatch(it -> it.path() != null)
+        && tablesAt(root).isEmpty()) {
+      watch(new ReadScope(List.of(root)));
+    }
+    return answer;
   }
 
   private ListingHook.Answer listIfCertain(Path root) {
@@ -116,8 +249,14 @@ public final class ReadsInAnalysis {
     var lister =
         new DirectoryLister(
             session, session.sessionState().newHadoopConfWithOptions(Plans.map(options)), options);
+    Map<Path, FileList> files = null;
+    if (isReadByPath) {
+      // To infer a schema, Spark creates another index of the files that are listed here.
+      watches.putIfAbsent(root, new ArrayList<>());
+      files = StatementListings.listWhole(lister, List.of(root), validity);
+    }
     return new ListingHook.Answer(
-        StatementListings.list(lister, List.of(root), validity), validity);
+        files != null ? files : StatementListings.list(lister, List.of(root), validity), validity);
   }
 
   private static boolean isSpellingOf(String text, Path root) {

@@ -26,21 +26,26 @@ import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
+import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
 import org.apache.spark.sql.types.NullType;
 import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.cache.listings.ListingHook;
 import org.libra.spark.cache.listings.StatementListings;
 import org.libra.spark.cache.listings.Validity;
+import org.libra.spark.cache.listings.WholeCommits;
 import org.libra.spark.cache.tables.TableVersions.Version;
 import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.commands.FileInsert;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.TableFormats;
+import org.libra.spark.storage.Directories;
 import scala.Option;
+import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Refreshes stale file lists, so that each statement sees the files that exist when it begins.
@@ -51,6 +56,8 @@ import scala.Option;
  *
  * <p>A list is valid while the table's {@linkplain TableVersions version} is unchanged. If there is
  * no version, as for files read by path, the list is valid only for the request that made it.
+ *
+ * <p>A list is also refreshed if a commit may have overlapped it; see {@link WholeCommits}.
  *
  * <p>All references to a table get the same files. For partitions in the catalog, they get one
  * {@link StatementFileIndex}.
@@ -69,6 +76,14 @@ public final class RefreshFileLists implements PlanRule {
      * that version, a plan that uses the list has the table's current columns.
      */
     volatile String firstVersion;
+
+    /** Two values of {@link System#nanoTime}, before and after the first listing. */
+    volatile long notBefore;
+
+    volatile long notAfter;
+
+    /** Whether the list is known to show only whole commits. */
+    volatile boolean isWhole;
 
     /** Whether the list has been refreshed since its plan was made. */
     volatile boolean isRefreshed;
@@ -132,6 +147,7 @@ public final class RefreshFileLists implements PlanRule {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
     if (afterAnalysis) {
+      ReadsInAnalysis.requireWholeListings();
       Plans.allNodes(plan).forEach(this::trackIfNew);
       return plan;
     }
@@ -164,6 +180,9 @@ public final class RefreshFileLists implements PlanRule {
     if (isOlder) {
       state.firstVersion = version.name();
     }
+    state.notBefore = DriverContext.operationStartNanos();
+    state.notAfter = System.nanoTime();
+    state.isWhole = ListingHook.isWhole(list);
     Validity exact = ListingHook.validityOf(list);
     state.listedFor.compareAndSet(
         null,
@@ -184,6 +203,7 @@ public final class RefreshFileLists implements PlanRule {
         references.forEach(it -> replacements.put(it, withList((LogicalRelation) it, index)));
         continue;
       }
+      long began = DriverContext.operationStartNanos();
       references.forEach(it -> refreshIfOld(it, wanted, replacements));
       // The references can have different files if Spark listed some itself, and a write came in
       // between. Then list all of them again.
@@ -195,8 +215,29 @@ public final class RefreshFileLists implements PlanRule {
           checkPartitionColumns(reference);
         }
       }
+      refuseIfReplaced(replacements.getOrDefault(references.get(0), references.get(0)), began);
     }
     return replacements;
+  }
+
+  /** Throws if a commit since {@code began} has changed how the node's files must be read. */
+  private void refuseIfReplaced(LogicalPlan node, long began) {
+    FileIndex list = listOf(node);
+    WholeCommits commits = WholeCommits.in(CollectionConverters.asJava(list.rootPaths()));
+    if (list instanceof InMemoryFileIndex && tableOf(node) != null) {
+      commits.requireSameLayout(tableOf(node), began, session);
+    } else if (list instanceof MetadataLogFileIndex output
+        && output.allFiles().isEmpty()
+        && !commits.isWhole(began, System.nanoTime())) {
+      // An overwrite can remove a stream's log after Spark has found it. A stream's own commit
+      // leaves an entry.
+      commits.awaitCommits();
+      Path log = new Path(list.rootPaths().head(), FileStreamSink.metadataDir());
+      if (Errors.orThrow(() -> Directories.list(log.getFileSystem(output.hadoopConf()), log)).length
+          == 0) {
+        commits.refuseChangedFiles();
+      }
+    }
   }
 
   /** Returns a value that is equal for all references to one table or path. */
@@ -240,7 +281,8 @@ public final class RefreshFileLists implements PlanRule {
     StatementFileIndex index = last == null ? null : last.get();
     if (index == null || !index.isFor(request, wanted)) {
       index =
-          new StatementFileIndex(sessionOf(table), old.table(), old.sizeInBytes(), request, wanted);
+          new StatementFileIndex(
+              sessionOf(table), old.table(), old.sizeInBytes(), request, wanted, true);
       stateOf(old).replacedBy = new WeakReference<>(index);
     }
     return index;
@@ -249,25 +291,38 @@ public final class RefreshFileLists implements PlanRule {
   private void refreshIfOld(
       LogicalPlan node, Validity wanted, Map<LogicalPlan, LogicalPlan> replacements) {
     FileIndex list = listOf(node);
+    if (!wanted.equals(stateOf(list).listedFor.get()) || !isWhole(list)) {
+      FileIndex replacement =
+          node instanceof LogicalRelation table ? newList(table, session) : null;
+      if (replacement != null) {
+        stateOf(replacement).listedFor.set(wanted);
+        stateOf(replacement).isWhole = true;
+        replacements.put(node, withList((LogicalRelation) node, replacement));
+        checkPartitionColumns(replacements.get(node));
+        return;
+      }
+      if (refresh(node, wanted, session)) {
+        stateOf(list).listedFor.set(wanted);
+      }
+    }
     // Lock the file list, because concurrent statements of the session may share it.
     synchronized (list) {
-      if (!wanted.equals(stateOf(list).listedFor.get())) {
-        FileIndex replacement =
-            node instanceof LogicalRelation table ? newList(table, session) : null;
-        if (replacement != null) {
-          stateOf(replacement).listedFor.set(wanted);
-          replacements.put(node, withList((LogicalRelation) node, replacement));
-          checkPartitionColumns(replacements.get(node));
-          return;
-        }
-        if (refresh(node, wanted, session)) {
-          stateOf(list).listedFor.set(wanted);
-        }
-      }
       if (stateOf(list).isRefreshed) {
         checkPartitionColumns(node);
       }
     }
+  }
+
+  /** One answer of the registry serves all lists of an analysis. A stream's log needs no check. */
+  private static boolean isWhole(FileIndex list) {
+    ListState state = stateOf(list);
+    if (!state.isWhole
+        && (!(list instanceof InMemoryFileIndex)
+            || WholeCommits.in(CollectionConverters.asJava(list.rootPaths()))
+                .isWhole(state.notBefore, state.notAfter))) {
+      state.isWhole = true;
+    }
+    return state.isWhole;
   }
 
   /**
@@ -366,9 +421,9 @@ public final class RefreshFileLists implements PlanRule {
   }
 
   /**
-   * Refreshes the file list of a node, and returns true. If its directory or table is gone, this
-   * keeps the old list and returns false. A read then fails as in plain Spark, instead of returning
-   * no rows.
+   * Refreshes the file list of a node, and returns true. If its directory, file or table is gone,
+   * this keeps the old list and returns false. A read then fails as in plain Spark, instead of
+   * returning no rows.
    */
   static boolean refresh(LogicalPlan node, Validity validity, SparkSession session) {
     FileIndex list = listOf(node);
@@ -378,11 +433,12 @@ public final class RefreshFileLists implements PlanRule {
         && !isStillInCatalog(tableOf(node), session)) {
       return false;
     }
-    synchronized (list) {
-      ListingHook.refresh(list, validity, session);
-      stateOf(list).replacedBy = null;
-      stateOf(list).isRefreshed = true;
+    if (!ListingHook.refresh(list, validity, session)) {
+      return false;
     }
+    stateOf(list).replacedBy = null;
+    stateOf(list).isRefreshed = true;
+    stateOf(list).isWhole = true;
     return true;
   }
 
@@ -429,7 +485,13 @@ public final class RefreshFileLists implements PlanRule {
     if (files.location() instanceof InMemoryFileIndex old
         && files.partitionSchema().nonEmpty()
         && table.catalogTable().exists(DDLUtils::isHiveTable)) {
-      return new CatalogFileIndex(session, table.catalogTable().get(), old.sizeInBytes())
+      return new StatementFileIndex(
+              session,
+              table.catalogTable().get(),
+              old.sizeInBytes(),
+              Validity.unique(),
+              Validity.unique(),
+              true)
           .filterPartitions(Plans.seq(List.of()));
     }
     return null;

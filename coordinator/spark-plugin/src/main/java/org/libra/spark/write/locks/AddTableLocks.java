@@ -104,6 +104,9 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
       locked.needsGrantAtOnce();
     }
     Lock lock = effects.lock();
+    if (!(beginsWithJob || lock == Lock.DIRECTORY) || !TableSettings.usesLibraCommitProtocol()) {
+      locked.changesAtOnce();
+    }
     FileInsert insert = FileInsert.of(command);
     if (lock == Lock.FILE_INSERT && insert != null) {
       if (!TableSettings.usesLibraCommitProtocol()) {

@@ -4,13 +4,11 @@ import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.net.URI;
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.Collections;
 import java.util.Deque;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
-import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
 import java.util.SortedMap;
@@ -29,8 +27,6 @@ import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.Dataset$;
 import org.apache.spark.sql.classic.SparkSession;
-import org.apache.spark.sql.types.StructField;
-import org.apache.spark.sql.types.StructType;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.cache.tables.TableVersions;
 import org.libra.spark.catalog.Catalogs;
@@ -63,7 +59,7 @@ public final class LockedCommand implements Plans.Wrapper {
    * The local property through which Spark's commit thread finds the running command. Its value is
    * a key of {@link #RUNNING}, and the commit thread inherits it.
    */
-  private static final String PROPERTY = "libra.lockedCommand";
+  private static final String PROPERTY = DriverContext.LOCKED_COMMAND_PROPERTY;
 
   private static final Map<String, LockedCommand> RUNNING = new ConcurrentHashMap<>();
 
@@ -113,6 +109,15 @@ public final class LockedCommand implements Plans.Wrapper {
    */
   private boolean needsGrantAtOnce;
 
+  /** Whether the statement can change files or the catalog before the commit of a job. */
+  private boolean changesAtOnce;
+
+  /** The changed directories that readers hear of only at a commit, because they wait from then. */
+  private volatile Set<Path> changedFromCommit = Set.of();
+
+  /** The actions that tell readers that the present commit has ended. */
+  private final Deque<Runnable> atEndOfCommit = new ConcurrentLinkedDeque<>();
+
   /** The actions to run after the statement ends. The last one added runs first. */
   private final Deque<Runnable> atEnd = new ConcurrentLinkedDeque<>();
 
@@ -138,6 +143,10 @@ public final class LockedCommand implements Plans.Wrapper {
     needsGrantAtOnce = true;
   }
 
+  void changesAtOnce() {
+    changesAtOnce = true;
+  }
+
   void keepForCommit() {
     isNeededByCommit = true;
   }
@@ -157,7 +166,11 @@ public final class LockedCommand implements Plans.Wrapper {
   /** Returns whether the statement is one INSERT of Spark's writer into a partitioned table. */
   public boolean isSingleInsertIntoPartitions() {
     List<LogicalPlan> commands = Plans.commands(plan);
-    FileInsert insert = commands.size() == 1 ? FileInsert.of(commands.get(0)) : null;
+    return commands.size() == 1 && isInsertIntoPartitions(commands.get(0));
+  }
+
+  private static boolean isInsertIntoPartitions(LogicalPlan command) {
+    FileInsert insert = FileInsert.of(command);
     return insert != null && insert.table().exists(it -> it.partitionColumnNames().nonEmpty());
   }
 
@@ -220,30 +233,13 @@ public final class LockedCommand implements Plans.Wrapper {
    */
   public void checkTablesStillMatchPlan() throws IOException {
     for (CatalogTable planned : assumed) {
-      CatalogTable present = TableEntries.load(planned.identifier(), session);
-      int columns = planned.dataSchema().size();
-      if (present == null || !layout(present, columns).equals(layout(planned, columns))) {
+      if (!TableEntries.hasSameLayout(planned, session)) {
         throw new IOException(
             "another statement has dropped, renamed or changed "
                 + planned.identifier().unquotedString()
                 + " meanwhile");
       }
     }
-  }
-
-  /**
-   * Returns a table's location, format, partitioning, bucketing and first {@code columns} data
-   * columns.
-   */
-  private static List<Object> layout(CatalogTable table, int columns) {
-    StructField[] first =
-        Arrays.stream(table.dataSchema().fields()).limit(columns).toArray(StructField[]::new);
-    return List.of(
-        table.storage().locationUri(),
-        table.provider(),
-        new StructType(first).catalogString().toLowerCase(Locale.ROOT),
-        table.partitionColumnNames(),
-        table.bucketSpec());
   }
 
   /**
@@ -291,14 +287,31 @@ public final class LockedCommand implements Plans.Wrapper {
       locks.addAll(command.held);
     }
     WriteAttempts.awaitGrant(ClusterLock.inRegistry(locks), WriteAttempts.NO_RECEIPT);
+    if (command != null && !command.changedFromCommit.isEmpty()) {
+      command.changesFromNowOn(command.changedFromCommit);
+    }
   }
 
   /**
-   * Tells readers that the running statement changes a directory outside of the commit protocol.
+   * Tells readers that these directories change until {@link #endCommit} or the statement's end.
    */
-  public void changesFromNowOn(Path directory) {
-    runAfterStatement(
-        TableVersions.beginChange(Set.of(directory), session.sessionState().newHadoopConf()));
+  public void changesFromNowOn(Set<Path> directories) {
+    atEndOfCommit.push(
+        TableVersions.beginChange(directories, session.sessionState().newHadoopConf()));
+    runAfterStatement(this::endCommit);
+  }
+
+  /** Call this before each job. An INSERT with several targets has then ended its last commit. */
+  public void endCommit() {
+    for (Runnable end = atEndOfCommit.poll(); end != null; end = atEndOfCommit.poll()) {
+      end.run();
+    }
+  }
+
+  /** Returns whether Spark adds and drops the partitions of an INSERT, after the job's commit. */
+  public boolean changesPartitionsAfterJob() {
+    return writtenPartitions == null
+        && Plans.commands(plan).stream().anyMatch(LockedCommand::isInsertIntoPartitions);
   }
 
   /** Returns whether the statement creates a new table in this directory. */
@@ -365,6 +378,7 @@ public final class LockedCommand implements Plans.Wrapper {
     }
     filesRead.clear();
     writtenPartitions = null;
+    changedFromCommit = Set.of();
   }
 
   /**
@@ -385,11 +399,12 @@ public final class LockedCommand implements Plans.Wrapper {
     if (needsGrantAtOnce) {
       awaitGrant();
     }
+    changedFromCommit = changesAtOnce ? Set.of() : changed;
     Runnable undo = WriteAttempts.current().undoOfNextCommit();
     AtomicReference<LogicalPlan> result = new AtomicReference<>();
     try {
       TableVersions.runAndBumpVersions(
-          changed,
+          changesAtOnce ? changed : Set.of(),
           conf,
           () -> result.set(Dataset$.MODULE$.ofRows(session, analyzed).logicalPlan()));
     } catch (Exception error) {

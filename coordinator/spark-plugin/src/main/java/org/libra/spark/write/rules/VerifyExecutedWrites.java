@@ -1,6 +1,7 @@
 package org.libra.spark.write.rules;
 
 import java.util.List;
+import java.util.Set;
 import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.V2CreateTableAsSelectPlan;
@@ -122,7 +123,7 @@ public final class VerifyExecutedWrites {
     WriteAttempts.beginChange();
     FileInsert insert = FileInsert.of(command);
     if (locked != null && insert != null) {
-      locked.changesFromNowOn(insert.directory());
+      locked.changesFromNowOn(Set.of(insert.directory()));
     }
   }
 }
