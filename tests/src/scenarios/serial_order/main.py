@@ -185,7 +185,7 @@ class Reader:
 
 
 def count_locks():
-    return sum(float(line.split()[-1]) for line in ADMIN.page("/metrics").splitlines() if line.startswith("libra_table_locks{"))
+    return sum(float(line.split()[-1]) for line in ADMIN.page("/actuator/prometheus").splitlines() if line.startswith("libra_table_locks{"))
 
 
 def may_lose(first, second):
