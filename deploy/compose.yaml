@@ -124,6 +124,9 @@ services:
       # Spark's jars lack what asynchronous logs need.
       - --hiveconf
       - hive.async.log.enabled=false
+      # Hive compares columns by position, and would refuse to drop one from an Iceberg table.
+      - --hiveconf
+      - hive.metastore.disallow.incompatible.col.type.changes=false
 
 volumes:
   libra-1:

@@ -152,7 +152,7 @@ impl Pyspark {
 
 /// Settings of the metastore. It keeps the list of tables in a Derby database in `directory`, and the data of the tables
 /// in `warehouse`.
-fn metastore_settings(directory: &Path, warehouse: &str) -> [(&'static str, String); 6] {
+fn metastore_settings(directory: &Path, warehouse: &str) -> [(&'static str, String); 7] {
     let database = directory.join("metastore_db").display().to_string();
     [
         (
@@ -166,6 +166,11 @@ fn metastore_settings(directory: &Path, warehouse: &str) -> [(&'static str, Stri
         ("hive.metastore.warehouse.dir", warehouse.to_owned()),
         // Spark's jars lack a library that asynchronous logs need.
         ("hive.async.log.enabled", "false".to_owned()),
+        // Hive compares columns by position, and would refuse to drop one from an Iceberg table.
+        (
+            "hive.metastore.disallow.incompatible.col.type.changes",
+            "false".to_owned(),
+        ),
     ]
 }
 

@@ -87,6 +87,9 @@ spec:
             # Spark's jars lack what asynchronous logs need.
             - --hiveconf
             - hive.async.log.enabled=false
+            # Hive compares columns by position, and would refuse to drop one from an Iceberg table.
+            - --hiveconf
+            - hive.metastore.disallow.incompatible.col.type.changes=false
             {{- range $key, $value := $.Values.metastore.config }}
             - --hiveconf
             - {{ printf "%s=%s" $key $value | quote }}
