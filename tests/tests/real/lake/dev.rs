@@ -236,6 +236,14 @@ async fn use_tables(directory: &Path, store: &Store, format: &str, is_elastic: b
         detail.contains(&format!("\"{format}\"")) && detail.contains(&format!("{bucket}/t/t")),
         "{detail}"
     );
+    // dbt learns the format from this list.
+    let listed = sql("SHOW TABLE EXTENDED LIKE 't'").await?;
+    ensure!(listed.contains(&format!("Provider: {format}")), "{listed}");
+    if format == "iceberg" {
+        sql("CREATE TABLE wide (s STRING, d DATE, n STRUCT<a: INT>)").await?;
+        sql("ALTER TABLE wide DROP COLUMN s").await?;
+        sql("ALTER TABLE wide ADD COLUMN n.b INT").await?;
+    }
     sql("CREATE TEMPORARY VIEW v AS SELECT id FROM t").await?;
     std::fs::write(directory.join("job.py"), BATCH)?;
     expect(

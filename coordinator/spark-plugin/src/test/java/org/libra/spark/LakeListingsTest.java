@@ -112,6 +112,50 @@ class LakeListingsTest {
     assertEquals(1, counts.size(), counts.toString());
   }
 
+  @ParameterizedTest
+  @ValueSource(strings = {"delta", "iceberg"})
+  void listsShowTheDefinitionThatTheFormatKeeps(String format) {
+    assumeTrue(RemoteWarehouse.HAS_HIVE);
+    String schema = "defined_by_" + format;
+    warehouse.plain.sql("CREATE SCHEMA " + schema);
+    warehouse.server.spark.grant("SELECT", schema, "bob");
+    for (String user : List.of("admin", "bob")) {
+      var session = warehouse.server.spark.session(user);
+      if (format.equals("iceberg")) {
+        String key = "spark.sql.catalog.spark_catalog";
+        session.spark().conf().set(key, "org.apache.iceberg.spark.SparkSessionCatalog");
+      }
+      if (user.equals("admin")) {
+        session.run(
+            "CREATE TABLE %s.t (k INT NOT NULL, at TIMESTAMP_NTZ, p INT) USING %s PARTITIONED BY (p) COMMENT 'first'"
+                .formatted(schema, format),
+            "COMMENT ON TABLE %s.t IS 'second'".formatted(schema),
+            "ALTER TABLE %s.t ALTER COLUMN k COMMENT 'key'".formatted(schema),
+            "ALTER TABLE %s.t SET TBLPROPERTIES (a = 'b')".formatted(schema));
+      }
+      String from = " FROM information_schema.%s WHERE table_schema = '" + schema + "'";
+      assertEquals("[second]", session.run("SELECT comment" + from.formatted("tables")));
+      assertEquals(
+          "[at,timestamp_ntz,YES,null][k,int,NO,key][p,int,YES,null]",
+          session.run(
+              "SELECT column_name, data_type, is_nullable, comment" + from.formatted("columns")));
+      String forDrivers =
+          session.run("SHOW JDBC METADATA {\"what\": \"tables\", \"schema\": \"" + schema + "\"}");
+      assertTrue(forDrivers.contains("second"), forDrivers);
+      String extended = session.run("SHOW TABLE EXTENDED IN " + schema + " LIKE '*'");
+      for (String part :
+          List.of(
+              "Provider: " + format,
+              "Comment: second",
+              "Owner: admin",
+              "a=b",
+              "Partition Columns: [`p`]",
+              "|-- at: timestamp_ntz")) {
+        assertTrue(extended.contains(part), part + " in " + extended);
+      }
+    }
+  }
+
   @Test
   void theColumnsOfOneTableNeedAtMostThreeTimesTheCallsOfDescribe() {
     assumeTrue(RemoteWarehouse.HAS_HIVE);

@@ -4,6 +4,7 @@ import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Comparator;
 import java.util.HashMap;
+import java.util.Iterator;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -37,12 +38,13 @@ import org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTableCatalog;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.authorization.owners.ListedOwners;
 import org.libra.spark.authorization.privileges.FilterTableLists;
+import org.libra.spark.cache.ListedRecords;
 import org.libra.spark.cache.StatementLookups;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.FormatRecords;
 import org.libra.spark.catalog.NameRules;
-import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.system.Definition;
 import org.libra.spark.catalog.system.SystemCatalog;
 import org.libra.spark.common.Errors;
@@ -388,7 +390,9 @@ final class CatalogSearch {
     return matching(sessionCatalog.getTempViewNames());
   }
 
-  /** Returns the tables and views. Only those of Spark's own catalog have comments and columns. */
+  /**
+   * Returns the tables and views. Only those that a metastore defines have comments and columns.
+   */
   List<Relation> storedRelations() {
     return fromEachSchema(this::relationsIn);
   }
@@ -460,7 +464,8 @@ final class CatalogSearch {
   private Map<String, Relation> entriesIn(Schema schema, List<String> names) {
     Map<String, Relation> entries = new TreeMap<>();
     for (CatalogTable record : ListedOwners.records(schema.name(), names, session)) {
-      Relation relation = relation(schema, record);
+      Relation relation =
+          relation(schema, formats().includes(record) ? formats().withoutDetails(record) : record);
       entries.put(relation.name(), relation);
       records.put(relation, record);
     }
@@ -468,16 +473,21 @@ final class CatalogSearch {
   }
 
   /**
-   * Like {@link #storedRelations}, but loads the tables of other catalogs, which have no bulk call.
+   * Like {@link #storedRelations}, but loads the tables of Delta and Iceberg, and those of other
+   * catalogs, which have no bulk call.
    */
   List<Relation> storedRelationsWithComments() {
     List<Relation> found = new ArrayList<>(storedRelations());
     List<Integer> ofIceberg = new ArrayList<>();
+    List<Integer> withRecord = new ArrayList<>();
     for (int i = 0; i < found.size(); i++) {
       Relation it = found.get(i);
-      if (it.isView()
-          || it.schema().isSystem()
-          || it.schema().catalog().equals(Catalogs.SESSION_CATALOG)) {
+      if (records.containsKey(it)) {
+        if (formats().includes(records.get(it))) {
+          withRecord.add(i);
+        }
+        continue;
+      } else if (it.isView() || it.schema().isSystem()) {
         continue;
       }
       CatalogAdapter adapter = CatalogAdapter.of(it.schema().catalog(), session);
@@ -489,7 +499,16 @@ final class CatalogSearch {
       }
     }
     StatementLookups.inParallel(ofIceberg, i -> found.set(i, load(found.get(i))));
+    if (!withRecord.isEmpty()) {
+      List<CatalogTable> listed = withRecord.stream().map(i -> records.get(found.get(i))).toList();
+      Iterator<CatalogTable> complete = ListedRecords.withDetails(listed, formats()).iterator();
+      withRecord.forEach(i -> found.set(i, relation(found.get(i).schema(), complete.next())));
+    }
     return found;
+  }
+
+  private FormatRecords formats() {
+    return new FormatRecords(session);
   }
 
   private boolean hasSelectedType(Relation relation) {
@@ -539,7 +558,7 @@ final class CatalogSearch {
         .toList();
   }
 
-  /** Delta keeps the columns of a table in its log, and a view of Iceberg must be analyzed. */
+  /** A view of Iceberg must be analyzed, and a JDBC table is loaded only for its columns. */
   StructType columnsOf(Relation relation) {
     if (!relation.columns().isEmpty() || relation.schema().name() == null) {
       return relation.columns();
@@ -572,11 +591,12 @@ final class CatalogSearch {
     }
   }
 
-  /** Adds comment and columns. Delta reads its log only when it is asked for them. */
+  /** Adds comment and columns. */
   private Relation load(Relation listed) {
     Callable<Relation> withDetails =
         () -> {
-          Table table = tableOf(listed);
+          TableCatalog catalog = (TableCatalog) Catalogs.get(listed.schema().catalog(), session);
+          Table table = catalog.loadTable(listed.identifier());
           return new Relation(
               listed.schema(),
               listed.name(),
@@ -585,18 +605,6 @@ final class CatalogSearch {
               CatalogV2Util.v2ColumnsToStructType(table.columns()));
         };
     return details(listed.name(), withDetails).orElse(listed);
-  }
-
-  private Table tableOf(Relation listed) throws AnalysisException {
-    TableCatalog catalog = (TableCatalog) Catalogs.get(listed.schema().catalog(), session);
-    Identifier name = listed.identifier();
-    CatalogTable record = records.get(listed);
-    return record != null
-            && record.provider().exists("delta"::equalsIgnoreCase)
-            && CatalogAdapter.of(catalog) == CatalogAdapter.DELTA
-        ? TableFormats.loadDeltaTable(
-            catalog, name, TableEntries.withFullName(record, sessionCatalog))
-        : catalog.loadTable(name);
   }
 
   private static Relation relation(Schema schema, CatalogTable table) {

@@ -9,8 +9,11 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.function.Function;
 import org.apache.spark.sql.Row;
+import org.apache.spark.sql.RowFactory;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.ResolvedNamespace;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -31,10 +34,13 @@ import org.apache.spark.sql.execution.datasources.v2.V2SessionCatalog;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.authorization.owners.ListedOwners;
 import org.libra.spark.authorization.policies.VisibleDetails;
+import org.libra.spark.cache.ListedRecords;
 import org.libra.spark.cache.StatementLookups;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.CatalogRefusal;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.FormatRecords;
+import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.catalog.objects.Securable;
 import org.libra.spark.catalog.system.SystemCatalog;
@@ -50,7 +56,10 @@ import org.libra.spark.request.Caller;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
-/** Filters SHOW TABLES and SHOW VIEWS, so that users see only what they may read or change. */
+/**
+ * Filters SHOW TABLES and SHOW VIEWS, so that users see only what they may read or change. SHOW
+ * TABLE EXTENDED then gets the details of the remaining Delta and Iceberg tables.
+ */
 public record FilterTableLists(SparkSession session) implements PlanRule {
 
   @Override
@@ -90,11 +99,19 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
    */
   public static PlanRule beforeExecution(SparkSession session) {
     return plan ->
-        (plan instanceof ShowTablesCommand || plan instanceof ShowViewsCommand) && !seesAll()
+        (plan instanceof ShowTablesCommand || plan instanceof ShowViewsCommand)
+                && (!seesAll() || lacksDetails(plan, session))
             ? new FilterTableLists(session).filtered((RunnableCommand) plan)
             // Apply the rule again: a command nested in a Spark Connect request becomes a root only
             // now.
             : new FilterTableLists(session).apply(plan);
+  }
+
+  private static boolean lacksDetails(Object command, SparkSession session) {
+    return command instanceof ShowTablesCommand show
+        && show.isExtended()
+        && show.partitionSpec().isEmpty()
+        && new FormatRecords(session).mayExist();
   }
 
   /** A catalog with the user's identity filters its lists, but may list what it refuses to load. */
@@ -166,16 +183,45 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
     List<Row> rows = CollectionConverters.asJava(command.run(session));
     // These rows are the metastore's, also if another catalog has replaced Spark's.
     CatalogPlugin metastore = new V2SessionCatalog(session.sessionState().catalog());
-    for (Row row : visible(metastore, rows, FilterTableLists::nameIn, Option.empty())) {
+    rows = shownAmong(metastore, rows, FilterTableLists::nameIn);
+    for (Row row : lacksDetails(command, session) ? withFormatDetails(rows) : rows) {
       TableIdentifier table = new TableIdentifier(row.getString(1), Option.apply(row.getString(0)));
       boolean isWhole =
           !withDetails
+              || seesAll()
               || row.getBoolean(2)
               || new RequiredPrivileges(session, Grants.current()).areDetailsVisible(table);
       visible.add(isWhole ? row : VisibleDetails.ofListed(row));
     }
     StructType columns = ((LogicalPlan) command).schema();
     return session.createDataFrame(visible, columns).queryExecution().analyzed();
+  }
+
+  /** Replaces the information in the rows of Delta or Iceberg tables, which are of one schema. */
+  private List<Row> withFormatDetails(List<Row> rows) {
+    List<Row> stored = rows.stream().filter(it -> !it.getBoolean(2)).toList();
+    if (stored.isEmpty()) {
+      return rows;
+    }
+    FormatRecords formats = new FormatRecords(session);
+    SessionCatalog metastore = session.sessionState().catalog();
+    List<String> names = stored.stream().map(it -> it.getString(1)).toList();
+    List<CatalogTable> records =
+        ListedOwners.records(stored.get(0).getString(0), names, session).stream()
+            .filter(formats::includes)
+            .map(it -> TableEntries.withFullName(it, metastore))
+            .toList();
+    Map<String, String> details = new HashMap<>();
+    for (CatalogTable table : ListedRecords.withDetails(records, formats)) {
+      details.put(table.identifier().table(), table.simpleString() + "\n");
+    }
+    return rows.stream()
+        .map(
+            it ->
+                it.getBoolean(2) || !details.containsKey(it.getString(1))
+                    ? it
+                    : RowFactory.create(it.get(0), it.get(1), false, details.get(it.getString(1))))
+        .toList();
   }
 
   /** Runs SHOW TABLE EXTENDED now, and shortens the details of the tables under a policy. */
