@@ -5,9 +5,11 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.libra.spark.write.conflicts.WriteConflict.ERROR_CLASS;
 
+import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
@@ -46,6 +48,8 @@ import org.libra.spark.request.Caller;
 import org.libra.spark.request.RequestContext;
 import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.write.WriteAttempts;
+import org.libra.spark.write.locks.ClusterLock;
+import org.libra.spark.write.locks.LockedCommand;
 import org.libra.spark.write.locks.TableTurn;
 
 /**
@@ -312,6 +316,58 @@ class ConflictRerunsTest {
     outcomes.forEach(it -> assertFalse(it.answer().startsWith("ERROR"), it.answer()));
     assertEquals(List.of(1, 2, 2), outcomes.stream().map(Outcome::runs).sorted().toList());
     assertEquals("[2,2][31,1]", run("SELECT * FROM $t"));
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"delta", "iceberg"})
+  void replacementsOfOneTableSucceedAsInSequence(String format) {
+    create(format);
+    String replace = "CREATE OR REPLACE TABLE $t USING %s AS SELECT id + 10 AS id FROM $t";
+    List<Outcome> outcomes = whileHeld(Collections.nCopies(3, replace.formatted(format)), () -> {});
+    outcomes.forEach(it -> assertFalse(it.answer().startsWith("ERROR"), it.answer()));
+    assertEquals("[31][32]", run("SELECT * FROM $t"));
+  }
+
+  /** The new table has the version that the write has read, or an earlier or a later one. */
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      textBlock =
+          """
+          INSERT INTO $t VALUES (4, 1) | 1
+          INSERT INTO $t VALUES (4, 1) | 0
+          INSERT INTO $t VALUES (4, 1) | 2
+          OPTIMIZE $t | 1
+          ALTER TABLE $t ADD COLUMN c INT | 1
+          """)
+  void aWriteToADroppedDeltaTableDoesNotCommitIntoItsSuccessor(String write, int inserts) {
+    create("delta");
+    run(INSERT);
+    Runnable recreate =
+        () ->
+            commitWithoutTurn(
+                "DROP TABLE $t; CREATE TABLE $t (name STRING) USING delta"
+                    + "; INSERT INTO $t VALUES ('a')".repeat(inserts));
+    whileHeld(List.of(write), recreate).get(0).assertFails(ERROR_CLASS, 1);
+    assertEquals("[a]".repeat(inserts), run("SELECT * FROM $t"));
+    assertTrue(run("DESCRIBE HISTORY $t LIMIT 1").startsWith("[" + inserts + ","));
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    "DROP TABLE $t, false",
+    "ALTER TABLE $t RENAME TO $t_new, false",
+    "'INSERT INTO $t VALUES (3, 1)', true"
+  })
+  void theRemovalOfADeltaTableAndItsCommitsExcludeEachOther(String sql, boolean isRemovalHeld)
+      throws IOException {
+    create("delta");
+    Background statement;
+    try (ClusterLock held = LockedCommand.lockDeltaDirectory(directory, isRemovalHeld)) {
+      statement = new Background(() -> run(sql));
+      assertTrue(statement.waitsForLock());
+    }
+    assertEquals("", statement.result());
   }
 
   @ParameterizedTest

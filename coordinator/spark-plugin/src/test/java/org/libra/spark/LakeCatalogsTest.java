@@ -87,6 +87,17 @@ class LakeCatalogsTest extends CatalogConformance {
   }
 
   @Test
+  void aNewIcebergTableDoesNotGetTheDirectoryOfARenamedOne() {
+    use(subjects.get(2));
+    String directory =
+        "SELECT DISTINCT split(file, '/metadata/')[0] FROM $c.hr.%s.metadata_log_entries";
+    run("bob", "CREATE TABLE $c.hr.day (id INT)", "ALTER TABLE $c.hr.day RENAME TO hr.yesterday");
+    run("bob", "CREATE TABLE $c.hr.day (id INT)");
+    Assertions.assertNotEquals(
+        run("bob", directory.formatted("yesterday")), run("bob", directory.formatted("day")));
+  }
+
+  @Test
   void aTableNamedLikeABranchDoesNotRevealAnotherTablesPolicies() {
     use(subjects.get(2));
     run(

@@ -1,6 +1,7 @@
 package org.libra.spark;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.libra.spark.FailedWrites.changesOf;
 import static org.libra.spark.write.conflicts.WriteConflict.ERROR_CLASS;
@@ -8,10 +9,19 @@ import static org.libra.spark.write.conflicts.WriteConflict.ERROR_CLASS;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.Callable;
 import java.util.function.Supplier;
+import org.apache.spark.sql.connector.catalog.Column;
+import org.apache.spark.sql.connector.catalog.Identifier;
+import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.connector.catalog.TableInfo;
 import org.apache.spark.sql.functions;
+import org.apache.spark.sql.streaming.StreamingQuery;
+import org.apache.spark.sql.streaming.Trigger;
+import org.apache.spark.sql.types.DataTypes;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
@@ -23,10 +33,12 @@ import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.libra.spark.Overlap.Background;
 import org.libra.spark.ServerWithAuthorization.Session;
+import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.NeedsLake;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.write.locks.ClusterLock;
+import org.libra.spark.write.locks.CommitLock;
 
 /** Like {@link WriteConflictsTest}. Each case has a new Iceberg table {@code $t}. */
 @NeedsLake
@@ -165,11 +177,122 @@ class LakeWriteConflictsTest {
     assertConflict("INSERT OVERWRITE $t SELECT hold(id), p FROM $t", "DELETE FROM $t WHERE p = 1");
   }
 
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      textBlock =
+          """
+          SELECT 1 | ALTER TABLE $t SET TBLPROPERTIES (a = 'b')
+          SELECT 1 | ALTER TABLE $t CREATE TAG kept
+          ALTER TABLE $t CREATE BRANCH b | INSERT INTO $t.branch_b VALUES (3, 1)
+          ALTER TABLE $t SET TBLPROPERTIES (write.wap.enabled = true) | SET spark.wap.id = a; INSERT INTO $t VALUES (3, 1); RESET spark.wap.id
+          INSERT INTO $t VALUES (3, 1) | CALL ice.system.expire_snapshots('$t', TIMESTAMP '2200-01-01')
+          """)
+  void aReplacementUndoesNoChangeThatMustOutlastIt(String preparation, String change) {
+    run(other, preparation);
+    assertConflict(REPLACE, change + "; SELECT 1 WHERE false");
+  }
+
+  /** Each statement is the first of its session, so it also has to load the catalog. */
+  @ParameterizedTest
+  @ValueSource(
+      strings = {
+        "ALTER TABLE $t ADD COLUMN c INT",
+        "ALTER TABLE $t ADD PARTITION FIELD id",
+        "REPLACE TABLE $t (c INT)",
+        "DELETE FROM $t WHERE p = 1",
+        "TRUNCATE TABLE $t",
+        "CALL ice.system.fast_forward('$t', 'b', 'main')"
+      })
+  void eachKindOfCommitWaitsForTheLockOfItsTable(String sql) {
+    assertWaitsForCommitLock(() -> run(server.session("admin"), sql + "; SELECT 1 WHERE false"));
+  }
+
+  @SuppressWarnings("try")
+  private void assertWaitsForCommitLock(Callable<String> work) {
+    String versions = "SELECT count(*) FROM $t.metadata_log_entries";
+    Background statement;
+    try (CommitLock lock = CommitLock.take(CommitLock.nameOf(table))) {
+      statement = new Background(work);
+      assertTrue(statement.waitsForLock(), statement::result);
+      assertEquals("[1]", run(other, versions));
+    }
+    assertEquals("", statement.result());
+    assertEquals("[2]", run(other, versions));
+  }
+
   @Test
-  void aReplacementUndoesNeitherNewPropertiesNorANewTable() {
-    assertConflict(REPLACE, "ALTER TABLE $t SET TBLPROPERTIES (a = 'b')");
+  @SuppressWarnings("try")
+  void aMicroBatchWaitsForTheLockOfItsTable(@TempDir Path directory) throws Exception {
+    Path source = Files.createDirectory(directory.resolve("source"));
+    Files.writeString(source.resolve("rows.csv"), "3,1");
+    StreamingQuery stream;
+    try (CommitLock lock = CommitLock.take(CommitLock.nameOf(table))) {
+      var rows = other.spark().readStream().schema("id INT, p INT");
+      stream =
+          other.as(
+              () ->
+                  Errors.orThrow(
+                      () ->
+                          rows.csv(source.toString())
+                              .writeStream()
+                              .trigger(Trigger.AvailableNow())
+                              .option("checkpointLocation", directory + "/checkpoint")
+                              .toTable(table)));
+      while (Thread.getAllStackTraces().values().stream()
+          .noneMatch(it -> Arrays.toString(it).contains("CommitLock.take"))) {
+        assertFalse(stream.awaitTermination(100));
+      }
+      assertEquals("[1,1][2,2]", run(other, "SELECT * FROM $t"));
+    }
+    stream.awaitTermination();
+    assertEquals("[1,1][2,2][3,1]", run(other, "SELECT * FROM $t"));
+  }
+
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      textBlock =
+          """
+          delta   | CREATE TABLE IF NOT EXISTS $t (id INT) $using            | [1]
+          delta   | CREATE TABLE IF NOT EXISTS $t $using AS SELECT 2 AS id   | [1]
+          delta   | CREATE OR REPLACE TABLE $t $using AS SELECT 2 AS id      | [2]
+          delta   | CREATE OR REPLACE TABLE $t (id INT) $using               | ''
+          iceberg | CREATE TABLE IF NOT EXISTS $t (id INT) $using            | [1]
+          iceberg | CREATE TABLE IF NOT EXISTS $t $using AS SELECT 2 AS id   | [1]
+          iceberg | CREATE OR REPLACE TABLE $t $using AS SELECT 2 AS id      | [2]
+          parquet | CREATE TABLE IF NOT EXISTS $t (id INT) $using            | [1]
+          parquet | CREATE TABLE IF NOT EXISTS $t $using AS SELECT 2 AS id   | [1]
+          """)
+  void creationsOfOneTableRunOneAfterTheOther(String format, String second, String rows) {
+    table = (format.equals("iceberg") ? "ice.db.new" : "new") + tables;
+    String first = second.replaceFirst("[$]t .*", "\\$t \\$using AS SELECT hold(1) AS id");
+    assertEquals(
+        new Overlap("", "", true),
+        Overlap.of(
+            () -> run(writer, first.replace("$using", "USING " + format)),
+            () -> run(other, second.replace("$using", "USING " + format))));
+    assertEquals(rows, run(other, "SELECT * FROM $t"));
+  }
+
+  /** The other program takes no lock, like a statement in a catalog with the user's identity. */
+  @ParameterizedTest
+  @ValueSource(strings = {"CREATE TABLE IF NOT EXISTS", "CREATE OR REPLACE TABLE"})
+  void aCreationLosesToATableThatAnotherProgramHasCreatedMeanwhile(String create) {
     table += "_new";
-    assertConflict(REPLACE, "CREATE TABLE $t (id INT)");
+    Identifier name = Identifier.of(new String[] {"db"}, table.substring("ice.db.".length()));
+    TableInfo definition =
+        new TableInfo.Builder()
+            .withColumns(new Column[] {Column.create("id", DataTypes.IntegerType)})
+            .build();
+    Overlap overlap =
+        Overlap.of(
+            () -> changesOf(writer, create + " " + table + " AS SELECT hold(2) AS id", ERROR_CLASS),
+            () -> {
+              ((TableCatalog) Catalogs.get("ice", other.spark())).createTable(name, definition);
+              return "";
+            });
+    assertEquals(new Overlap("none", "", false), overlap);
   }
 
   @Test
@@ -189,10 +312,10 @@ class LakeWriteConflictsTest {
     table += "_new";
     Background replacement;
     try (ClusterLock lock = ClusterLock.take(table, true)) {
+      assertTrue(new Background(() -> run(other, "CREATE TABLE $t (id INT)")).waitsForLock());
       Session ann = server.session("ann");
       replacement = new Background(() -> run(ann, "CREATE OR REPLACE TABLE $t AS SELECT 1 AS id"));
       assertTrue(replacement.waitsForLock());
-      run(other, "CREATE TABLE $t (id INT)");
       lock.checkStillHeld();
     }
     assertTrue(replacement.result().contains(ServerWithAuthorization.DENIED), replacement.result());

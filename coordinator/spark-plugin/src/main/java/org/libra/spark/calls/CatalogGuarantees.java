@@ -68,7 +68,7 @@ public final class CatalogGuarantees {
               + " whose owner could then delete the files",
           "set "
               + unique
-              + " to true. With a REST catalog, its server must choose unique locations"
+              + " to true. With a REST catalog, first make its server choose unique locations"
               + PAGE,
           Guarantees.PRIVILEGES);
     }

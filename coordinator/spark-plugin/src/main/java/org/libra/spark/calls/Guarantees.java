@@ -316,11 +316,10 @@ final class Guarantees {
       if (isCatalog(conf, key, "rest", "org.apache.iceberg.rest.RESTCatalog")) {
         add(
             "limited",
-            "the plug-in's lock does not cover DDL, procedures, streaming queries, a DELETE of"
-                + " whole files, or a write whose server pauses past the lock timeout. Only the"
-                + " REST catalog "
+            "the plug-in's lock does not cover a commit whose server pauses past the lock timeout."
+                + " Only the REST catalog "
                 + setting._1()
-                + " protects these Iceberg commits from conflicts",
+                + " protects such an Iceberg commit from conflicts",
             "no action is needed if the catalog commits atomically. The catalog of SeaweedFS 4.18"
                 + " does not",
             WRITERS);

@@ -2,12 +2,16 @@ package org.libra.spark.compat;
 
 import static org.libra.spark.compat.Reflection.callGetterChain;
 
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
+import java.util.function.Predicate;
+import java.util.stream.Collectors;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.connector.catalog.Identifier;
+import org.apache.spark.sql.connector.catalog.StagedTable;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.internal.SQLConf;
 
@@ -23,6 +27,24 @@ public final class IcebergLog {
   private IcebergLog(Object table, String currentOrRefresh) {
     this.table = table;
     metadata = callGetterChain(table, "operations", currentOrRefresh);
+  }
+
+  private IcebergLog(Object table, Object metadata) {
+    this.table = table;
+    this.metadata = metadata;
+  }
+
+  /** Returns the state from which a staged table was made; null if there was no table. */
+  public static IcebergLog startOf(StagedTable staged) {
+    Object table = callGetterChain(staged, "table");
+    // The table is an inner object of its transaction.
+    Object metadata = callGetterChain(Reflection.read(table, "this$0"), "startMetadata");
+    return metadata == null ? null : new IcebergLog(table, metadata);
+  }
+
+  /** Returns the full name of the table of Iceberg's StreamingWrite. */
+  public static String tableNameOfStream(Object write) {
+    return callGetterChain(Reflection.read(Reflection.read(write, "this$0"), "table"), "name");
   }
 
   /** Returns what a write knows of its table, without a call to the catalog. */
@@ -78,8 +100,32 @@ public final class IcebergLog {
     return callGetterChain(table, "name");
   }
 
-  public Map<String, String> properties() {
-    return callGetterChain(metadata, "properties");
+  /**
+   * Returns whether a replacement that was made from an earlier state would undo no change that
+   * must outlast it. It may only discard new rows of the main branch, and new columns.
+   */
+  public boolean mayBeReplacedLike(IcebergLog earlier) {
+    return keptByReplacement().equals(earlier.keptByReplacement())
+        && snapshotIds(it -> true).containsAll(earlier.snapshotIds(it -> true));
+  }
+
+  private List<Object> keptByReplacement() {
+    Map<String, Object> references =
+        new HashMap<>(Reflection.<Map<String, Object>>callGetterChain(metadata, "refs"));
+    references.remove("main");
+    return List.of(
+        String.valueOf(uuid()),
+        location(),
+        callGetterChain(metadata, "properties"),
+        references,
+        snapshotIds(summary -> summary != null && summary.containsKey("wap.id")));
+  }
+
+  private Set<Long> snapshotIds(Predicate<Map<String, String>> bySummary) {
+    return snapshots().stream()
+        .filter(it -> bySummary.test(callGetterChain(it, "summary")))
+        .<Long>map(it -> callGetterChain(it, "snapshotId"))
+        .collect(Collectors.toSet());
   }
 
   /**
@@ -140,7 +186,7 @@ public final class IcebergLog {
   }
 
   public boolean hasAtomicCommits() {
-    Object operations = callGetterChain(table, "operations");
+    Object operations = ForwardingProxy.unwrap(callGetterChain(table, "operations"));
     return ATOMIC_OPERATIONS.contains(operations.getClass().getSimpleName());
   }
 

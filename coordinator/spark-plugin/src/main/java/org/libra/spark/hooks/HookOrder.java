@@ -97,7 +97,9 @@ import org.libra.spark.smallqueries.ReadSmallDeltaLogs;
 import org.libra.spark.smallqueries.SmallQueries;
 import org.libra.spark.storage.IgnoreCommitProtocolSetting;
 import org.libra.spark.usage.OperationTracker;
+import org.libra.spark.write.formats.DeltaCommits;
 import org.libra.spark.write.formats.IcebergCommits;
+import org.libra.spark.write.formats.LockIcebergCommits;
 import org.libra.spark.write.layout.RebalanceWrites;
 import org.libra.spark.write.layout.SizeVacuum;
 import org.libra.spark.write.load.FullOverwrite;
@@ -273,9 +275,13 @@ public final class HookOrder {
         beforeAnalysis("InvalidateStaleTables", InvalidateStaleTables::new),
         beforeAnalysis("RefreshCachedSnapshots", it -> new RefreshCachedSnapshots(it, false)),
         beforeAnalysis("ReadsInAnalysis", session -> observer(ReadsInAnalysis::record)),
+        beforeAnalysis("LockIcebergCommits", LockIcebergCommits::beforeAnalysis),
+        beforeAnalysis("DeltaCommits", session -> DeltaCommits.watchTransactions()),
         afterAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
         afterAnalysis("RefreshFileLists", RefreshFileLists::afterAnalysis),
         afterAnalysis("RebalanceWrites", RebalanceWrites::afterAnalysis),
+        beforeExecution("DeltaCommits", session -> DeltaCommits.watchTransactions()),
+        beforeExecution("LockIcebergCommits", LockIcebergCommits::beforeExecution),
         beforeExecution("RecordUserInTableFormats", RecordUserInTableFormats::new),
         beforeExecution("KeepOwnerOnReplace", KeepOwnerOnReplace::new),
         beforeExecution(
@@ -297,6 +303,7 @@ public final class HookOrder {
         afterOptimization("ListBeforeScans", ListBeforeScans::afterOptimization),
         afterOptimization("RecordTargetReads", RecordTargetReads::afterOptimization),
         planner("IcebergCommits", session -> new IcebergCommits()),
+        planner("LockIcebergCommits", session -> new LockIcebergCommits()),
         planner("RefuseRowChangesInFiles", session -> new RefuseRowChangesInFiles()),
         columnar("SizeVacuum", SizeVacuum::new),
         executedPlan(

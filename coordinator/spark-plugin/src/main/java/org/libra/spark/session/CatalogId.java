@@ -46,7 +46,9 @@ public final class CatalogId {
       parts.put(setting._1(), setting._2());
     }
     // The plug-in adds these settings at the server's first calls.
-    parts.keySet().removeIf(key -> key.endsWith(".cache-enabled"));
+    parts
+        .keySet()
+        .removeIf(key -> key.endsWith(".cache-enabled") || key.endsWith(".unique-table-location"));
     parts.values().removeIf(IcebergAuth.MANAGER_CLASS::equals);
     parts.put(Catalogs.SESSION_CATALOG + ".metastore", metastore(conf, hadoop));
     String catalog = conf.get("spark.sql.defaultCatalog", Catalogs.SESSION_CATALOG);

@@ -82,7 +82,7 @@ public final class TableSettings {
     replaceDefault(conf, COMMIT_PROTOCOL_KEY, COMMIT_PROTOCOL_CLASS);
     replaceDefault(conf, STREAM_COMMIT_PROTOCOL_KEY, STREAM_COMMIT_PROTOCOL_CLASS);
     usesLibraCommitProtocol = conf.get(COMMIT_PROTOCOL_KEY).equals(COMMIT_PROTOCOL_CLASS);
-    refreshIcebergTables(conf);
+    addIcebergDefaults(conf, conf);
     usesRemoteMetastore =
         conf.get("spark.sql.catalogImplementation", "").equals("hive")
             && !context.hadoopConfiguration().get("hive.metastore.uris", "").isEmpty();
@@ -98,18 +98,31 @@ public final class TableSettings {
   }
 
   /**
-   * Turns off the cache of Iceberg catalogs. By default a session caches their tables for 30 s, and
-   * misses what others write meanwhile.
+   * Changes two defaults of Iceberg's catalogs, for the sessions that begin from now on.
+   *
+   * <ul>
+   *   <li>A session would cache their tables for 30 s, and miss what others write meanwhile.
+   *   <li>A new table would get the directory of a renamed one, and could delete its files as
+   *       orphans.
+   * </ul>
+   *
+   * @param catalogs has the definitions of the catalogs
    */
-  private static void refreshIcebergTables(SparkConf conf) {
-    CatalogAdapter.configured(conf)
+  public static void addIcebergDefaults(SparkConf catalogs, SparkConf server) {
+    CatalogAdapter.configured(catalogs)
         .forEach(
             (name, adapter) -> {
               String key = "spark.sql.catalog." + name;
               // Iceberg's Spark catalog also has this cache around an implementation without an
               // adapter.
-              if (adapter.isIceberg() || conf.get(key, "").startsWith(ICEBERG_PACKAGE)) {
-                conf.setIfMissing(key + ".cache-enabled", "false");
+              if (adapter.isIceberg() || catalogs.get(key, "").startsWith(ICEBERG_PACKAGE)) {
+                server.setIfMissing(key + ".cache-enabled", "false");
+              }
+              // The server of a REST catalog chooses the directory, and ignores this option.
+              String type = catalogs.get(key + ".catalog-impl", catalogs.get(key + ".type", ""));
+              if ((adapter == CatalogAdapter.ICEBERG || adapter == CatalogAdapter.ICEBERG_HIVE)
+                  && !type.matches("(?i)rest|.*[.]RESTCatalog")) {
+                server.setIfMissing(key + ".unique-table-location", "true");
               }
             });
   }

@@ -37,6 +37,7 @@ class CatalogIdTest {
           same    | spark.sql.warehouse.dir=file:/tables/
           same    | spark.sql.warehouse.dir=/other spark.libra.sharedDirectory=/tables/_libra
           same    | spark.sql.catalog.lake.cache-enabled=false
+          same    | spark.sql.catalog.lake.unique-table-location=true
           other   | hive.metastore.uris=thrift://c:1
           other   | metastore.catalog.default=test
           other   | spark.sql.warehouse.dir=s3a://bucket/tables

@@ -25,7 +25,9 @@ public record CommandEffects(
     /** The table that it defines, unless it appends to an existing one. */
     NEW_TABLE,
     NEW_TABLE_LIKE,
-    /** The table that it replaces, shared, so that the owner cannot change meanwhile. */
+    /** The table that it creates through the API of a catalog, unless that table exists. */
+    CREATED_TABLE,
+    /** The same, and also an existing table, so that the owner cannot change meanwhile. */
     REPLACED_TABLE,
     /** The persistent view that it defines or redefines. */
     VIEW,

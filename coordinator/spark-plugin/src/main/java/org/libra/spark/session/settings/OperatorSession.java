@@ -6,9 +6,11 @@ import java.util.List;
 import java.util.Map;
 import java.util.stream.Collectors;
 import org.apache.spark.SparkConf;
+import org.apache.spark.SparkEnv;
 import org.apache.spark.connect.proto.KeyValue;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.catalog.UserCatalogs;
+import org.libra.spark.storage.TableSettings;
 import scala.Tuple2;
 
 /**
@@ -44,6 +46,12 @@ public final class OperatorSession {
     if (!latest.equals(known)) {
       settings = latest;
       session = null;
+      SparkEnv server = SparkEnv.get();
+      if (server != null) {
+        SparkConf all = server.conf().clone();
+        latest.forEach(all::set);
+        TableSettings.addIcebergDefaults(all, server.conf());
+      }
     }
   }
 

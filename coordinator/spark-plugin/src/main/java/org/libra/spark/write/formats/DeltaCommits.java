@@ -3,14 +3,18 @@ package org.libra.spark.write.formats;
 import java.nio.file.FileAlreadyExistsException;
 import java.util.List;
 import java.util.function.Consumer;
+import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.SparkConf;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.delta.DeltaLogStore;
+import org.libra.spark.compat.delta.DeltaTransactions;
 import org.libra.spark.storage.Directories;
 import org.libra.spark.write.WriteAttempts;
+import org.libra.spark.write.conflicts.WriteConflict;
 import org.libra.spark.write.locks.ClusterLock;
 import org.libra.spark.write.locks.LockedCommand;
 import org.libra.spark.write.locks.TableTurn;
@@ -23,6 +27,9 @@ import org.libra.spark.write.locks.TableTurn;
  * it first checks that the file does not exist, and then writes it. Two servers can both pass the
  * check, and the second then overwrites the first one's commit. This class locks the file's name,
  * so the second server finds the file and tries the next number.
+ *
+ * <p>Nor does Delta notice that its table was dropped, and that another one has got the directory.
+ * So each commit compares the table's id, under a lock that keeps DROP and RENAME away.
  */
 public final class DeltaCommits {
   /**
@@ -33,7 +40,7 @@ public final class DeltaCommits {
 
   /**
    * With this setting, a commit holds a lock that all readers and writers of the table in this
-   * process need. The commit must then not wait for another write's turn.
+   * process need. The commit must then not wait for another write's turn, or for a DROP.
    */
   private static final String COMMIT_LOCK_KEY = "spark.databricks.delta.commitLock.enabled";
 
@@ -47,6 +54,16 @@ public final class DeltaCommits {
     }
   }
 
+  /** Returns the rule that lets a commit find its transaction, if that begins on this thread. */
+  public static PlanRule watchTransactions() {
+    return PlanRule.observer(
+        plan -> {
+          if (DeltaLogStore.isInstalled()) {
+            DeltaTransactions.ofThread();
+          }
+        });
+  }
+
   /**
    * Called before Delta writes a file to a table's log. Returns a callback to run after the write.
    */
@@ -58,17 +75,37 @@ public final class DeltaCommits {
     if (!SQLConf.get().getConfString(COMMIT_LOCK_KEY, "true").equalsIgnoreCase("false")) {
       return beginCommit(log);
     }
-    TableTurn turn = TableTurn.shareForCommit(tableOf(file));
+    return whileHolding(
+        TableTurn.shareForCommit(tableOf(file))::close,
+        () ->
+            whileHolding(
+                Errors.orThrow(() -> LockedCommand.lockDeltaDirectory(tableOf(file), false))::close,
+                () -> beginCommit(log)));
+  }
+
+  /** Begins a commit, and releases a lock when it has ended or could not begin. */
+  private static Consumer<Throwable> whileHolding(
+      Runnable release, Supplier<Consumer<Throwable>> begin) {
     try {
-      Consumer<Throwable> endCommit = beginCommit(log);
+      Consumer<Throwable> endCommit = begin.get();
       return failure -> {
-        try (turn) {
+        try {
           endCommit.accept(failure);
+        } finally {
+          release.run();
         }
       };
     } catch (Throwable error) {
-      turn.close();
+      release.run();
       throw error;
+    }
+  }
+
+  private static void requireSameTable(DeltaLogStore.LogFile log) {
+    long version = Long.parseLong(log.path().getName().substring(0, 20));
+    String transaction = Errors.orThrow(() -> DeltaReceipt.transactionOf(log.firstLine().get()));
+    if (version > 0 && DeltaTransactions.ofThread().hasLostItsTable(transaction, version)) {
+      throw WriteConflict.of("the table in " + tableOf(log.path()), null);
     }
   }
 
@@ -79,6 +116,7 @@ public final class DeltaCommits {
   }
 
   private static Consumer<Throwable> beginCommit(DeltaLogStore.LogFile log) {
+    requireSameTable(log);
     Path file = log.path();
     String name =
         Errors.orThrow(() -> Directories.nameInRegistry(file.getParent())) + file.getName();

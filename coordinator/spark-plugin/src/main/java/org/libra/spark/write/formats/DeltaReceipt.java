@@ -73,7 +73,7 @@ record DeltaReceipt(
     FileSystem fs = file.getFileSystem(session.sessionState().newHadoopConf());
     try (BufferedReader lines = new BufferedReader(new InputStreamReader(fs.open(file), UTF_8))) {
       String first = Objects.requireNonNullElse(lines.readLine(), "{}");
-      if (txnId.equals(commitInfo(first).path("txnId").asText())) {
+      if (txnId.equals(transactionOf(first))) {
         return createdTable.isEmpty() ? Lookup.FOUND : findInCatalog(session);
       }
     } catch (FileNotFoundException missing) {
@@ -133,6 +133,11 @@ record DeltaReceipt(
       // The next look-up shows whose commit it is.
     }
     return true;
+  }
+
+  /** Returns the id of the transaction in the first line of a commit file; empty if it has none. */
+  static String transactionOf(String firstLine) throws IOException {
+    return commitInfo(firstLine).path("txnId").asText();
   }
 
   private static JsonNode commitInfo(String line) throws IOException {

@@ -1,12 +1,10 @@
 package org.libra.spark.write.formats;
 
 import java.util.List;
-import java.util.Locale;
 import java.util.Set;
 import java.util.UUID;
 import org.apache.spark.SparkException;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.plans.logical.OverwriteByExpression;
 import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
 import org.apache.spark.sql.connector.catalog.StagedTable;
 import org.apache.spark.sql.connector.write.Write;
@@ -24,7 +22,7 @@ import org.libra.spark.storage.TableSettings;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.conflicts.ReplacedTable;
 import org.libra.spark.write.conflicts.SnapshotRead;
-import org.libra.spark.write.locks.ClusterLock;
+import org.libra.spark.write.locks.CommitLock;
 import org.libra.spark.write.locks.LockedCommand;
 import org.libra.spark.write.locks.TableTurn;
 import scala.Option;
@@ -32,13 +30,13 @@ import scala.Some;
 import scala.collection.immutable.Seq;
 
 /**
- * Runs each commit to an Iceberg table under a lock, and tells {@link WriteAttempts} when a commit
- * begins.
+ * Runs the commit of each write to an Iceberg table under a lock, and tells {@link WriteAttempts}
+ * when a commit begins.
  *
  * <p>Iceberg relies on its catalog to reject the second of two concurrent commits, but some
  * catalogs accept both and lose one. Even with a correct catalog, competing writers can run out of
- * retries. The lock prevents both problems. It can time out, so a dead server cannot keep the table
- * locked. Under the lock, an overwrite first checks that what it has read is unchanged.
+ * retries. The {@link CommitLock} prevents both problems. Under the lock, an overwrite first checks
+ * that what it has read is unchanged.
  */
 public final class IcebergCommits extends SparkStrategy {
   /** The errors with which Iceberg says that a commit has certainly not happened. */
@@ -67,9 +65,7 @@ public final class IcebergCommits extends SparkStrategy {
       if (NodeField.WRITE.of(plan) instanceof Some<?> write
           && write.get().getClass().getName().startsWith(TableSettings.ICEBERG_PACKAGE)) {
         ReplacedTable replaced =
-            plan instanceof OverwriteByExpression && relation.table() instanceof StagedTable
-                ? new ReplacedTable(relation)
-                : null;
+            relation.table() instanceof StagedTable ? new ReplacedTable(relation) : null;
         Object wrapped =
             wrap(write.get(), new Commit(write.get(), relation, SnapshotRead.of(plan), replaced));
 
@@ -97,7 +93,7 @@ public final class IcebergCommits extends SparkStrategy {
    *
    * @param write Iceberg's implementation of Spark's Write
    * @param read null unless the write is an overwrite that has read its target
-   * @param replaced null unless the write is part of a REPLACE TABLE
+   * @param replaced null unless the write is part of a CREATE or REPLACE TABLE
    */
   private record Commit(
       Object write, DataSourceV2Relation relation, SnapshotRead read, ReplacedTable replaced) {
@@ -105,7 +101,7 @@ public final class IcebergCommits extends SparkStrategy {
     @SuppressWarnings("try")
     Object run(ForwardingProxy.OriginalCall original) throws Throwable {
       String table = replaced == null ? relation.table().name() : replaced.name();
-      String name = "commit of " + table.toLowerCase(Locale.ROOT);
+      String name = CommitLock.nameOf(table);
       try {
         TableTurn turn = TableTurn.shareForCommit(IcebergLog.directoryOf(write));
         LockedCommand command = LockedCommand.current();
@@ -113,12 +109,12 @@ public final class IcebergCommits extends SparkStrategy {
           // This commit is only staged. Spark publishes it afterwards, and that needs the locks
           // too.
           command.runAfterStatement(turn::close);
-          command.runAfterStatement(ClusterLock.take(name, true)::close);
+          command.runAfterStatement(CommitLock.take(name)::close);
           command.checkLocksStillHeld();
           return runLocked(original, name);
         }
         try (turn;
-            ClusterLock lock = ClusterLock.take(name, true)) {
+            CommitLock lock = CommitLock.take(name)) {
           return runLocked(original, name);
         }
       } catch (SparkException refused) {

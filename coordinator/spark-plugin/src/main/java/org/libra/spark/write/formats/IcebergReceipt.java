@@ -14,7 +14,7 @@ import org.libra.spark.compat.IcebergLog;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.protocol.CommitMessages.Lookup;
 import org.libra.spark.write.WriteAttempts;
-import org.libra.spark.write.locks.ClusterLock;
+import org.libra.spark.write.locks.CommitLock;
 
 /**
  * A commit to an Iceberg table, with all retries inside the library.
@@ -89,7 +89,7 @@ record IcebergReceipt(
     if (deadForMs == null) {
       return false;
     }
-    try (ClusterLock held = ClusterLock.take(lock, true)) {
+    try (CommitLock held = CommitLock.take(lock)) {
       IcebergLog log = load(session);
       if (log == null || !log.uuid().equals(uuid)) {
         return false;

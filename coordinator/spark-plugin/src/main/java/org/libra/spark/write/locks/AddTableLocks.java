@@ -8,11 +8,15 @@ import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.PersistedView$;
 import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
+import org.apache.spark.sql.catalyst.analysis.ResolvedTable;
 import org.apache.spark.sql.catalyst.catalog.CatalogStorageFormat;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.RenameTable;
+import org.apache.spark.sql.catalyst.plans.logical.ReplaceTable;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.command.DDLUtils;
@@ -22,10 +26,12 @@ import org.apache.spark.sql.execution.datasources.V1WriteCommand;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.catalog.commands.CommandEffects;
 import org.libra.spark.catalog.commands.CommandEffects.Changes;
 import org.libra.spark.catalog.commands.CommandEffects.Lock;
+import org.libra.spark.catalog.commands.CommandEffects.Trait;
 import org.libra.spark.catalog.commands.CommandTable;
 import org.libra.spark.catalog.commands.FileInsert;
 import org.libra.spark.common.DriverContext;
@@ -92,9 +98,12 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
 
   private void add(LogicalPlan command, LockedCommand locked) {
     CommandEffects effects = CommandTable.of(command);
-    if (effects.lock().keepsOwner()) {
-      addReplacement(command, effects.lock(), locked);
+    if (effects.lock().keepsOwner() || effects.lock() == Lock.CREATED_TABLE) {
+      addDefinition(command, effects.lock(), locked);
       return;
+    }
+    if (effects.has(Trait.DROPS) || effects.has(Trait.RENAMES)) {
+      locked.removesTables();
     }
     boolean beginsWithJob =
         command instanceof V1WriteCommand
@@ -133,24 +142,35 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
       }
     } else if (lock == Lock.TABLES) {
       addTables(command, locked);
+    } else if (command instanceof RenameTable rename
+        && rename.child() instanceof ResolvedTable old
+        && CatalogAdapter.of(old.catalog()) == CatalogAdapter.DELTA
+        && TableEntries.of(old.table()) != null) {
+      // The metastore moves the directory of a managed Delta table.
+      addTable(Catalogs.inMetastore(old.identifier()), true, locked);
     }
   }
 
   /**
-   * Adds the lock that keeps {@code OWNER TO} away from a command that reads the owner, and later
-   * stores it again. The catalog or the table format commits such a command atomically. So the lock
-   * gets no commit grant, and a dead server cannot keep it.
+   * Adds the lock that lets one command at a time create a table. It also keeps {@code OWNER TO}
+   * away from a command that reads the owner, and later stores it again. The catalog or the table
+   * format commits such a command atomically. So the lock gets no commit grant, and a dead server
+   * cannot keep it.
    */
-  private void addReplacement(LogicalPlan command, Lock lock, LockedCommand locked) {
-    // Replacements of a table share the lock: with Delta's saveAsTable, each can be one partition.
-    boolean isExclusive = lock == Lock.VIEW;
-    if (lock == Lock.REPLACED_TABLE) {
+  private void addDefinition(LogicalPlan command, Lock lock, LockedCommand locked) {
+    if (lock != Lock.VIEW) {
       locked.keepForCommit();
     }
     for (ResolvedIdentifier resolved : fields(command, ResolvedIdentifier.class)) {
-      if (!UserCatalogs.isUserCatalog(resolved.catalog().name())) {
-        locked.needs(
-            name(Catalogs.fullName(resolved.catalog(), resolved.identifier())), isExclusive);
+      if (UserCatalogs.isUserCatalog(resolved.catalog().name())) {
+        continue;
+      }
+      String name = name(Catalogs.fullName(resolved.catalog(), resolved.identifier()));
+      if (lock == Lock.VIEW || command instanceof ReplaceTable || !exists(resolved)) {
+        locked.needs(name, true);
+      } else if (lock == Lock.REPLACED_TABLE) {
+        // With Delta's saveAsTable, each replacement can be one partition. A loser runs again.
+        locked.needs(name, false);
       }
     }
     for (TableIdentifier view : fields(command, TableIdentifier.class)) {
@@ -159,8 +179,17 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
               ? create.viewType() != PersistedView$.MODULE$
               : catalog().isTempView(view);
       if (!isTemporary) {
-        locked.needs(name(view), isExclusive);
+        locked.needs(name(view), true);
       }
+    }
+  }
+
+  private static boolean exists(ResolvedIdentifier table) {
+    try {
+      return ((TableCatalog) table.catalog()).tableExists(table.identifier());
+    } catch (Exception broken) {
+      // The command reports the error, unless it may replace such a table.
+      return false;
     }
   }
 

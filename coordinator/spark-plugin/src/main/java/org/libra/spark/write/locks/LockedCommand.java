@@ -36,6 +36,7 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.write.WriteAttempts;
+import org.libra.spark.write.WriteScope;
 import org.libra.spark.write.conflicts.FilesRead;
 import org.libra.spark.write.files.HiveInsert;
 import org.libra.spark.write.files.JobDirectory;
@@ -74,6 +75,9 @@ public final class LockedCommand implements Plans.Wrapper {
    * get new versions afterwards.
    */
   private final Set<TableIdentifier> changedTables = new HashSet<>();
+
+  /** Whether the statement drops or renames its {@link #changedTables}. */
+  private boolean removesTables;
 
   private final Set<Path> changedDirectories = new HashSet<>();
 
@@ -145,6 +149,10 @@ public final class LockedCommand implements Plans.Wrapper {
 
   void changesAtOnce() {
     changesAtOnce = true;
+  }
+
+  void removesTables() {
+    removesTables = true;
   }
 
   void keepForCommit() {
@@ -447,19 +455,32 @@ public final class LockedCommand implements Plans.Wrapper {
 
   /**
    * Returns the directory of each changed table. A table that does not exist yet gets its default
-   * location in the warehouse.
+   * location in the warehouse. Waits for the commits to each Delta table that will be removed.
    */
-  private Set<Path> directories() {
+  private Set<Path> directories() throws IOException {
     Set<Path> directories = new HashSet<>();
     for (TableIdentifier name : changedTables) {
       CatalogTable table = TableEntries.load(name, session);
       if (table != null) {
         table.storage().locationUri().foreach(directory -> directories.add(new Path(directory)));
+        if (removesTables && table.provider().exists("delta"::equalsIgnoreCase)) {
+          runAfterStatement(lockDeltaDirectory(new Path(table.location()), true)::close);
+        }
       } else if (name.database().forall(catalog()::databaseExists)) {
         directories.add(new Path(catalog().defaultTablePath(name)));
       }
     }
     return directories;
+  }
+
+  /**
+   * Takes the lock that keeps a Delta table in its directory. Commits share it, and a statement
+   * that drops or renames the table needs it exclusively.
+   */
+  public static ClusterLock lockDeltaDirectory(Path table, boolean isExclusive) throws IOException {
+    // With a final slash, the name would cover the directories below the table.
+    return ClusterLock.take(
+        "log of " + WriteScope.nameOf(table).replaceFirst("/+$", ""), isExclusive);
   }
 
   private SessionCatalog catalog() {

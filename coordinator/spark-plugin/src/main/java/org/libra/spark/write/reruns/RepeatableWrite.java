@@ -2,6 +2,7 @@ package org.libra.spark.write.reruns;
 
 import java.util.List;
 import java.util.Optional;
+import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.catalyst.CatalystTypeConverters;
@@ -113,7 +114,8 @@ public final class RepeatableWrite extends LogicalPlan implements RunnableComman
   @SuppressWarnings("try")
   private void runAgain(RuntimeException first) {
     discardRun(first);
-    try (TableTurn turn = TableTurn.take(target.directory())) {
+    Path directory = target.directory();
+    try (TableTurn turn = directory == null ? null : TableTurn.take(directory)) {
       RuntimeException conflict = first;
       for (int run = 2; run <= MAX_RUNS; run++) {
         plan = analyzeAgain(conflict);

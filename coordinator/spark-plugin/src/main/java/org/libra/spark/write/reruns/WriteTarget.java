@@ -1,19 +1,22 @@
 package org.libra.spark.write.reruns;
 
 import java.util.List;
+import java.util.Optional;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
 import org.apache.spark.sql.catalyst.analysis.ResolvedTable;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.plans.logical.ReplaceTableAsSelect;
+import org.apache.spark.sql.catalyst.plans.logical.V2CreateTableAsSelectPlan;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.SaveIntoDataSourceCommand;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.commands.CommandTable;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.NodeField;
@@ -26,6 +29,7 @@ import scala.jdk.javaapi.CollectionConverters;
 
 /** The table that a write changes, as it was when Spark analyzed the write. */
 sealed interface WriteTarget {
+  /** Returns null if the table does not exist. */
   Path directory();
 
   /** Makes the caches of the table's format see the commits of other writers. */
@@ -43,8 +47,9 @@ sealed interface WriteTarget {
     LogicalPlan command = commands.get(0);
     if (FileOverwrite.of(command) != null) {
       return Files.of(command);
-    } else if (command instanceof ReplaceTableAsSelect replace) {
-      return ofReplaced((ResolvedIdentifier) replace.name());
+    } else if (command instanceof V2CreateTableAsSelectPlan create) {
+      ResolvedIdentifier name = (ResolvedIdentifier) create.name();
+      return new Defined((TableCatalog) name.catalog(), name.identifier());
     } else if (command instanceof SaveIntoDataSourceCommand save) {
       var options = Plans.map(CollectionConverters.asJava(save.options()));
       return TableFormats.isDeltaObject(save.dataSource()) && save.options().contains("path")
@@ -61,15 +66,6 @@ sealed interface WriteTarget {
     return TableFormats.isDeltaObject(command) ? ofObject(command.productElement(0)) : null;
   }
 
-  private static WriteTarget ofReplaced(ResolvedIdentifier name) {
-    try {
-      return ofObject(((TableCatalog) name.catalog()).loadTable(name.identifier()));
-    } catch (Exception missingOrBroken) {
-      // A statement can replace a missing or broken table, so this is no error.
-      return null;
-    }
-  }
-
   private static WriteTarget ofObject(Object source) {
     if (source instanceof DataSourceV2Relation relation) {
       return ofObject(relation.table());
@@ -84,6 +80,36 @@ sealed interface WriteTarget {
     }
     DeltaSnapshot snapshot = DeltaSnapshot.knownTo(source);
     return snapshot == null ? null : new Delta(snapshot);
+  }
+
+  /**
+   * The name of a table that the write creates or replaces. Such a write means the same whatever
+   * table has that name meanwhile.
+   */
+  record Defined(TableCatalog catalog, Identifier name) implements WriteTarget {
+    @Override
+    public Path directory() {
+      return present().map(WriteTarget::directory).orElse(null);
+    }
+
+    @Override
+    public void refresh() {
+      present().ifPresent(WriteTarget::refresh);
+    }
+
+    @Override
+    public boolean continues(WriteTarget earlier) {
+      return equals(earlier);
+    }
+
+    private Optional<WriteTarget> present() {
+      try {
+        return Optional.ofNullable(ofObject(TableEntries.reload(catalog, name)));
+      } catch (Exception missingOrBroken) {
+        // A statement can replace a missing or broken table, so this is no error.
+        return Optional.empty();
+      }
+    }
   }
 
   record Delta(DeltaSnapshot snapshot) implements WriteTarget {
