@@ -292,8 +292,8 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
             : command.filesRead().stream().filter(it -> it.isCheckedBy(root)).toList();
     Set<Path> locked = new HashSet<>(changed);
     reads.forEach(it -> locked.addAll(it.directoriesToLock()));
-    // With Hive's writer, `root` is only a staging directory, so lock the overwrite's real target.
-    Path lockedRoot = reads.isEmpty() ? root : reads.get(0).overwrite().directory();
+    // With Hive's writer, `root` is only a staging directory, so lock the real target.
+    Path lockedRoot = reads.isEmpty() ? root : reads.get(0).write().directory();
     takeLock(lockedRoot, locked, isExclusive || !reads.isEmpty());
     try {
       if (directory == null) {
@@ -335,7 +335,7 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
     } finally {
       if (command != null
           && (command.isSingleInsertIntoPartitions()
-              || reads.stream().anyMatch(it -> it.overwrite().usesHiveWriter()))) {
+              || reads.stream().anyMatch(it -> it.write().usesHiveWriter()))) {
         // The metastore creates the directory of a partition that Spark adds. That must not happen
         // while the next job replaces it. Hive's writer moves its files only after this commit.
         command.runAfterStatement(this::releaseLock);

@@ -87,6 +87,7 @@ public final class ReadsInAnalysis {
   private final Map<Path, List<Watch>> watches = new ConcurrentHashMap<>();
 
   private final Set<List<String>> watchedPaths = ConcurrentHashMap.newKeySet();
+
   /** Spark would hide this error behind its own, if it came while Spark resolves a path in SQL. */
   private volatile Exception failure;
 

@@ -64,7 +64,7 @@ public final class FilesRead {
   private record Scan(Seq<Expression> filters, Set<DataFile> files, Supplier<FileIndex> newIndex) {}
 
   private final SparkSession session;
-  private final FileOverwrite overwrite;
+  private final FileWrite write;
 
   /** The relations that read the target, until their scans are recorded. */
   private final List<LogicalPlan> pending;
@@ -77,13 +77,13 @@ public final class FilesRead {
   /** The directories that earlier commits of the same statement have changed. */
   private final Set<Path> ownChanges = new HashSet<>();
 
-  private FilesRead(SparkSession session, FileOverwrite overwrite, LogicalPlan plan) {
+  private FilesRead(SparkSession session, FileWrite write, LogicalPlan plan) {
     this.session = session;
-    this.overwrite = overwrite;
-    pending = new ArrayList<>(overwrite.readsIn(plan));
+    this.write = write;
+    pending = new ArrayList<>(write.readsIn(plan));
     allFiles =
-        pending.stream().anyMatch(overwrite::isReadInPartsBy)
-            ? filesBelow(List.of(overwrite.directory()))
+        pending.stream().anyMatch(write::isReadInPartsBy)
+            ? filesBelow(List.of(write.directory()))
             : null;
     // Cached rows hide their scan from the optimizer. List their files now, because the next rule
     // compares the cache with the files, and the listing must not be newer than that comparison.
@@ -96,7 +96,7 @@ public final class FilesRead {
   private boolean readsTargetFromCache(LogicalPlan plan) {
     for (CachedData cached : PrivateMembers.cachedData(session.sharedState().cacheManager())) {
       if (Plans.allNodes(plan).stream().anyMatch(node -> node.sameResult(cached.plan()))
-          && !overwrite.readsIn(cached.plan()).isEmpty()) {
+          && !write.readsIn(cached.plan()).isEmpty()) {
         return true;
       }
     }
@@ -111,7 +111,7 @@ public final class FilesRead {
   public static List<FilesRead> of(LogicalPlan plan, SparkSession session) {
     List<LogicalPlan> commands = Plans.commands(plan);
     return commands.stream()
-        .map(FileOverwrite::of)
+        .map(FileWrite::of)
         .filter(it -> it != null && !it.readsIn(plan).isEmpty())
         // Skip Hive's writer in a multi-table INSERT, where its jobs cannot be told apart. Its
         // locks exclude other writers anyway.
@@ -198,7 +198,7 @@ public final class FilesRead {
     }
     List<Path> roots =
         index == null
-            ? FileOverwrite.rootsOf(relation)
+            ? FileWrite.rootsOf(relation)
             : CollectionConverters.asJava(index.rootPaths());
     Map<String, String> options =
         index instanceof InMemoryFileIndex files
@@ -234,20 +234,20 @@ public final class FilesRead {
   }
 
   private Set<DataFile> filesBelow(Collection<Path> directories) {
-    return lister(overwrite.options()).list(List.copyOf(directories)).values().stream()
+    return lister(write.options()).list(List.copyOf(directories)).values().stream()
         .flatMap(list -> Stream.of(list.files()))
         .filter(file -> !Directories.isHidden(file.getPath().getName()))
         .map(DataFile::of)
         .collect(Collectors.toSet());
   }
 
-  public FileOverwrite overwrite() {
-    return overwrite;
+  public FileWrite write() {
+    return write;
   }
 
   /** Returns whether the job that commits to this directory must make the check. */
   public boolean isCheckedBy(Path jobDirectory) {
-    return overwrite.usesHiveWriter() || overwrite.hasDirectory(jobDirectory);
+    return write.usesHiveWriter() || write.hasDirectory(jobDirectory);
   }
 
   /**
@@ -257,12 +257,12 @@ public final class FilesRead {
   public synchronized Set<Path> directoriesToLock() {
     boolean readsKnownPartitions =
         scans.stream().allMatch(scan -> scan.filters().nonEmpty() && !scan.files().isEmpty());
-    return readsKnownPartitions && !overwrite.usesHiveWriter()
+    return readsKnownPartitions && !write.usesHiveWriter()
         ? scans.stream()
             .flatMap(scan -> scan.files().stream())
             .map(file -> file.path().getParent())
             .collect(Collectors.toSet())
-        : Set.of(overwrite.directory());
+        : Set.of(write.directory());
   }
 
   /**
@@ -274,23 +274,23 @@ public final class FilesRead {
   public synchronized void checkUnchanged(Set<Path> changed) {
     if (!pending.isEmpty()) {
       throw new IllegalStateException(
-          "nothing was written: the plug-in has not seen the scans of " + overwrite.name());
+          "nothing was written: the plug-in has not seen the scans of " + write.name());
     }
     for (Scan scan : scans) {
       Set<DataFile> present = filesOf(scan.newIndex().get(), scan.filters());
       if (!withoutOwnChanges(present).equals(withoutOwnChanges(scan.files()))) {
-        throw WriteConflict.of(overwrite.name(), null);
+        throw WriteConflict.of(write.name(), null);
       }
     }
     if (allFiles != null) {
       Collection<Path> inTarget =
-          overwrite.usesHiveWriter()
-              ? List.of(overwrite.directory())
+          write.usesHiveWriter()
+              ? List.of(write.directory())
               : changed.stream()
-                  .filter(it -> Directories.isSameOrAncestor(overwrite.directory(), it))
+                  .filter(it -> Directories.isSameOrAncestor(write.directory(), it))
                   .toList();
       if (!allFiles.containsAll(withoutOwnChanges(filesBelow(inTarget)))) {
-        throw WriteConflict.of(overwrite.name(), null);
+        throw WriteConflict.of(write.name(), null);
       }
     }
   }

@@ -35,8 +35,8 @@ import scala.collection.immutable.Seq;
  *
  * <p>Iceberg relies on its catalog to reject the second of two concurrent commits, but some
  * catalogs accept both and lose one. Even with a correct catalog, competing writers can run out of
- * retries. The {@link CommitLock} prevents both problems. Under the lock, an overwrite first checks
- * that what it has read is unchanged.
+ * retries. The {@link CommitLock} prevents both problems. Under the lock, a write first checks that
+ * what it has read is unchanged.
  */
 public final class IcebergCommits extends SparkStrategy {
   /** The errors with which Iceberg says that a commit has certainly not happened. */
@@ -92,7 +92,7 @@ public final class IcebergCommits extends SparkStrategy {
    * The commit of one write.
    *
    * @param write Iceberg's implementation of Spark's Write
-   * @param read null unless the write is an overwrite that has read its target
+   * @param read null unless the write has read its target
    * @param replaced null unless the write is part of a CREATE or REPLACE TABLE
    */
   private record Commit(

@@ -38,7 +38,7 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.storage.TableSettings;
-import org.libra.spark.write.conflicts.FileOverwrite;
+import org.libra.spark.write.conflicts.FileWrite;
 import org.libra.spark.write.files.HiveInsert;
 import scala.Option;
 import scala.Product;
@@ -72,7 +72,7 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
     }
     LockedCommand locked = new LockedCommand(session, plan);
     commands.forEach(command -> add(command, locked));
-    if (FileOverwrite.readsItsTarget(plan)) {
+    if (FileWrite.readsItsTarget(plan)) {
       locked.keepForCommit();
     }
     if (locked.changesNothing() || isExplained()) {

@@ -19,7 +19,7 @@ import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
 import org.libra.spark.write.WriteAttempts;
-import org.libra.spark.write.conflicts.FileOverwrite;
+import org.libra.spark.write.conflicts.FileWrite;
 import org.libra.spark.write.locks.LockedCommand;
 import scala.Option;
 
@@ -118,8 +118,7 @@ public record RerunAfterConflict(SparkSession session) implements PlanRule {
     WriteTarget target = statement == null ? null : WriteTarget.of(command.plan(), session);
     // A write of plain files can lose a conflict only if it reads its target.
     return target == null
-            || (target instanceof WriteTarget.Files
-                && !FileOverwrite.readsItsTarget(command.plan()))
+            || (target instanceof WriteTarget.Files && !FileWrite.readsItsTarget(command.plan()))
         ? plan
         : new RepeatableWrite(session, statement, command, target);
   }

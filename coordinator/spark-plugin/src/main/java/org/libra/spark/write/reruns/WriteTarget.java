@@ -24,7 +24,7 @@ import org.libra.spark.common.Plans;
 import org.libra.spark.compat.IcebergLog;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.compat.delta.DeltaSnapshot;
-import org.libra.spark.write.conflicts.FileOverwrite;
+import org.libra.spark.write.conflicts.FileWrite;
 import scala.jdk.javaapi.CollectionConverters;
 
 /** The table that a write changes, as it was when Spark analyzed the write. */
@@ -45,7 +45,7 @@ sealed interface WriteTarget {
       return null;
     }
     LogicalPlan command = commands.get(0);
-    if (FileOverwrite.of(command) != null) {
+    if (FileWrite.of(command) != null) {
       return Files.of(command);
     } else if (command instanceof V2CreateTableAsSelectPlan create) {
       ResolvedIdentifier name = (ResolvedIdentifier) create.name();
@@ -159,7 +159,7 @@ sealed interface WriteTarget {
               ? it.getOrElse(() -> null)
               : NodeField.TABLE.of(command);
       return new Files(
-          FileOverwrite.of(command).directory(),
+          FileWrite.of(command).directory(),
           entry instanceof CatalogTable table
               ? List.of(table.createTime(), table.schema(), table.partitionColumnNames())
               : List.of());

@@ -26,18 +26,18 @@ import scala.jdk.javaapi.CollectionConverters;
  * @param options the options of the write, which can have credentials for the directory
  * @param usesHiveWriter whether Hive moves the files, after the job's commit to a staging directory
  */
-public record FileOverwrite(
+public record FileWrite(
     String name, Path directory, Map<String, String> options, boolean usesHiveWriter) {
 
   /** Returns null for all other commands. */
-  public static FileOverwrite of(LogicalPlan command) {
+  public static FileWrite of(LogicalPlan command) {
     FileInsert insert = FileInsert.of(command);
     if (insert != null) {
       Path directory = insert.directory();
-      String name = insert.table().fold(directory::toString, FileOverwrite::nameOf);
+      String name = insert.table().fold(directory::toString, FileWrite::nameOf);
       SaveMode mode = insert.insert().mode();
       return mode == SaveMode.Overwrite || mode == SaveMode.Append
-          ? new FileOverwrite(name, directory, CollectionConverters.asJava(insert.options()), false)
+          ? new FileWrite(name, directory, CollectionConverters.asJava(insert.options()), false)
           : null;
     }
     Lock lock = CommandTable.of(command).lock();
@@ -46,13 +46,13 @@ public record FileOverwrite(
     }
     if (lock == Lock.HIVE_INSERT) {
       CatalogTable table = (CatalogTable) NodeField.TABLE.of(command);
-      return new FileOverwrite(nameOf(table), new Path(table.location()), Map.of(), true);
+      return new FileWrite(nameOf(table), new Path(table.location()), Map.of(), true);
     }
     CatalogStorageFormat storage =
         (CatalogStorageFormat)
             command.productIterator().find(CatalogStorageFormat.class::isInstance).get();
     Path directory = new Path(storage.locationUri().get());
-    return new FileOverwrite(directory.toString(), directory, Map.of(), true);
+    return new FileWrite(directory.toString(), directory, Map.of(), true);
   }
 
   private static String nameOf(CatalogTable table) {
@@ -62,7 +62,7 @@ public record FileOverwrite(
   /** Returns whether a command of the plan writes to a directory that the plan reads. */
   public static boolean readsItsTarget(LogicalPlan plan) {
     return Plans.commands(plan).stream()
-        .map(FileOverwrite::of)
+        .map(FileWrite::of)
         .anyMatch(it -> it != null && !it.readsIn(plan).isEmpty());
   }
 
@@ -75,7 +75,7 @@ public record FileOverwrite(
         .filter(
             node ->
                 rootsOf(node).stream()
-                    .map(FileOverwrite::canonical)
+                    .map(FileWrite::canonical)
                     .anyMatch(root -> root.startsWith(target) || target.startsWith(root)))
         .toList();
   }
@@ -83,7 +83,7 @@ public record FileOverwrite(
   /** Returns whether a relation names only parts of the target, as a path with a wildcard does. */
   boolean isReadInPartsBy(LogicalPlan relation) {
     String target = canonical(directory);
-    return rootsOf(relation).stream().map(FileOverwrite::canonical).noneMatch(target::startsWith);
+    return rootsOf(relation).stream().map(FileWrite::canonical).noneMatch(target::startsWith);
   }
 
   boolean hasDirectory(Path other) {
