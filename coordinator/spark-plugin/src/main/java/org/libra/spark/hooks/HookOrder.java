@@ -92,6 +92,7 @@ import org.libra.spark.session.Replays;
 import org.libra.spark.session.SessionStates;
 import org.libra.spark.session.settings.HideCatalogSettings;
 import org.libra.spark.session.settings.KeepLockedSettings;
+import org.libra.spark.session.views.LostViews;
 import org.libra.spark.smallqueries.DeltaLogs;
 import org.libra.spark.smallqueries.ReadSmallDeltaLogs;
 import org.libra.spark.smallqueries.SmallQueries;
@@ -214,6 +215,7 @@ public final class HookOrder {
         resolution("MetricViews", MetricViews::new),
         resolution("ProbeGuard", ProbeGuard::new),
         resolution("EarlyCheck", EarlyCheck::new),
+        resolution("LostViews", LostViews::new),
         resolution("RerunAfterConflict", session -> observer(RerunAfterConflict::recordViews)),
         afterAnalysis("KeepIcebergMetadata", KeepIcebergMetadata::installer),
         afterAnalysis("AnswerForExistingSchema", AnswerForExistingSchema::new),

@@ -45,6 +45,7 @@ import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionObjectFormats;
 import org.libra.spark.protocol.SessionObjectFormats.Fingerprint;
 import org.libra.spark.session.settings.SettingLayers;
+import org.libra.spark.session.views.LostViews;
 import scala.Option;
 import scala.collection.immutable.Map$;
 import scala.jdk.javaapi.CollectionConverters;
@@ -155,8 +156,13 @@ final class SessionObjects {
     synchronized (catalog()) {
       CollectionConverters.asJava(catalog().tempViews())
           .forEach(
-              (name, view) ->
-                  found.put(List.of("view", name), new Found(view, () -> describe(view))));
+              (name, view) -> {
+                if (LostViews.isPlaceholder(view.tableMeta())) {
+                  found.put(List.of(LostViews.KIND, name), new Found(view, () -> "true"));
+                } else {
+                  found.put(List.of("view", name), new Found(view, () -> describe(view)));
+                }
+              });
     }
     return found;
   }
@@ -252,7 +258,22 @@ final class SessionObjects {
           putView(name, view(name, Json.read(definition, SessionObjectFormats.View.class)));
         }
       }
+      case LostViews.KIND -> setLost(name, !isRemoval);
       default -> throw new IllegalArgumentException("unknown kind of object: " + kind);
+    }
+  }
+
+  /** Adds or removes the placeholder of a lost view. A real view of this name stays. */
+  void setLost(String name, boolean isLost) {
+    synchronized (catalog()) {
+      Option<TemporaryViewRelation> present = catalog().tempViews().get(name);
+      if (isLost && present.isEmpty()) {
+        putView(name, view(name, LostViews.placeholder()));
+      } else if (!isLost
+          && present.isDefined()
+          && LostViews.isPlaceholder(present.get().tableMeta())) {
+        drop("view", name);
+      }
     }
   }
 

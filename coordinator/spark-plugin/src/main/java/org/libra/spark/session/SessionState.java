@@ -29,6 +29,8 @@ import org.slf4j.LoggerFactory;
  */
 final class SessionState {
   private static final Logger LOG = LoggerFactory.getLogger(SessionState.class);
+  private static final List<String> SCHEMA = List.of("schema", "");
+  private static final String VIEW_PREFIX = "view ";
 
   private final SessionHolder holder;
   private final SessionObjects objects;
@@ -147,6 +149,15 @@ final class SessionState {
           }
         });
     known = objects.all();
+    if (errors.containsKey(SCHEMA)) {
+      // The next report must replace the schema in the log, even if the user stays in the default.
+      known.remove(SCHEMA);
+    }
+    // These are not in `known`, so the next report adds them to the log.
+    failed.stream()
+        .filter(failure -> failure.objectName().startsWith(VIEW_PREFIX))
+        .forEach(
+            failure -> objects.setLost(failure.objectName().substring(VIEW_PREFIX.length()), true));
     return failed;
   }
 

@@ -2,6 +2,7 @@ package org.libra.spark.session;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeFalse;
 
@@ -38,6 +39,7 @@ import org.libra.spark.common.LocalSpark;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionMessages;
 import org.libra.spark.request.Caller;
+import org.libra.spark.session.views.LostViews;
 import scala.Function0;
 import scala.Option;
 import scala.runtime.BoxedUnit;
@@ -61,6 +63,8 @@ class SessionStatesTest {
                 extensions -> {
                   extensions.injectPlanNormalizationRule(
                       session -> new RecordCachedPlans((SparkSession) session).forSpark());
+                  extensions.injectResolutionRule(
+                      session -> new LostViews((SparkSession) session).forSpark());
                   return BoxedUnit.UNIT;
                 })
             .getOrCreate();
@@ -358,12 +362,56 @@ class SessionStatesTest {
     assertEquals(
         List.of("view files", "view complete", "view on_top", "view of_view", "view of_function"),
         goneAfterMove());
-    assertEquals(
-        "[unchanged]",
-        session(other).sessionState().catalog().getTempViewNames().mkString("[", ",", "]"));
+    for (String view : List.of("files", "complete", "on_top", "of_view", "of_function")) {
+      assertLost(session(other), "SELECT * FROM " + view);
+    }
     assertEquals("[1]", rows(session(other), "SELECT * FROM unchanged"));
     // The next move has nothing to tell.
-    open(UUID.randomUUID().toString(), changes(other, 0));
+    assertLost(open(UUID.randomUUID().toString(), changes(other, 0)), "SELECT * FROM complete");
+  }
+
+  private static void assertLost(SparkSession session, String sql) {
+    String message = assertThrows(Exception.class, () -> rows(session, sql)).getMessage();
+    assertTrue(message.contains("was lost with an earlier Spark session"), message);
+  }
+
+  @Test
+  void theNameOfALostViewMeansNoTableUntilItIsCreatedOrDropped(@TempDir Path directory)
+      throws Exception {
+    spark.sql("CREATE TABLE shadowed USING parquet AS SELECT 1 AS a");
+    ObjectNode state = JSON.createObjectNode().put("last", 4);
+    for (String name : List.of("shadowed", "in_sql", "of_frame", "of_files")) {
+      ObjectNode entry = state.withArray("entries").addObject();
+      entry.put("number", state.get("entries").size()).put("kind", LostViews.KIND);
+      entry.put("name", name).put("value", "true").put("call", false);
+    }
+    SparkSession session = open(one, state);
+    assertLost(session, "SELECT a FROM Shadowed");
+    assertLost(session, "SELECT (SELECT max(a) FROM IDENTIFIER('shad' || 'owed'))");
+    assertThrows(Exception.class, () -> session.table("shadowed"));
+    assertThrows(Exception.class, () -> session.sql("INSERT OVERWRITE shadowed VALUES (2)"));
+    assertEquals("[1]", rows(session, "SELECT shadowed.a FROM default.shadowed"));
+
+    Files.writeString(directory.resolve("a.csv"), "4\n");
+    run("CREATE TEMPORARY VIEW in_sql AS SELECT 2");
+    run("CREATE TEMPORARY VIEW of_files USING csv OPTIONS (path '" + directory + "')");
+    run("DROP VIEW shadowed");
+    SparkSession moved = move();
+    assertEquals("[1,2,4]", rows(moved, "SELECT * FROM shadowed, in_sql, of_files"));
+    assertLost(moved, "SELECT * FROM of_frame");
+    moved.sql("SELECT 3").createTempView("of_frame");
+    assertEquals("[3]", rows(moved, "SELECT * FROM of_frame"));
+  }
+
+  @Test
+  void aSchemaThatWasNotRestoredDoesNotComeBackWithTheNextMove() throws Exception {
+    open(one, JSON.createObjectNode());
+    run("CREATE SCHEMA short_lived", "USE short_lived");
+    spark.sql("DROP SCHEMA short_lived");
+    assertEquals(List.of("schema "), goneAfterMove());
+    spark.sql("CREATE SCHEMA short_lived");
+    SparkSession third = open(UUID.randomUUID().toString(), changes(other, 0));
+    assertEquals("[default]", rows(third, "SELECT current_schema()"));
   }
 
   @Test
