@@ -14,6 +14,7 @@ import org.junit.jupiter.api.condition.DisabledIfEnvironmentVariable;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
+import org.libra.spark.protocol.SessionMessages.RestoreRequest;
 
 /** Statements that overflow the stack or the heap. */
 @DisabledIfEnvironmentVariable(named = "LIBRA_TEST_TIER", matches = "short")
@@ -80,8 +81,11 @@ class FatalErrorsTest {
   void anAnalysisOrAViewThatIsTooDeepIsRefused() {
     String query = "SELECT " + "NOT ".repeat(LEVELS) + "true";
     var bob = server.client("bob");
-    // The plug-in itself parses the text of a temporary view, before Spark has the request.
+    // In a session whose state it keeps, the plug-in parses a view before Spark has the request.
     bob.sql("SELECT 1");
+    var session = new RestoreRequest("u", bob.session(), "bob", false, 0, List.of(), null);
+    String opened = server.call("open-session", session);
+    assertTrue(opened.contains("true"), opened);
     for (String error :
         List.of(
             bob.analyze("schema { plan { root { sql { query: '%s' } } } }".formatted(query)),

@@ -10,6 +10,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.DisabledIfEnvironmentVariable;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -52,6 +53,24 @@ class LakeParametersTest {
   void parametersPassTheParsersOfExtensions(String extensions, @TempDir Path warehouse) {
     try (var server = new ServerWithAuthorization(warehouse, settings(extensions))) {
       checkParameters(server.session("admin"));
+    }
+  }
+
+  @Test
+  @DisabledIfEnvironmentVariable(named = "LIBRA_TEST_TIER", matches = "short")
+  void aTextThatIsTooDeepForTheParsersOfExtensionsIsRefused(@TempDir Path warehouse) {
+    try (var server = new ConnectServer(warehouse, settings(DELTA + "," + ICEBERG))) {
+      server.client("admin").sql("CREATE TABLE t (id INT) USING delta");
+      FatalErrorsTest.deepQueries().forEach(it -> FatalErrorsTest.checkRefused(server, it));
+      String deep = "(".repeat(20_000) + "id" + ")".repeat(20_000);
+      for (String sql :
+          List.of(
+              "ALTER TABLE t ADD CONSTRAINT c CHECK (" + deep + " > 0)",
+              "OPTIMIZE t WHERE " + deep + " > 0",
+              "ALTER TABLE t WRITE ORDERED BY " + deep)) {
+        String error = server.client("admin").sql(sql);
+        assertTrue(error.contains("[FAILED_TO_PARSE_TOO_COMPLEX]"), error);
+      }
     }
   }
 
