@@ -323,6 +323,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             "#[serde(default)]",
         )
         .message_attribute(".libra.registry.v1.Lock", FROM_PLUGIN)
+        .message_attribute(".libra.registry.v1.FileCommit", FROM_PLUGIN)
         .field_attribute(".libra.registry.v1.Lock.job", "#[serde(skip)]")
         .field_attribute(".libra.registry.v1.Lock.requested_at_ms", "#[serde(skip)]")
         .skip_debug([".libra.registry.v1.ClusterSecrets"])

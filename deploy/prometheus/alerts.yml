@@ -184,6 +184,13 @@ groups:
         annotations:
           summary: A Spark process has stopped answering during a commit
           description: Writes to its tables wait, and queries of plain files there fail. `libra admin doctor` names the process and the remedy.
+      - alert: LibraTableIncomplete
+        expr: max by (job) (libra_table_locks{state="incomplete"}) > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: A commit has left a table incomplete
+          description: Its queries fail. `libra admin doctor` names the table and the remedy.
       - alert: LibraStreamStalled
         expr: max by (job, pool, stream) (libra_stream_stalled_seconds) > 600
         for: 1m

@@ -322,6 +322,18 @@ tests:
             exp_annotations:
               summary: 'A Spark process has stopped answering during a commit'
               description: 'Writes to its tables wait, and queries of plain files there fail. `libra admin doctor` names the process and the remedy.'
+  - name: LibraTableIncomplete
+    interval: 15s
+    input_series:
+      - {series: 'libra_table_locks{job="libra",instance="a",state="incomplete"}', values: '1x12'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: LibraTableIncomplete
+        exp_alerts:
+          - exp_labels: {job: "libra", severity: "page"}
+            exp_annotations:
+              summary: 'A commit has left a table incomplete'
+              description: 'Its queries fail. `libra admin doctor` names the table and the remedy.'
   - name: LibraRangerCopyMissing
     interval: 1m
     input_series:
@@ -641,6 +653,7 @@ tests:
       - {eval_time: 100m, alertname: LibraResultsUnderReplicated, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraReplicaRepairsFail, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraLockStuck, exp_alerts: []}
+      - {eval_time: 100m, alertname: LibraTableIncomplete, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraStreamStalled, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraStreamLags, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraStreamFailed, exp_alerts: []}

@@ -199,6 +199,7 @@ def servers(node):
     assert {it.server for it in node.call("ListGuarantees").guarantees} == {in_use}
     assert not node.call("ListLocks").locks
     assert not node.call("ReleaseLocks", owner=in_use).changed
+    assert not node.call("AcceptIncompleteTable", directory="s3a://lake/orders/").changed
 
 
 def members(nodes, fourth, fourth_grpc):

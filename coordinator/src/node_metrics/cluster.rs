@@ -134,12 +134,20 @@ fn collect_locks(scrape: &mut Scrape, service: &BackgroundService) {
         LockState::Held => "held",
         LockState::Granted => "granted",
         LockState::Streaming => "streaming",
+        LockState::Incomplete => "incomplete",
     });
-    for state in ["waiting", "held", "granted", "streaming", "stuck"] {
+    for state in [
+        "waiting",
+        "held",
+        "granted",
+        "streaming",
+        "stuck",
+        "incomplete",
+    ] {
         scrape
             .gauge(
                 "libra_table_locks",
-                "Table locks in the whole cluster by state: waiting, held, granted, streaming, stuck",
+                "Table locks in the whole cluster by state: waiting, held, granted, streaming, stuck, incomplete",
             )
             .label("state", state)
             .set(states.clone().filter(|it| *it == state).count() as u64);

@@ -8,10 +8,12 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::{LockState, TableLock};
-use crate::registry::{Lock, WriteRequest};
+use crate::registry::{FileCommit, IncompleteTable, Lock, LockOwner, WriteRequest};
 
 /// A process that is silent for this long loses its locks, except those that have a commit grant.
 pub const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
+/// With more directories, a mark covers its whole table.
+const MAX_MARKED_DIRECTORIES: usize = 4_096;
 
 /// The locks that a Spark process holds or wants.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -46,7 +48,7 @@ pub struct LockAnswer {
     pub listing_epoch: u64,
     /// The directories whose files are being changed now.
     pub changing: BTreeSet<String>,
-    /// The commits whose process has died or stopped answering. Queries of their tables fail.
+    /// The commits whose process has stopped answering, or that have left a mark. Queries of their tables fail.
     pub abandoned: Vec<AbandonedCommit>,
     /// The REST addresses of all coordinators. Only for batches.
     pub coordinators: Vec<String>,
@@ -73,11 +75,68 @@ pub struct AbandonedCommit {
     /// What the owner has locked or changed, as in `Lock::name`: tables, partitions, and directories with a trailing
     /// slash.
     pub names: BTreeSet<String>,
+    /// The commit has ended, and has left an [`IncompleteTable`]. Otherwise its owner still holds the locks.
+    pub has_ended: bool,
+}
+
+impl FileCommit {
+    /// Whether the owner reports the end of the lock.
+    pub fn has_ended(&self) -> bool {
+        self.has_failed || !self.replaced.is_empty()
+    }
+}
+
+impl Lock {
+    /// The mark that this lock leaves if its commit does not finish. `owner` is the server or batch.
+    pub fn mark(&self, owner: &str, now_ms: u64) -> Option<IncompleteTable> {
+        let commit = self.commit.as_ref()?;
+        (!commit.directories.is_empty()).then(|| IncompleteTable {
+            table: commit.table.clone(),
+            directories: commit.directories.clone(),
+            owner: owner.to_owned(),
+            job: self.job,
+            marked_at_ms: now_ms,
+        })
+    }
+}
+
+impl IncompleteTable {
+    /// The directories in which queries fail: that of the table, and those of its marked partitions elsewhere.
+    pub fn unreadable_directories(&self) -> impl Iterator<Item = &String> {
+        let outside = self.directories.iter();
+        std::iter::once(&self.table).chain(outside.filter(|it| !it.starts_with(&self.table)))
+    }
+
+    /// Adds this mark to those of all tables, and keeps the directories of its table's earlier mark.
+    pub fn add_to(mut self, marks: &mut BTreeMap<String, Self>) {
+        let earlier = marks.remove(&self.table).unwrap_or_default();
+        self.directories.extend(earlier.directories);
+        self.directories.sort();
+        self.directories.dedup();
+        if self.directories.len() > MAX_MARKED_DIRECTORIES {
+            let whole = self.unreadable_directories().take(MAX_MARKED_DIRECTORIES);
+            self.directories = whole.cloned().collect();
+            self.directories.sort();
+        }
+        marks.insert(self.table.clone(), self);
+    }
+}
+
+impl LockOwner {
+    /// Whether the process has not renewed its locks for [`LOCK_TIMEOUT`].
+    pub fn is_silent(&self, now_ms: u64) -> bool {
+        u128::from(now_ms.saturating_sub(self.heard_at_ms)) > LOCK_TIMEOUT.as_millis()
+    }
 }
 
 impl TableLock {
     /// Whether the owner has stopped answering during a commit. No timeout frees such a lock.
     pub fn is_stuck(&self) -> bool {
         self.owner_is_silent && self.state() == LockState::Granted
+    }
+
+    /// Whether this is a stuck lock, or the mark of an incomplete table.
+    pub fn needs_attention(&self) -> bool {
+        self.is_stuck() || self.state() == LockState::Incomplete
     }
 }

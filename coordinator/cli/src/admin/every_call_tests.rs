@@ -59,6 +59,7 @@ const CALLS: &[(&str, &str)] = &[
     ("ListGuarantees", "servers guarantees"),
     ("ListLocks", "locks list"),
     ("ReleaseLocks", "locks release sc://x:1 --yes"),
+    ("AcceptIncompleteTable", "locks accept s3a://b/t/ --yes"),
     ("ListTokens", "tokens list"),
     ("CreateToken", "tokens create --user x"),
     ("RevokeToken", "tokens revoke x --yes"),

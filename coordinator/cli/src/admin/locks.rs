@@ -2,7 +2,10 @@
 
 use chrono::{DateTime, Utc};
 use clap::Subcommand;
-use libra_proto::admin::{ListLocksRequest, ListLocksResponse, ReleaseLocksRequest, TableLock};
+use libra_proto::admin::{
+    AcceptIncompleteTableRequest, ListLocksRequest, ListLocksResponse, LockState,
+    ReleaseLocksRequest, TableLock,
+};
 
 use super::arguments::{SureArguments, WatchArguments};
 use super::client::{Client, change, read};
@@ -12,7 +15,7 @@ use crate::output::{Cell, Change, Page, Printable, Sink, age, state, watch};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum LocksCommand {
-    /// Lists the table locks with their holders and waiters.
+    /// Lists the table locks with their holders and waiters, and the tables that a commit has left incomplete.
     List(WatchArguments),
     /// Frees the locks of a Spark server or a batch that has died during a commit or a streaming query.
     ///
@@ -20,6 +23,15 @@ pub(super) enum LocksCommand {
     Release {
         /// A server or a batch, as `locks list` shows it.
         owner: String,
+        #[command(flatten)]
+        sure: SureArguments,
+    },
+    /// Lets queries read a table as it is, after a commit has left it incomplete.
+    ///
+    /// An OVERWRITE of the incomplete directories, TRUNCATE and DROP need no acceptance.
+    Accept {
+        /// The table's directory, as `locks list` shows it.
+        directory: String,
         #[command(flatten)]
         sure: SureArguments,
     },
@@ -48,11 +60,27 @@ pub(super) async fn locks(
             let changed = change!(client, &action, release_locks(request))?.changed;
             let done = if changed {
                 format!(
-                    "the locks of {owner} were released. Check the tables that it locked: they may be partly \
-                     written, and queries can now read them"
+                    "the locks of {owner} were released. `libra admin locks list` shows the tables that it has left \
+                     incomplete"
                 )
             } else {
                 format!("{owner} has no locks: nothing was changed")
+            };
+            sink.show(&Change::new(done, changed, ()))
+        }
+        LocksCommand::Accept { directory, sure } => {
+            let action = format!("accept the files in {directory}");
+            let consequence = "Queries will read the files as they are. Old rows can be missing, and only a part of \
+                the new rows may be there.";
+            confirm(sure.yes, &action, consequence)?;
+            let request = AcceptIncompleteTableRequest {
+                directory: directory.clone(),
+            };
+            let changed = change!(client, &action, accept_incomplete_table(request))?.changed;
+            let done = if changed {
+                format!("the files in {directory} were accepted: queries can read them")
+            } else {
+                format!("no incomplete table has the directory {directory}: nothing was changed")
             };
             sink.show(&Change::new(done, changed, ()))
         }
@@ -62,12 +90,17 @@ pub(super) async fn locks(
 impl Printable for ListLocksResponse {
     fn page(&self, now: DateTime<Utc>) -> Page {
         let row = |lock: &TableLock| {
-            let mode = if lock.exclusive {
-                "exclusive"
-            } else {
-                "shared"
+            let (mode, answers) = match lock.state() {
+                LockState::Incomplete => ("", ""),
+                _ => (
+                    if lock.exclusive {
+                        "exclusive"
+                    } else {
+                        "shared"
+                    },
+                    if lock.owner_is_silent { "no" } else { "yes" },
+                ),
             };
-            let answers = if lock.owner_is_silent { "no" } else { "yes" };
             vec![
                 ("LOCK", Cell::text(&lock.name)),
                 ("MODE", Cell::key(mode)),

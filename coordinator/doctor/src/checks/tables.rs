@@ -2,15 +2,42 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use libra_proto::admin::{GuaranteeState, TableLock};
+use libra_proto::admin::{GuaranteeState, LockState, TableLock};
 
 use super::{Check, Facts, Findings, Severity, listed};
 
 pub(super) fn check(facts: &Facts, findings: &mut Findings) {
     guarantees(facts, findings);
     stuck_locks(facts, findings);
+    incomplete_tables(facts, findings);
     abandoned_checkpoints(facts, findings);
     cache_blockers(facts, findings);
+}
+
+fn incomplete_tables(facts: &Facts, findings: &mut Findings) {
+    let locks = facts.locks.iter();
+    for mark in locks.filter(|it| it.state() == LockState::Incomplete) {
+        let (table, owner) = (&mark.name, &mark.owner);
+        let writer = match mark.job_id.as_str() {
+            "" => owner.clone(),
+            job => format!("{job} on {owner}"),
+        };
+        let what = format!(
+            "{table} may be incomplete, so its queries fail: a commit of {writer} has not finished"
+        );
+        let directories = match &mark.incomplete_directories[..] {
+            [directory] => directory.clone(),
+            all => format!(
+                "the {} directories that `libra admin locks list --output json` names",
+                all.len()
+            ),
+        };
+        let remedy = format!(
+            "overwrite {directories}, or truncate or drop the table. To keep its files as they are, run: libra admin \
+             locks accept {table}"
+        );
+        findings.add(Check::Tables, Severity::Problem, None, what, remedy);
+    }
 }
 
 fn cache_blockers(facts: &Facts, findings: &mut Findings) {

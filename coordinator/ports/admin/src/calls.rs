@@ -149,6 +149,10 @@ calls! {
             ListLocksResponse { locks: services.servers.locks(caller).await? };
         here Changes Admin release_locks(ReleaseLocksRequest) -> ReleaseLocksResponse =
             ReleaseLocksResponse { changed: services.servers.release_locks(caller, &request.owner).await? };
+        here Changes Admin accept_incomplete_table(AcceptIncompleteTableRequest) -> AcceptIncompleteTableResponse =
+            AcceptIncompleteTableResponse {
+                changed: services.servers.accept_incomplete_table(caller, &request.directory).await?,
+            };
         here Reads Admin list_tokens(ListTokensRequest) -> ListTokensResponse =
             ListTokensResponse { tokens: services.users.tokens(caller).await? };
         here Changes Admin create_token(CreateTokenRequest) -> CreateTokenResponse;

@@ -183,6 +183,7 @@ fn write(
     let mut writer = Writer::default();
     let mut done = BackupDone::default();
     let mut state = Xxh3::new();
+    let now_ms = info.taken_at_ms;
     let mut buffer = writer.begin(info);
     for mut record in registry.snapshot() {
         state.update(&record.encode_length_delimited_to_vec());
@@ -192,6 +193,16 @@ fn write(
         }
         if let Some(Entity::ServerGroup(group)) = &mut record.entity {
             group.released_uploads.clear();
+        }
+        // Locks are left out. A stuck lock would have left a mark, so the backup gets that mark now.
+        if let Some(Entity::LockOwner(owner)) = &record.entity
+            && owner.is_silent(now_ms)
+        {
+            let locks = owner.locks.iter();
+            for mark in locks.filter_map(|it| it.mark(&owner.server, now_ms)) {
+                let entity = Some(Entity::IncompleteTable(mark));
+                buffer.extend(writer.record(&SnapshotRecord { entity }));
+            }
         }
         let is_left_out = request.without_tokens && matches!(record.entity, Some(Entity::Token(_)));
         if is_left_out || !count(&record, &mut done) {
@@ -256,6 +267,7 @@ fn count(record: &SnapshotRecord, done: &mut BackupDone) -> bool {
             | Entity::UsageDay(_)
             | Entity::Grant(_)
             | Entity::Ownership(_)
+            | Entity::IncompleteTable(_)
             | Entity::Policy(_)
             | Entity::RangerCopy(_)
             | Entity::ServerGroup(_)

@@ -1,12 +1,13 @@
-//! Use cases: Spark takes the locks of tables, and operators list and free them.
+//! Use cases: Spark takes the locks of tables. Operators list and free them, and accept incomplete tables.
 
 use std::collections::BTreeSet;
 
 use libra_proto::admin::{LockState, TableLock, WaitReason, WaitingFor};
 use libra_proto::registry::{
-    FreeLocks, Lock, LockOwner, NoteWriter, RecordTermination, StatementRecord, SyncLocks, command,
+    AcceptIncompleteTable, FreeLocks, IncompleteTable, Lock, LockOwner, NoteWriter,
+    RecordTermination, StatementRecord, SyncLocks, command,
 };
-use libra_proto::types::{AbandonedCommit, JobId, LOCK_TIMEOUT, LockAnswer, LockReport};
+use libra_proto::types::{JobId, LOCK_TIMEOUT, LockAnswer, LockReport};
 use libra_raft::registry::Registry;
 use serde_json::json;
 use tokio::time::Instant;
@@ -57,28 +58,20 @@ impl ServerService {
                 )
                 .await?;
         }
-        let answer = self
-            .core
-            .view(|registry| registry.lock_answer(&process, report));
-        let answer =
-            answer.ok_or_else(|| ServiceError::internal("the registry has no locks yet"))?;
-        Ok(LockAnswer {
-            abandoned: self.abandoned_commits(&process),
-            ..answer
-        })
-    }
-
-    /// The open commits of other processes that are silent or refuse connections. A closed port neither confirms
-    /// termination nor frees a lock, but it is reason enough to keep queries from reading a half-written table.
-    fn abandoned_commits(&self, asking_process: &str) -> Vec<AbandonedCommit> {
         let (now_ms, refusing) = (self.core.now_ms(), self.core.options().servers.refusing());
-        self.core.view(|registry| {
-            let others = registry
-                .lock_owners()
-                .filter(|it| it.process != asking_process);
-            let lost = others.filter(|it| is_silent(it, now_ms) || refusing.contains(&it.server));
-            lost.flat_map(|it| registry.open_commits(it)).collect()
-        })
+        // One view has both the marks and the open commits, so that no commit is missed while it becomes a mark.
+        let answer = self.core.view(|registry| {
+            let mut answer = registry.lock_answer(&process, report)?;
+            // A closed port neither confirms termination nor frees a lock, but it is reason enough to keep queries from
+            // reading a half-written table.
+            let others = registry.lock_owners().filter(|it| it.process != process);
+            let lost = others.filter(|it| it.is_silent(now_ms) || refusing.contains(&it.server));
+            answer
+                .abandoned
+                .extend(lost.flat_map(|it| registry.open_commits(it)));
+            Some(answer)
+        });
+        answer.ok_or_else(|| ServiceError::internal("the registry has no locks yet"))
     }
 
     /// Says which locks of a server stay although it is removed. `None` if none has a commit grant.
@@ -100,7 +93,7 @@ impl ServerService {
         })
     }
 
-    /// All locks with a name in this node's copy of the registry, the oldest first.
+    /// All marks of incomplete tables and all locks with a name in this node's copy of the registry, the oldest first.
     fn locks_here(&self) -> Vec<TableLock> {
         // Without a leader no owner can renew its locks, so silence says nothing about it.
         let now_ms = self.core.leader().map(|_| self.core.now_ms());
@@ -109,7 +102,10 @@ impl ServerService {
             locks.retain(|(_, lock)| !lock.name.is_empty());
             locks.sort_by_key(|(_, lock)| lock.ticket);
             let shown = |(owner, lock)| shown(registry, owner, lock, now_ms);
-            locks.into_iter().map(shown).collect()
+            let marks = registry.incomplete_tables().map(shown_mark);
+            let mut all: Vec<_> = marks.chain(locks.into_iter().map(shown)).collect();
+            all.sort_by_key(|it| it.requested_at_ms);
+            all
         })
     }
 
@@ -140,7 +136,7 @@ impl ServerService {
             let owners = registry
                 .lock_owners()
                 .filter(|it| it.server == server && it.termination.is_none() && is_awaited(it));
-            owners.cloned().partition(|it| is_silent(it, now_ms))
+            owners.cloned().partition(|it| it.is_silent(now_ms))
         });
         if silent.is_empty() && !alive.is_empty() {
             let allowed = format!(
@@ -180,6 +176,32 @@ impl ServerService {
                 .audit_action(caller, "writer-released", [("owner", json!(server))]);
         }
         Ok(has_writer || !silent.is_empty())
+    }
+
+    /// Makes an incomplete table readable as it is. Returns whether the directory had a mark.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or there is no leader.
+    pub async fn accept_incomplete_table(
+        &self,
+        caller: &Caller,
+        directory: &str,
+    ) -> Result<bool, ServiceError> {
+        caller.may_administer()?;
+        self.core.read_index(caller).await?;
+        let table = format!("{}/", directory.strip_suffix('/').unwrap_or(directory));
+        // Without a mark, the cluster's feature level may not know the command.
+        let is_marked = self
+            .core
+            .view(|registry| registry.incomplete_tables().any(|it| it.table == table));
+        if is_marked {
+            let fields = [("directory", json!(table))];
+            let accept = command::Kind::AcceptIncompleteTable(AcceptIncompleteTable { table });
+            self.core.propose(caller, accept).await?;
+            self.core
+                .audit_action(caller, "incomplete-table-accepted", fields);
+        }
+        Ok(is_marked)
     }
 }
 
@@ -238,11 +260,8 @@ impl BackgroundService {
 
     fn warn_of_lost_locks(&self, owner: &LockOwner, has_ended: bool) {
         if !owner.locks.is_empty() {
-            let commits = self.view(|registry| registry.open_commits(owner));
-            let names = commits
-                .into_iter()
-                .filter(|_| has_ended)
-                .flat_map(|it| it.names);
+            let commits = owner.locks.iter().filter_map(|it| it.commit.as_ref());
+            let names = commits.filter(|_| has_ended).map(|it| it.table.as_str());
             let incomplete_tables = Vec::from_iter(names).join(", ");
             tracing::warn!(
                 owner = owner.server,
@@ -296,10 +315,6 @@ fn termination_command(owner: &LockOwner, evidence: &str) -> command::Kind {
     })
 }
 
-fn is_silent(owner: &LockOwner, now_ms: u64) -> bool {
-    u128::from(now_ms.saturating_sub(owner.heard_at_ms)) > LOCK_TIMEOUT.as_millis()
-}
-
 fn shown(registry: &Registry, owner: &LockOwner, lock: &Lock, now_ms: Option<u64>) -> TableLock {
     let state = match registry.locks_before(lock).next() {
         Some(_) => LockState::Waiting,
@@ -315,9 +330,23 @@ fn shown(registry: &Registry, owner: &LockOwner, lock: &Lock, now_ms: Option<u64
         owner: owner.server.clone(),
         job_id: job.as_ref().map(JobId::to_string).unwrap_or_default(),
         owner_is_silent: owner.termination.is_none()
-            && now_ms.is_some_and(|now_ms| is_silent(owner, now_ms)),
+            && now_ms.is_some_and(|now_ms| owner.is_silent(now_ms)),
         requested_at_ms: lock.requested_at_ms,
         owner_location: owner.location.clone(),
+        incomplete_directories: Vec::new(),
+    }
+}
+
+fn shown_mark(mark: &IncompleteTable) -> TableLock {
+    let job = (mark.job != 0).then_some(JobId(mark.job));
+    TableLock {
+        name: mark.table.clone(),
+        state: LockState::Incomplete.into(),
+        owner: mark.owner.clone(),
+        job_id: job.as_ref().map(JobId::to_string).unwrap_or_default(),
+        requested_at_ms: mark.marked_at_ms,
+        incomplete_directories: mark.directories.clone(),
+        ..TableLock::default()
     }
 }
 
@@ -362,7 +391,7 @@ pub(crate) fn describe_wait(registry: &Registry, operation: &str) -> String {
             )
         }
         // The registry's clock is current enough here, because the waiter's own renewals advance it.
-        Some((owner, _)) if is_silent(owner, registry.clock_ms()) => format!(
+        Some((owner, _)) if owner.is_silent(registry.clock_ms()) => format!(
             "{} has the lock and does not answer. Ask an operator to run: libra admin doctor",
             owner.server
         ),

@@ -242,6 +242,7 @@ impl Step<'_> {
             Kind::FreeLocks(command) => self.free_locks(command),
             Kind::RecordTermination(command) => self.record_termination(command),
             Kind::ResolveWrite(command) => self.resolve_write(command),
+            Kind::AcceptIncompleteTable(command) => self.accept_incomplete_table(command),
         }
     }
 

@@ -92,6 +92,10 @@ pub(crate) fn restored_records(
     }
     let is_polled = |copy: &RangerCopy| present.nodes.values().any(|it| it.ranger == copy.source);
     let (settings, chosen_settings) = settings(present, backup.settings, backup.chosen_settings);
+    let mut incomplete_tables = backup.incomplete_tables;
+    for mark in present.incomplete_tables.values() {
+        mark.clone().add_to(&mut incomplete_tables);
+    }
     let floors = [present.epoch_floor, backup.epoch_floor];
     let records = Records {
         clock_ms: present.clock_ms.max(backup.clock_ms),
@@ -128,6 +132,7 @@ pub(crate) fn restored_records(
         past_keys: backup.past_keys,
         lineage: lineage_reads::restored(backup.lineage, JOBS_SKIPPED, plan.now),
         orphaned_operations,
+        incomplete_tables,
         staged: None,
         ..present.clone()
     };

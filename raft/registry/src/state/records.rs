@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use libra_proto::registry::{
     BatchRecord, ChosenSettings, ClusterSecrets, ContentRecord, DirectoryVersions, FileRecord,
-    GrantRecord, LineageProgress, LockOwner, NodeRecord, OrphanedOperationRecord, Ownership,
-    PastKey as PastKeyRecord, PolicyRecord, PoolCharges, PoolRecord, RangerCopy, RangerPolls,
-    RequestRecord, Revisions, ServerGroupRecord, ServerRecord, SessionRecord, SessionState,
-    SessionStateRecord, Settings, SnapshotRecord, StatementRecord, StatementState, TokenRecord,
-    UsedKerberosTokens, UserRecord,
+    GrantRecord, IncompleteTable, LineageProgress, LockOwner, NodeRecord, OrphanedOperationRecord,
+    Ownership, PastKey as PastKeyRecord, PolicyRecord, PoolCharges, PoolRecord, RangerCopy,
+    RangerPolls, RequestRecord, Revisions, ServerGroupRecord, ServerRecord, SessionRecord,
+    SessionState, SessionStateRecord, Settings, SnapshotRecord, StatementRecord, StatementState,
+    TokenRecord, UsedKerberosTokens, UserRecord,
 };
 use libra_proto::text::hex;
 pub use libra_proto::types::FEATURE_LEVEL;
@@ -93,6 +93,8 @@ pub(crate) struct Records {
     pub(crate) lock_owners: BTreeMap<String, LockOwner>,
     /// `None` until the first node has registered.
     pub(crate) directory_versions: Option<DirectoryVersions>,
+    /// By the table's directory.
+    pub(crate) incomplete_tables: BTreeMap<String, IncompleteTable>,
     pub(crate) revisions: Revisions,
     pub(crate) lineage: LineageProgress,
     /// `None` until the first charge.

@@ -47,6 +47,7 @@ impl Registry {
             .into_values()
             .map(Entity::OrphanedOperation);
         let requests = records.requests.into_values();
+        let marks = records.incomplete_tables.into_values();
         let staged = staged_parts(records.staged).map(Entity::Staged);
         std::iter::once(header)
             .chain(records.secrets.map(Entity::Secrets))
@@ -72,6 +73,7 @@ impl Registry {
             .chain(requests.map(|request| Entity::Request(Arc::unwrap_or_clone(request))))
             .chain(records.lock_owners.into_values().map(Entity::LockOwner))
             .chain(records.directory_versions.map(Entity::DirectoryVersions))
+            .chain(marks.map(Entity::IncompleteTable))
             .chain(staged)
             .map(|entity| SnapshotRecord {
                 entity: Some(entity),
@@ -294,6 +296,11 @@ fn add(records: &mut Records, position: usize, record: SnapshotRecord) -> Result
                 what: "the versions of directories".to_owned(),
             }),
         },
+        Entity::IncompleteTable(mark) => {
+            // A backup also has a mark for each commit whose lock was stuck.
+            mark.add_to(&mut records.incomplete_tables);
+            Ok(())
+        }
         Entity::Server(it) => insert(&mut records.servers, it.id.clone(), it, "server"),
         Entity::ServerGroup(it) => insert(&mut records.server_groups, it.name.clone(), it, "group"),
         Entity::Session(session) => {

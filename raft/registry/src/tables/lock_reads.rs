@@ -78,7 +78,7 @@ impl Registry {
                 .locks()
                 .flat_map(|(_, it)| it.changes.clone())
                 .collect(),
-            abandoned: Vec::new(),
+            abandoned: self.marked_commits(),
             coordinators: Vec::new(),
         })
     }
@@ -174,6 +174,7 @@ impl Registry {
                     .map(|it| it.to_string())
                     .unwrap_or_default(),
                 names: names.filter(|it| !it.is_empty()).cloned().collect(),
+                has_ended: false,
             })
         };
         by_operation.into_values().filter_map(commit).collect()

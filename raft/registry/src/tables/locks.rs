@@ -72,21 +72,26 @@ impl Step<'_> {
             }
         }
         self.widen_writers(reported);
-        let records = &mut self.registry.records;
-        let owners = &mut records.lock_owners;
-        let versions = records.directory_versions.get_or_insert_default();
+        let owners = &mut self.registry.records.lock_owners;
         let earlier = owners.remove(&reported.process).unwrap_or_default();
         let mut before = earlier.locks;
         let mut locks = Vec::new();
         for (lock, job) in reported.locks.iter().zip(jobs) {
             let late_request_ms = lock.late_request_ms.min(MAX_LATE_REQUEST_MS);
             let is_same = |it: &Lock| it.id == lock.id && [0, it.ticket].contains(&lock.ticket);
-            if let Some(position) = before.iter().position(is_same) {
+            let commit = self.registry.commit_of(lock);
+            if let Some(outcome) = commit.filter(|it| it.has_ended()) {
+                // The lock ends with this report, so a repeated report cannot clear a later mark.
+                if let Some(known) = before.iter().find(|it| is_same(it)) {
+                    self.end_commit(&reported.server, known, outcome);
+                }
+            } else if let Some(position) = before.iter().position(is_same) {
                 let mut known = before.swap_remove(position);
                 known.late_request_ms = late_request_ms;
                 known.has_grant |= lock.has_grant && !refused.contains(&&lock.attempt);
                 locks.push(known);
             } else if lock.ticket == 0 {
+                let versions = self.directory_versions();
                 versions.last_ticket += 1;
                 let ticket = versions.last_ticket;
                 locks.push(Lock {
@@ -94,13 +99,14 @@ impl Step<'_> {
                     job,
                     requested_at_ms: self.now,
                     late_request_ms,
+                    commit: commit.cloned(),
                     ..lock.clone()
                 });
             }
             // Otherwise the lock was freed. Other writers may have changed the table since, so the lock is never
             // restored.
         }
-        raise_versions(versions, before);
+        raise_versions(self.directory_versions(), before);
         // A new report revokes a recorded termination: an operator may have been wrong. The termination must be
         // confirmed again.
         let owner = LockOwner {
@@ -110,8 +116,14 @@ impl Step<'_> {
             submission: submission.unwrap_or(earlier.submission),
             ..reported.clone()
         };
+        let owners = &mut self.registry.records.lock_owners;
         owners.insert(owner.process.clone(), owner);
         Ok(done(true))
+    }
+
+    fn directory_versions(&mut self) -> &mut DirectoryVersions {
+        let records = &mut self.registry.records;
+        records.directory_versions.get_or_insert_default()
     }
 
     /// `None` for a fixed server, and if the record of the server or batch is gone.
@@ -209,12 +221,19 @@ impl Step<'_> {
         });
     }
 
-    fn take_locks(&mut self, process: &str, is_freed: impl Fn(&Lock) -> bool) {
-        let records = &mut self.registry.records;
-        if let Some(owner) = records.lock_owners.get_mut(process) {
-            let freed = owner.locks.extract_if(.., |it| is_freed(it)).collect();
-            raise_versions(records.directory_versions.get_or_insert_default(), freed);
+    /// Frees locks that their owner has not released, and marks the tables of their commits. Returns whether there
+    /// were any.
+    fn take_locks(&mut self, process: &str, is_freed: impl Fn(&Lock) -> bool) -> bool {
+        let Some(owner) = self.registry.records.lock_owners.get_mut(process) else {
+            return false;
+        };
+        let freed: Vec<Lock> = owner.locks.extract_if(.., |it| is_freed(it)).collect();
+        let (server, has_changed) = (owner.server.clone(), !freed.is_empty());
+        for lock in &freed {
+            self.mark_incomplete(&server, lock);
         }
+        raise_versions(self.directory_versions(), freed);
+        has_changed
     }
 
     pub(crate) fn free_locks(&mut self, command: &FreeLocks) -> Outcome {
@@ -226,17 +245,19 @@ impl Step<'_> {
             self.free_locks_of_dead(&command.process, |_| false);
             return Ok(done(true));
         }
-        let records = &mut self.registry.records;
-        let owners = &mut records.lock_owners;
-        let freed: Vec<Lock> = match (command.silent_since, owners.get_mut(&command.process)) {
-            (None, _) => owners.remove(&command.process).unwrap_or_default().locks,
-            (Some(sequence), Some(owner)) if owner.sequence == sequence => {
-                owner.locks.extract_if(.., |it| !it.has_grant).collect()
+        let has_changed = match command.silent_since {
+            None => {
+                let had_locks = self.take_locks(&command.process, |_| true);
+                self.registry.records.lock_owners.remove(&command.process);
+                had_locks
             }
-            (Some(_), _) => Vec::new(),
+            Some(sequence) => {
+                owner.is_some_and(|it| it.sequence == sequence)
+                    && self.take_locks(&command.process, |it| !it.has_grant)
+            }
         };
-        let has_changed = !freed.is_empty();
-        raise_versions(records.directory_versions.get_or_insert_default(), freed);
+        // The first command about locks creates this record, even if it changes nothing else.
+        self.directory_versions();
         Ok(done(has_changed))
     }
 }

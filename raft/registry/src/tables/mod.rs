@@ -1,8 +1,9 @@
 //! Coordinates the work that changes tables.
 //!
-//! Commands: [`locks`], the commit grants of [`writes`], and the [`writers`] that invalidate cached results. Reads:
-//! [`lock_reads`] and [`writer_reads`].
+//! Commands: [`locks`], the commit grants of [`writes`], the marks of [`incomplete`] tables, and the [`writers`] that
+//! invalidate cached results. Reads: [`lock_reads`] and [`writer_reads`].
 
+mod incomplete;
 mod lock_reads;
 mod locks;
 pub(crate) mod writer_reads;

@@ -9,6 +9,8 @@ from libra_kit import Rest, spark_session, wait_until
 from libra_kit.emulators import emulator
 from pyspark.errors import PySparkException
 
+INCOMPLETE = "LIBRA_TABLE_INCOMPLETE_COMMIT"
+
 
 @dataclasses.dataclass
 class End:
@@ -44,6 +46,12 @@ class Libra:
             end = self.sql(code)
             assert end.has_succeeded, f"{code}: {end.error}"
         return sorted(end.rows or [])
+
+    def read(self, table):
+        """Returns the sorted rows of a table, None if it is missing, or INCOMPLETE if it has a mark."""
+        end = self.sql(f"SELECT * FROM {table}")
+        assert end.has_succeeded or end.error.startswith(("TABLE_OR_VIEW_NOT_FOUND", INCOMPLETE)), end.error
+        return sorted(end.rows) if end.has_succeeded else INCOMPLETE if end.error.startswith(INCOMPLETE) else None
 
     def pyspark(self, action):
         """Runs a function of a PySpark session. Such a client finds `written` in the message of its error."""

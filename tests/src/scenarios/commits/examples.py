@@ -2,7 +2,7 @@
 
 import itertools
 
-from clients import data_files, written_in
+from clients import INCOMPLETE, data_files, written_in
 from faults import Fault
 
 BAD_ROWS = "SELECT CAST(raise_error('bad row') AS INT) AS id, 1 AS p FROM range(1)"
@@ -91,7 +91,8 @@ def a_metastore_that_dies_after_the_files_have_moved_gives_an_unknown_outcome(li
     end = libra.sql(f"INSERT INTO {table} VALUES (5, 1), (5, 5)")
     faults.arm(None)
     expect(end, "unknown", "LIBRA_OUTCOME_UNKNOWN")
-    assert libra.rows(f"SELECT p FROM {table} WHERE id = 5") == [[1]]
+    # The catalog lacks the new partition, so a read would get one of the two rows.
+    assert libra.read(table) == INCOMPLETE
     faults.arm(Fault("metastore", 0, "before", True))
     expect(libra.sql(f"INSERT INTO {table} VALUES (6, 1), (6, 6)"), "no", "Exception")
 
@@ -131,20 +132,20 @@ def a_failed_hive_write_to_an_external_partition_reports_the_correct_outcome(lib
         insert,
     )
     for fault, written, rows in [
-        (Fault("files", at_first_change, "before", False), "no", 1),
-        (Fault("metastore", after_first_change, "before", True), "unknown", 2),
+        (Fault("files", at_first_change, "before", False), "no", [[1, "a:b", "c d"]]),
+        (Fault("metastore", after_first_change, "before", True), "unknown", INCOMPLETE),
     ]:
         faults.arm(fault)
         end = libra.sql(insert)
         faults.arm(None)
-        assert (end.written, len(libra.rows(f"SELECT * FROM {table}"))) == (written, rows), (fault, end)
+        assert (end.written, libra.read(table)) == (written, rows), (fault, end)
 
 
 def a_hive_overwrite_fails_if_old_files_remain(libra, faults, files):
     """Each listing of the table's directory fails once. Hive ignores the failure of the one that finds the old files."""
     table = f"{files.name}_tables.stale"
     libra.rows(f"CREATE TABLE {table} (id INT) STORED AS textfile", f"INSERT INTO {table} VALUES (0)")
-    errors = ""
+    errors, rows = "", [[0]]
     for number in itertools.count(1):
 
         def at_listing(steps):
@@ -153,8 +154,8 @@ def a_hive_overwrite_fails_if_old_files_remain(libra, faults, files):
         faults.arm(Fault("files", at_listing, "before", False))
         end, was_hit = libra.sql(f"INSERT OVERWRITE {table} VALUES ({number})"), faults.failed
         faults.arm(None)
-        rows = libra.rows(f"SELECT * FROM {table}")
-        assert {"yes": rows == [[number]], "no": [number] not in rows, "unknown": True}[end.written], (end, rows)
+        before, rows = rows, libra.read(table)
+        assert rows in {"yes": [[[number]]], "no": [before], "unknown": [before, [[number]], INCOMPLETE]}[end.written], (end, rows)
         errors += end.error
         if not was_hit:
             break

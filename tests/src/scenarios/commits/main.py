@@ -17,7 +17,7 @@ import traceback
 import warnings
 
 import examples
-from clients import Bucket, Container, Libra, LocalFiles, data_files
+from clients import INCOMPLETE, Bucket, Container, Libra, LocalFiles, data_files
 from faults import Fault, Faults
 from libra_kit import Hdfs
 
@@ -86,13 +86,12 @@ class Series:
             self.before = self.state()
 
     def state(self):
-        """The rows (None without a table), the partitions and the files."""
-        read = self.libra.sql(f"SELECT * FROM {self.table}")
-        assert read.has_succeeded or read.error.startswith("TABLE_OR_VIEW_NOT_FOUND"), read.error
-        has_partitions = read.has_succeeded and "PARTITIONED" in (self.write.table or "PARTITIONED")
+        """What a read gets, the partitions and the files."""
+        rows = self.libra.read(self.table)
+        has_partitions = rows is not None and "PARTITIONED" in (self.write.table or "PARTITIONED")
         # This fails for a table that CREATE TABLE AS has left without its partitions.
         partitions = self.libra.sql(f"SHOW PARTITIONS {self.table}").rows if has_partitions else []
-        return sorted(read.rows) if read.has_succeeded else None, partitions, data_files(self.files, f"schema/{self.directory}")
+        return rows, partitions, data_files(self.files, f"schema/{self.directory}")
 
     def run(self, fault):
         """Runs the write. Returns its end, its steps, the step that has failed, and a broken guarantee or None."""
@@ -121,6 +120,8 @@ class Series:
             return f"a failure with `written: {end.written}`: {end.error:.300}"
         if self.write.kept is not None and "LIBRA_OUTCOME_UNKNOWN" not in end.error:
             return f"`written: unknown` with Spark's own error: {end.error:.300}"
+        if self.write.kept is not None and after[0] not in (before[0], sorted(self.write.kept + NEW_ROWS), INCOMPLETE):
+            return f"a read has got a part of the commit: {after[0]}"
         # Only a look at the files shows what Hive has done. `outcomes.md` has this limit.
         is_blind = "Hive" in self.write.name and fault.service == "files" and fault.lasts
         if after == before and not is_blind and not any(step.is_change for step in steps):

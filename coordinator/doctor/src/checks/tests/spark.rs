@@ -30,6 +30,25 @@ pub(super) const ROWS: &[Row] = &[
         &[(Tables, Warning, None, "does not hold on a and c")],
     ),
     (
+        "a commit has left a table incomplete",
+        |facts| {
+            facts.locks.push(TableLock {
+                name: "s3a://b/t/".to_owned(),
+                owner: "a".to_owned(),
+                job_id: "job-3".to_owned(),
+                state: LockState::Incomplete.into(),
+                incomplete_directories: vec!["s3a://b/t/p=1/".to_owned()],
+                ..TableLock::default()
+            });
+        },
+        &[(
+            Tables,
+            Problem,
+            None,
+            "s3a://b/t/ may be incomplete, so its queries fail: a commit of job-3 on a",
+        )],
+    ),
+    (
         "one of two servers that commit is silent",
         |facts| {
             facts.locks.extend(["a", "b"].map(|owner| TableLock {

@@ -32,10 +32,16 @@ fn row(lock: &TableLock, may_release: bool) -> Markup {
         LockState::Held => "held",
         LockState::Granted => "granted",
         LockState::Streaming => "streaming",
+        LockState::Incomplete => "incomplete",
     };
     html! {
         tr {
-            td.text { (lock.name) }
+            td.text {
+                (lock.name)
+                @if lock.state() == LockState::Incomplete {
+                    div.muted { "Queries fail until the table is overwritten, or accepted with " code { "libra admin locks accept" } "." }
+                }
+            }
             td { (state(label)) }
             td { (time(lock.requested_at_ms)) }
             td { @if !lock.job_id.is_empty() { (job_link(&lock.job_id)) } }
@@ -51,8 +57,7 @@ fn row(lock: &TableLock, may_release: bool) -> Markup {
 fn release_button(owner: &str) -> Markup {
     let question = format!(
         "Release all locks of {owner}? Make sure that its process has ended. A process that is only paused or \
-         unreachable can resume and delete rows that later statements write. The locked tables become readable \
-         again, but may be incomplete."
+         unreachable can resume and delete rows that later statements write."
     );
     html! {
         form.inline method="post" action="/locks/release" {

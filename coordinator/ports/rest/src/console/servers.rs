@@ -35,8 +35,8 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     };
     let statuses = services.cluster.spark_servers(&visit.caller).await?;
     let locks = services.servers.locks(&visit.caller).await?;
-    // A stuck lock blocks writers until an operator acts, so it comes first.
-    let has_stuck_lock = locks.iter().any(TableLock::is_stuck);
+    // A stuck lock and an incomplete table block users until somebody acts, so they come first.
+    let is_urgent = locks.iter().any(TableLock::needs_attention);
     let content = html! {
         div.title {
             h1 { "Servers" }
@@ -46,11 +46,11 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
                 a href="#coordinators" { "Coordinators" }
             }
         }
-        @if has_stuck_lock { (locks::section(&visit, &locks)) }
+        @if is_urgent { (locks::section(&visit, &locks)) }
         @for it in &groups { (group(&visit, it, &statuses, only.is_some())) }
         p.muted { code { "libra admin server-groups" } " creates and changes server groups. Each pool specifies its \
             server group." }
-        @if !has_stuck_lock { (locks::section(&visit, &locks)) }
+        @if !is_urgent { (locks::section(&visit, &locks)) }
         (guarantees::section(&visit).await?)
         section #coordinators { h2 { "Coordinators" } (nodes(&cluster(services.cluster.cluster()).nodes)) }
     };

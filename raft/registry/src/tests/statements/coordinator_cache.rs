@@ -29,6 +29,7 @@ use crate::tests::batches;
 use crate::tests::bench::*;
 use crate::tests::pools::budgets;
 use crate::tests::servers::server_groups;
+use crate::tests::tables::{incomplete, locks};
 
 const QUERY: &str = "SELECT * FROM t";
 const INSERT: &str = "INSERT INTO u VALUES (1)";
@@ -206,6 +207,19 @@ fn attacks_1_and_3_a_write_invalidates_only_overlapping_directories() {
         assert_eq!(bench.hits(), is_spared, "{directory}");
         bench.completes(writer);
         assert_eq!(bench.hits(), is_spared, "{directory}");
+    }
+}
+
+#[test]
+fn the_mark_of_an_incomplete_commit_ends_exact_and_stale_hits() {
+    for pool in ["default", "stale"] {
+        let mut bench = bench();
+        bench.done(locks::sync("p", 1, [incomplete::commit(&[DIRECTORY])]));
+        bench.done(Kind::RecordTermination(RecordTermination {
+            process: "p".to_owned(),
+            evidence: "any".to_owned(),
+        }));
+        assert!(!bench.hits_with(|it| it.pool = pool.to_owned()), "{pool}");
     }
 }
 

@@ -9,7 +9,7 @@ use libra_proto::types::{LockAnswer, LockReport};
 use crate::Registry;
 use crate::tests::bench::{Bench, error, finish};
 
-fn bench() -> Bench {
+pub(super) fn bench() -> Bench {
     let mut bench = Bench::new(Mode::Shared, 1);
     bench.register(&[1]);
     bench
@@ -54,7 +54,7 @@ pub(crate) fn sync<const N: usize>(process: &str, sequence: u64, locks: [Lock; N
     })
 }
 
-fn free(process: &str, silent_since: Option<u64>) -> Kind {
+pub(super) fn free(process: &str, silent_since: Option<u64>) -> Kind {
     let process = process.to_owned();
     Kind::FreeLocks(FreeLocks {
         process,
@@ -64,7 +64,7 @@ fn free(process: &str, silent_since: Option<u64>) -> Kind {
 }
 
 /// Reads from a snapshot, so each test also shows that nothing is lost there.
-fn answer(bench: &Bench, process: &str) -> LockAnswer {
+pub(super) fn answer(bench: &Bench, process: &str) -> LockAnswer {
     let restored = Registry::restore(bench.registry.snapshot()).unwrap();
     restored
         .lock_answer(process, &LockReport::default())

@@ -1,4 +1,5 @@
 //! Tests of locks and commit grants.
 
+pub(super) mod incomplete;
 pub(super) mod locks;
 mod writes;

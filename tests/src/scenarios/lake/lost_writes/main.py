@@ -15,12 +15,14 @@ from pathlib import Path
 
 from attacks import ATTACKS
 from contention import eight_merges
-from libra_kit import fetch_json
+from libra_kit import equal, fetch_json
 from writes import (
+    BACK,
     COMMIT,
     CTAS,
     DATA_FILE,
     HEALED,
+    INCOMPLETE,
     INSERT,
     LOST,
     MERGE,
@@ -36,6 +38,7 @@ from writes import (
     User,
     Write,
     control,
+    replace_table,
     threads,
     until,
 )
@@ -50,6 +53,7 @@ KINDS = {
     "spark.sql": lambda it: it.user.spark.sql(it.sql(INSERT)).collect(),
     "insertInto": lambda it: it.frame().write.insertInto(it.table.name),
     "saveAsTable": lambda it: it.writer("append").saveAsTable(it.table.name),
+    "saveAsTable(overwrite)": replace_table,
     "writeTo": lambda it: it.frame().writeTo(it.table.name).append(),
     "save(append)": lambda it: it.writer("append").save(it.table.path),
     "save(errorifexists)": lambda it: it.writer("error").save(it.table.path),
@@ -100,13 +104,21 @@ def random_write(loss, format, kind, moment, share):
     if loss.fault == "pause" and moment == "computation":
         write.end()
     write.hold.discard() if moment == "commit-lost" and is_held and loss.fault != "pause" else write.hold.deliver()
+    # It runs beside the recovery, because other cases may hold requests that it waits for. The short form saves most of these reads.
+    table, is_in_commit = write.table, write.table.source == "parquet" and "commit" in moment
+    early_read = threads.submit(table.select, loss.reader) if is_in_commit or not SETUP.get("short") else None
     yield HEALED
+    if early_read:
+        check_early_read(loss, write, early_read.result())
     ends = [RAN_AGAIN] if moment == "computation" else [RAN_AGAIN, RECOVERED, SUCCEEDED, UNKNOWN]
     if callable(write.code) and loss.node == loss.user.node:
         ends.append(NOT_WRITTEN)
     end = write.check(*ends)
     if write.statement["written"] == "yes" and not write.table.path:
         free_tables[format].append(write.table)
+    if table.rows == INCOMPLETE:
+        yield BACK
+        check_mark_and_repair(loss, table)
     if has_ended:
         counted.append("random writes that ended before the fault")
         return end
@@ -114,10 +126,40 @@ def random_write(loss, format, kind, moment, share):
     if error := write.statement.get("error"):
         reason = re.sub(r"\S*(://|n[0-9a-f]{10}|job-)\S*", "…", error["message"].splitlines()[0])
         counted.append(f"by reason: {write.table.source}: {reason:.260}")
-    is_insert = kind not in ("OVERWRITE", "CTAS") and not write.table.path
+    is_insert = kind not in ("OVERWRITE", "CTAS", "saveAsTable(overwrite)") and not write.table.path
     if is_insert and write.table.source != "parquet" and is_held and moment in ("commit-lost", "commit-lands", "after-commit"):
         counted.extend([IN_COMMIT] + [f"{IN_COMMIT}, that succeeded"] * (not error))
     return end
+
+
+def check_early_read(loss, write, ended):
+    """A read just after the fault has the old rows, the new rows, or an error."""
+    if error := ended.get("error"):
+        counted.append(f"reads just after the fault: {error['errorClass']}")
+        return
+    before, found = write.table.rows, write.table.found_in(ended, loss.reader)
+    assert found in (before, write.rows_after(before)), f"{write.table.name} had {before}, and {ended['jobId']} has read a part: {found}"
+    counted.append(f"reads just after the fault: {'old' if found == before else 'new'} rows")
+
+
+def new_user_on(server):
+    """Returns None if the user's session opens elsewhere."""
+    user = User()
+    user.sql("SELECT 1", cache=False)
+    return user if user.call("GET", "sessions/default")["server"] == server else None
+
+
+def check_mark_and_repair(loss, table):
+    """The restarted server refuses the table too, until it is overwritten or accepted."""
+    equal(table.read(loss.returner), INCOMPLETE, table.name)
+    assert re.search(f"{table.id}/ .*incomplete", control("admin", "locks list")), table.name
+    table.rows = {}
+    if table.path:
+        control("admin", f"locks accept {table.path} --yes")
+        assert table.read(loss.user) != INCOMPLETE, table.name
+    else:
+        Write(loss.returner, table, OVERWRITE).start().check(SUCCEEDED, reader=loss.user)
+    counted.append(f"tables that were refused after the restart, and then {'accepted' if table.path else 'overwritten'}")
 
 
 def random_writes():
@@ -136,6 +178,8 @@ class Loss:
         leader = control("leader")
         self.node = leader if fault == "kill with leader" else None
         self.user, self.waiting = User(leader % 3 + 1), []
+        # The session of the first opens after the fault, and that of the second when the server is back.
+        self.reader, self.returner = User(), None
         self.last_look = self.last_request = 0
 
     def is_store_idle(self):
@@ -223,6 +267,11 @@ class Loss:
             target.unlink()
             # Only now, because the new process would confirm the termination too.
             control("restart_server", self.server)
+        if self.waiting:
+            control("admin", f"servers drain {other}")
+            self.returner = until("a session on the server that is back", lambda: new_user_on(own))
+            self.advance(BACK)
+            control("admin", f"servers undrain {other}")
         for hold in control("held"):
             control("discard", hold)
 

@@ -166,7 +166,7 @@ impl Scenario for LostWrites {
         }
         let count = options.count(30, 300);
         let setup = json!({
-            "seed": options.seed, "count": count, "only": self.only, "fence": fence, "nodes": nodes, "hdfs": !self.without_hdfs,
+            "seed": options.seed, "count": count, "short": options.short, "only": self.only, "fence": fence, "nodes": nodes, "hdfs": !self.without_hdfs,
             "controls": listener.local_addr()?, "servers": site.servers.each_ref().map(SparkServer::address),
         });
         let mut command = pyspark()?;

@@ -28,10 +28,13 @@ COMMIT = {
 # - PREPARED: all cases have their tables, and most are held. A request that is held from now on may block other writes.
 # - LOST: the server is dead or paused, and its termination is not confirmed.
 # - HEALED: the server is restarted, or has woken and finished its work.
-PREPARED, LOST, HEALED = range(3)
+# - BACK: the server runs again, also after a fence, and gets all new sessions.
+PREPARED, LOST, HEALED, BACK = range(4)
 # How a write can end.
 RAN_AGAIN, RECOVERED, SUCCEEDED = "ran again", "recovered", "succeeded in its first attempt"
 NOT_WRITTEN, CANCELLED, UNKNOWN = "LIBRA_SERVER_LOST", "cancelled", "LIBRA_OUTCOME_UNKNOWN"
+# What a read gets instead of rows if a commit of plain files has not finished.
+INCOMPLETE = "LIBRA_TABLE_INCOMPLETE_COMMIT"
 
 threads = ThreadPoolExecutor(512)
 numbers = itertools.count(1)
@@ -146,9 +149,15 @@ class Table:
         return self
 
     def read(self, user):
-        # Only confirmed termination frees the lock of a commit of plain files.
-        select = f"SELECT marker FROM {self.name}"
-        ended = until("the table is free", lambda: "LIBRA_TABLE_INCOMPLETE_COMMIT" not in str(it := user.run(select)) and it)
+        """Returns the count of each marker, or INCOMPLETE if the table has a mark. Waits while its lock is stuck."""
+        return self.found_in(until("the table is free", lambda: "has stopped answering" not in str(it := self.select(user)) and it), user)
+
+    def select(self, user):
+        return user.run(f"SELECT marker FROM {self.name}")
+
+    def found_in(self, ended, user):
+        if ended.get("error", {}).get("errorClass") == INCOMPLETE:
+            return INCOMPLETE
         missing = ("NOT_FOUND", "UNABLE_TO_INFER_SCHEMA", "DOES_NOT_EXIST")
         if not self.rows and any(it in ended.get("error", {}).get("message", "") for it in missing):
             return {}
@@ -164,10 +173,14 @@ MERGE = "MERGE INTO {table.name} t USING ({query}) s ON t.marker = s.marker + 10
 REWRITING_MERGE = MERGE.replace("WHEN NOT", "WHEN MATCHED THEN DELETE WHEN NOT")
 
 
+def replace_table(write):
+    write.writer("overwrite").saveAsTable(write.table.name)
+
+
 class Write:
     """A write. `code` is SQL for REST, or a function that gets this write and uses PySpark.
 
-    No write but OVERWRITE is idempotent, so a second commit shows as doubled rows.
+    Only overwrites are idempotent, so a second commit shows as doubled rows.
     """
 
     def __init__(self, user, table, code=INSERT, id="id"):
@@ -227,19 +240,20 @@ class Write:
         assert not callable(self.code) or ("written: no" in str(error)) == (it["written"] == "no"), f"{error} for {it}"
         return CANCELLED if it["state"] == "cancelled" else it["error"]["errorClass"]
 
+    def rows_after(self, before):
+        return ({} if self.code in (OVERWRITE, replace_table) else before) | {self.marker: ROWS}
+
     def check(self, *ends, words="", reader=None):
         """Checks that the table agrees with `written`, and that the write has one of these ends. Returns the end."""
         end, table = self.end(), self.table
         before, found, written = table.rows, table.read(reader or self.user), self.statement["written"]
-        after = ({} if self.code == OVERWRITE else before) | {self.marker: ROWS}
+        after = self.rows_after(before)
         message = self.statement.get("error", {}).get("message", "")
         story = f"{self.statement['jobId']}: {end}, written: {written}; {table.name} had {before}, and has {found}. {message}"
         table.rows = found
-        assert all(it <= ROWS for it in found.values()), f"the table has doubled rows: {story}"
-        if written == "unknown" and table.source == "parquet":
-            assert found.keys() <= {*before, self.marker} and (self.code == OVERWRITE or before.items() <= found.items()), story
-        else:
-            assert found in {"yes": [after], "no": [before], "unknown": [before, after]}[written], f"wrong rows: {story}"
+        assert found == INCOMPLETE or all(it <= ROWS for it in found.values()), f"the table has doubled rows: {story}"
+        in_doubt = [before, after] + [INCOMPLETE] * (table.source == "parquet")
+        assert found in {"yes": [after], "no": [before], "unknown": in_doubt}[written], f"wrong rows: {story}"
         assert end in ends and words in message, f"expected {ends} {words}: {story}"
         equal(written, {NOT_WRITTEN: "no", CANCELLED: "no", UNKNOWN: "unknown"}.get(end, "yes"), story)
         return end

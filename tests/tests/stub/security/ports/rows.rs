@@ -314,6 +314,7 @@ fn admin(job: &str) -> Vec<Row> {
         ("ListGuarantees", OBSERVE, empty()),
         ("ListLocks", OBSERVE, empty()),
         ("ReleaseLocks", ADMINISTER, empty()),
+        ("AcceptIncompleteTable", ADMINISTER, empty()),
         ("ListTokens", ADMINISTER, empty()),
         ("CreateToken", ADMINISTER, empty()),
         ("RevokeToken", "????---0?", RevokeTokenRequest { id: none() }.encode_to_vec()),
