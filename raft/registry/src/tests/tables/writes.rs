@@ -166,7 +166,8 @@ fn a_lost_connection_cancels_its_write_unless_the_commit_has_its_grant() {
     let mut bench = on_connection(&[0, 1]);
     lose_node(&mut bench);
     assert!(!bench.asks(&attempt("spark-a"), Some("receipt")));
-    bench.done(ends_unknown(1));
+    let epoch = bench.session("a").epoch;
+    bench.done(Kind::Finish(finish(1, epoch, StatementState::Failed)));
     assert_eq!(bench.state(1), StatementState::Cancelled);
     assert_eq!(bench.statement(1).written(), Written::No);
 
@@ -174,7 +175,7 @@ fn a_lost_connection_cancels_its_write_unless_the_commit_has_its_grant() {
     assert!(bench.asks(&attempt("spark-a"), Some("receipt")));
     lose_node(&mut bench);
     assert!(bench.asks(&attempt("spark-a"), Some("the next version")));
-    bench.done(ends(1, StatementState::Succeeded));
+    bench.done(Kind::Finish(finish(1, epoch, StatementState::Succeeded)));
     assert_eq!(bench.statement(1).written(), Written::Yes);
 }
 
