@@ -38,6 +38,7 @@ import org.libra.spark.storage.TableSettings;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.conflicts.FilesRead;
 import org.libra.spark.write.files.Committers;
+import org.libra.spark.write.files.FileChange;
 import org.libra.spark.write.files.JobDirectory;
 import org.libra.spark.write.files.ReplacedEntry;
 import org.libra.spark.write.files.StagedFiles;
@@ -78,6 +79,9 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
   /** The Hadoop setting that gives the number N in the directory name {@code _temporary/N}. */
   private static final String DIRECTORY_NUMBER = "mapreduce.job.application.attempt.id";
 
+  /** The name of the directory into which Hive's writer commits, before it moves the files. */
+  private static final String HIVE_STAGING = "-ext-10000";
+
   private final String jobId;
   private final String table;
   private final boolean replacesPartitions;
@@ -100,6 +104,9 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
   /** The commit's share of the {@link TableTurn}. It is held as long as {@link #lock}. */
   private transient TableTurn turn;
 
+  /** Null until the job is about to change the table. */
+  private transient FileChange change;
+
   /** The job's committer, if it is Hadoop's or Parquet's. */
   private transient FileOutputCommitter fileCommitter;
 
@@ -111,6 +118,14 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
 
   /** Loads and adds the written partitions at the commit; null if Spark does that itself. */
   private final transient WrittenPartitions partitions;
+
+  /**
+   * What a commit does to the table in {@code root}.
+   *
+   * @param directories where it adds or deletes rows
+   * @param replaced where it leaves no old row
+   */
+  private record Changes(Path root, Set<Path> directories, Set<Path> replaced) {}
 
   /** Spark calls this constructor by reflection for each write job. */
   public JobDirectoryCommitProtocol(String jobId, String path, boolean dynamicPartitionOverwrite) {
@@ -186,6 +201,13 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
       // now, as plain Spark does. A delete at commit time could remove the new files too.
       Committers.recordUnknownCommitter(found.getClass().getName());
       WriteAttempts.beginChangeBeforeCommit();
+      if (!replaced.isEmpty()) {
+        awaitGrant();
+        Path root =
+            orThrow(() -> new Path(table).getFileSystem(conf).makeQualified(new Path(table)));
+        change = FileChange.announce(root, replaced);
+        change.begin();
+      }
       for (Path path : replaced) {
         deleteNow(path, conf);
       }
@@ -221,9 +243,13 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
   /** Spark does not abort a job whose setup fails, for example at a quota. */
   @Override
   public void setupJob(JobContext job) {
+    if (command != null && command.files() != null) {
+      command.files().finishEarlierWrites();
+    }
     try {
       super.setupJob(job);
     } catch (Exception error) {
+      closeChange();
       if (directory != null) {
         removeDirectories(job);
       }
@@ -280,7 +306,15 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
     changed.addAll(staged.regularDirectories());
     changed.addAll(staged.customDirectories());
     boolean needsNewDirectory = mode == SaveMode.ErrorIfExists || mode == SaveMode.Ignore;
-    if (needsNewDirectory || fileCommitter == null || writesSummary(conf)) {
+    if (needsNewDirectory || fileCommitter == null) {
+      changed.add(root);
+    }
+    // A summary file has no rows, so it leaves no other partition incomplete.
+    Changes changes = new Changes(root, Set.copyOf(changed), new HashSet<>(replaced));
+    if (needsNewDirectory || (replacesPartitions && fileCommitter != null)) {
+      changes.replaced().addAll(changed);
+    }
+    if (writesSummary(conf)) {
       changed.add(root);
     }
     boolean isExclusive =
@@ -297,7 +331,7 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
     takeLock(lockedRoot, locked, isExclusive || !reads.isEmpty());
     try {
       if (directory == null) {
-        publish(root, changed, conf, undo -> super.commitJob(job, tasks));
+        publish(changes, conf, undo -> super.commitJob(job, tasks));
         return;
       }
       directory.checkNotDeleted();
@@ -317,8 +351,7 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
       UndoableFiles files =
           new UndoableFiles(fs, root, jobId, isExclusive ? changed : Set.of(), this::beforeStep);
       publish(
-          root,
-          changed,
+          changes,
           conf,
           undo -> {
             orThrow(() -> commitOrUndo(job, root, staged, files, undo));
@@ -466,18 +499,17 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
       if (entry != null) {
         entry.storePartitions();
       }
-      if (command != null) {
-        command.afterJobCommit(root, conf);
+      if (isHiveStaging(root)) {
+        command.beforeHiveMoves(root, conf);
       }
       files.finish();
     } catch (Exception error) {
       // Hive's writer commits into a hidden directory, and moves the files itself afterwards.
-      if ((files.undo() && (entry == null || entry.undo()))
-          || table.contains("/.hive-staging_hive_")) {
+      if ((files.undo() && (entry == null || entry.undo())) || isHiveStaging(root)) {
         onUndone.run();
       } else if (files.replacedFiles() != null) {
         throw new IOException(
-            "the commit failed and was not rolled back; the replaced files stay for 7 days in "
+            "the commit failed and was not rolled back; the replaced files stay in "
                 + files.replacedFiles()
                 + ". Cause: "
                 + error,
@@ -491,19 +523,65 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
    * Runs the step that changes the table, unless a lock is lost or the statement is cancelled. The
    * step gets the action that it must run if it has changed nothing after all.
    */
-  private void publish(Path root, Set<Path> changed, Configuration conf, Consumer<Runnable> step) {
+  private void publish(Changes changes, Configuration conf, Consumer<Runnable> step) {
+    Path root = changes.root();
     awaitGrant(lock);
     // A partition outside of the table's directory may belong to other tables too.
-    Set<Path> versioned = new HashSet<>(changed);
+    Set<Path> versioned = new HashSet<>(changes.directories());
     versioned.removeIf(path -> Directories.isSameOrAncestor(root, path));
     versioned.add(root);
-    if (command != null && command.changesPartitionsAfterJob()) {
-      command.changesFromNowOn(versioned);
-      step.accept(WriteAttempts.beginCommit());
-    } else {
-      TableVersions.runAndBumpVersions(
-          versioned, conf, () -> step.accept(WriteAttempts.beginCommit()));
+    if (change == null) {
+      change = FileChange.announce(root, isHiveStaging(root) ? Set.of() : changes.directories());
     }
+    try {
+      // A mark must reach the registry before the new versions let readers list the files.
+      if (command != null && command.changesPartitionsAfterJob()) {
+        command.changesFromNowOn(versioned);
+        runChange(changes, conf, step);
+      } else {
+        TableVersions.runAndBumpVersions(versioned, conf, () -> runChange(changes, conf, step));
+      }
+    } finally {
+      closeChange();
+    }
+  }
+
+  private void runChange(Changes changes, Configuration conf, Consumer<Runnable> step) {
+    try {
+      Runnable undoCommit = WriteAttempts.beginCommit();
+      Runnable undoChange = change.begin();
+      step.accept(
+          () -> {
+            undoCommit.run();
+            undoChange.run();
+          });
+      boolean isPartitioned = replacesPartitions || PassSaveModeToCommit.partitionDepth(conf) > 0;
+      if (command != null
+          && partitions == null
+          && isPartitioned
+          && !isHiveStaging(changes.root())) {
+        // Readers miss the new partitions until Spark has added them to the catalog. So the
+        // change stays open, and takes the place of earlier marks.
+        FileChange.clearMarks(changes.replaced());
+        command.files().add(change);
+        change = null;
+      } else {
+        change.replaces(changes.replaced());
+        change.finish();
+      }
+    } finally {
+      closeChange();
+    }
+  }
+
+  private void closeChange() {
+    if (change != null) {
+      change.close();
+    }
+  }
+
+  private boolean isHiveStaging(Path root) {
+    return command != null && root.getName().equals(HIVE_STAGING);
   }
 
   private static void awaitGrant(ClusterLock... locks) {
@@ -547,6 +625,7 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
 
   @Override
   public void abortJob(JobContext job) {
+    closeChange();
     if (directory == null) {
       // Tasks of an unknown committer may already have published files. Give the table a new
       // version, so that readers list its files again.

@@ -51,7 +51,7 @@ import org.libra.spark.request.Caller;
  * locks.
  */
 @Timeout(300)
-class CommitsTest extends ReplacementCases {
+class CommitsTest extends IncompleteCommitCases {
   private static final String MODE = "SET spark.sql.sources.partitionOverwriteMode = ";
   @TempDir static Path root;
   static RemoteWarehouse warehouse;

@@ -52,6 +52,7 @@ public final class LockMessages {
    * @param changes the directories that get a new version when the lock is released
    * @param ticket the lock's queue number, once the lock is granted; 0 until then
    * @param lateRequestMs how long the lock must outlast the termination of this process
+   * @param commit null unless the lock stands for a change of plain files
    */
   public record RequestedLock(
       long id,
@@ -62,7 +63,21 @@ public final class LockMessages {
       boolean hasGrant,
       List<String> changes,
       long ticket,
-      long lateRequestMs) {}
+      long lateRequestMs,
+      @MayBeAbsent FileCommit commit) {}
+
+  /**
+   * A change of plain files that takes several steps. The registry marks its table as incomplete if
+   * this process dies with the lock. Each name of a directory ends with a slash.
+   *
+   * @param table the table's directory
+   * @param directories what is incomplete until the last step; only needed until the lock is held
+   * @param hasFailed the change was not rolled back. That ends the lock, and marks the table
+   * @param replaced the change has replaced all files of these directories. That ends the lock, and
+   *     clears the marks in them
+   */
+  public record FileCommit(
+      String table, List<String> directories, boolean hasFailed, List<String> replaced) {}
 
   /**
    * The registry's answer to a {@link ProcessReport}. {@code process} and {@code sequence} identify
@@ -76,7 +91,7 @@ public final class LockMessages {
    * @param listingEpoch a cached file list is valid only while this is unchanged; 0 if none may be
    *     cached
    * @param changing the directories whose files are being changed
-   * @param abandoned the commits of other processes that have died or stopped answering
+   * @param abandoned the commits whose process has stopped answering, or that have left a mark
    */
   public record RegistryResponse(
       String registryId,
@@ -99,8 +114,21 @@ public final class LockMessages {
    * @param jobId the id of the statement; empty for a batch or a streaming query
    * @param names the tables, partitions and directories that it has locked or changed. A
    *     directory's name ends with a slash
+   * @param hasEnded whether it has left a mark. Otherwise the owner still holds the locks
    */
-  public record AbandonedCommit(String owner, String jobId, List<String> names) {}
+  public record AbandonedCommit(String owner, String jobId, List<String> names, boolean hasEnded) {
+    /** Tells a reader what has happened, and what to do. */
+    public String explain() {
+      String text =
+          hasEnded
+              ? "%s has died during a commit%s, or could not roll it back. Reads fail until the"
+                  + " changed partitions or the table are overwritten, truncated or dropped. An"
+                  + " operator can also accept the files as they are: libra admin doctor"
+              : "%s has stopped answering during a commit%s. Reads fail until the commit ends or"
+                  + " the table is repaired. An operator can help: libra admin doctor";
+      return text.formatted(owner, jobId.isEmpty() ? "" : " of " + jobId);
+    }
+  }
 
   /**
    * The place of a lock in the queue.

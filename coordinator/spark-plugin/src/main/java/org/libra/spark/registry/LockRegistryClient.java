@@ -14,6 +14,7 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.LockMessages;
 import org.libra.spark.protocol.LockMessages.AbandonedCommit;
+import org.libra.spark.protocol.LockMessages.FileCommit;
 import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.QueuedLock;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
@@ -38,6 +39,9 @@ public final class LockRegistryClient {
    */
   private static final long ANSWER_NANOS = TimeUnit.SECONDS.toNanos(1);
 
+  /** How long a reader waits for the first answer. Until then, any table may be incomplete. */
+  private static final long FIRST_ANSWER_NANOS = TimeUnit.SECONDS.toNanos(60);
+
   /**
    * The names of the directories that commits change, by the registry's last answer.
    *
@@ -57,6 +61,7 @@ public final class LockRegistryClient {
   private final Set<WriteRequest> refusedGrants = new HashSet<>();
   private final DirectoryVersions versions;
   private List<AbandonedCommit> abandoned = List.of();
+  private boolean hasAnswer;
   private long sequence;
   private long answeredSequence;
 
@@ -118,6 +123,10 @@ public final class LockRegistryClient {
     answeredSequence = answer.sequence();
     versions.update(answer);
     abandoned = answer.abandoned();
+    hasAnswer = true;
+    if (locks.removeIf(lock -> lock.hasOutcome && lock.changedIn <= answeredSequence)) {
+      nextSequence();
+    }
     writes.stream()
         .filter(it -> it.asksForGrant() && answer.refusedWrites().contains(it.id()))
         .forEach(refusedGrants::add);
@@ -161,15 +170,24 @@ public final class LockRegistryClient {
   }
 
   /**
-   * Returns the commits that other processes have abandoned. If no coordinator answers in time,
-   * returns the last known ones.
+   * Returns the commits that may have left their table incomplete. If no coordinator answers in
+   * time, returns the last known ones. Throws if none has ever answered.
    *
    * @param since a {@link System#nanoTime}; the registry is asked if its last answer is older
    */
   public synchronized List<AbandonedCommit> abandonedCommits(long since)
       throws InterruptedException {
-    refresh(since);
+    if (!refresh(since) && !await(() -> hasAnswer, FIRST_ANSWER_NANOS)) {
+      throw new IllegalStateException(
+          "cannot check whether a commit has left this table incomplete, because the leading"
+              + " coordinator has not contacted this Spark server. See: libra admin doctor");
+    }
     return abandoned;
+  }
+
+  /** Like {@link #abandonedCommits}, but from the last answer. Null if there was none. */
+  public synchronized List<AbandonedCommit> lastAbandonedCommits() {
+    return hasAnswer ? abandoned : null;
   }
 
   /** Returns the commits that may have run since a {@link System#nanoTime}, without asking. */
@@ -257,6 +275,17 @@ public final class LockRegistryClient {
    */
   public synchronized Lock announceDirectoryChanges(List<String> directories) {
     return new Lock("", false, directories, DriverContext.attempt());
+  }
+
+  /**
+   * Tells the registry that these directories of a table will be incomplete until the returned lock
+   * is released, without waiting. The lock blocks no other lock.
+   */
+  public synchronized Lock announceCommit(String table, List<String> directories) {
+    Lock lock = new Lock("", false, List.of(), DriverContext.attempt());
+    lock.hasGrant = true;
+    lock.commit = new FileCommit(table, directories, false, List.of());
+    return lock;
   }
 
   /** Tells the registry that this thread's operation is a guarded write, without waiting. */
@@ -354,6 +383,10 @@ public final class LockRegistryClient {
     private boolean hasGrant;
     private long ticket;
     private long lateRequestMs;
+    private FileCommit commit;
+
+    /** Whether the lock has ended, and only stays in the reports until its outcome is answered. */
+    private boolean hasOutcome;
 
     /** The sequence number of this lock's last change. Answers to older reports are ignored. */
     private long changedIn = id;
@@ -372,7 +405,16 @@ public final class LockRegistryClient {
 
     private LockMessages.RequestedLock toMessage() {
       return new LockMessages.RequestedLock(
-          id, name, isExclusive, operation, attempt, hasGrant, changes, ticket, lateRequestMs);
+          id,
+          name,
+          isExclusive,
+          operation,
+          attempt,
+          hasGrant,
+          changes,
+          ticket,
+          lateRequestMs,
+          commit);
     }
 
     private void update(QueuedLock queued) {
@@ -385,6 +427,11 @@ public final class LockRegistryClient {
       } else {
         waitsFor = queued.waitsFor();
         ticket = waitsFor.isEmpty() ? queued.ticket() : 0;
+        if (commit != null) {
+          // Each query of this server causes a report, and a commit can have thousands of
+          // partitions.
+          commit = new FileCommit(commit.table(), List.of(), false, List.of());
+        }
       }
     }
 
@@ -455,14 +502,30 @@ public final class LockRegistryClient {
     public void release() {
       synchronized (LockRegistryClient.this) {
         locks.remove(this);
-        long released = nextSequence();
-        try {
-          // Wait until the registry confirms the release. If this process died with the release
-          // unreported, the table would stay locked.
-          await(() -> answeredSequence >= released, name.isEmpty() ? 0 : ANSWER_NANOS);
-        } catch (InterruptedException cancelled) {
-          Thread.currentThread().interrupt();
-        }
+        // Wait until the registry confirms the release. If this process died with the release
+        // unreported, the table would stay locked.
+        awaitAnswer(nextSequence(), name.isEmpty() ? 0 : ANSWER_NANOS);
+      }
+    }
+
+    /**
+     * Releases the held lock of a commit, so that the registry marks its table or clears marks. No
+     * later release of another lock can reach the registry before this one.
+     */
+    public void releaseWithOutcome(boolean hasFailed, List<String> replaced) {
+      synchronized (LockRegistryClient.this) {
+        commit = new FileCommit(commit.table(), List.of(), hasFailed, replaced);
+        hasOutcome = true;
+        changedIn = nextSequence();
+        awaitAnswer(changedIn, ANSWER_NANOS);
+      }
+    }
+
+    private void awaitAnswer(long report, long nanos) {
+      try {
+        await(() -> answeredSequence >= report, nanos);
+      } catch (InterruptedException cancelled) {
+        Thread.currentThread().interrupt();
       }
     }
   }

@@ -204,9 +204,7 @@ public final class WholeCommits {
   private boolean isAbandoned(Changes changes) {
     AbandonedCommit commit = abandonedIn(changes);
     if (commit != null && !CallStack.isResolvingQueryOnFiles()) {
-      throw refusal(
-          "%s has not completed a commit%s. An operator can help: libra admin doctor"
-              .formatted(commit.owner(), commit.jobId().isEmpty() ? "" : " of " + commit.jobId()));
+      throw refusal(commit.explain());
     }
     return commit != null;
   }

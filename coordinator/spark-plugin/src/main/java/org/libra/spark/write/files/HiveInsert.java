@@ -57,7 +57,7 @@ public final class HiveInsert {
   public void listTargets(Path staging, Configuration conf) throws IOException {
     addTargets(staging.getFileSystem(conf), staging, staticPartitions);
     try {
-      filesBefore = targetFiles(conf);
+      filesBefore = filesIn(targets(), conf);
     } catch (AccessControlException | AccessDeniedException unreadable) {
       // Hive can append to a directory that it may not list. A failure then has an unknown outcome.
       if (overwrites) {
@@ -69,7 +69,7 @@ public final class HiveInsert {
   /** Returns false if a target has changed, or cannot be listed. */
   public boolean areTargetsUnchanged(Configuration conf) {
     try {
-      return filesBefore != null && filesBefore.equals(targetFiles(conf));
+      return filesBefore != null && filesBefore.equals(filesIn(targets(), conf));
     } catch (IOException | RuntimeException unavailable) {
       return false;
     }
@@ -140,9 +140,19 @@ public final class HiveInsert {
         .map(it -> new Path(it.location()));
   }
 
-  private Set<String> targetFiles(Configuration conf) throws IOException {
+  /** Returns the directories that Hive may write. Call {@link #listTargets} first. */
+  Set<Path> targets() {
+    return targets.keySet();
+  }
+
+  boolean overwrites() {
+    return overwrites;
+  }
+
+  /** Returns the path, size and time of each visible file in these directories. */
+  static Set<String> filesIn(Set<Path> directories, Configuration conf) throws IOException {
     Set<String> files = new HashSet<>();
-    for (Path target : targets.keySet()) {
+    for (Path target : directories) {
       addFiles(target.getFileSystem(conf), target, files);
     }
     return files;

@@ -127,7 +127,8 @@ public final class JobDirectory {
     boolean isEmpty = true;
     for (FileStatus other : Directories.list(fs, all)) {
       // Skip directories with modification time 0: some object stores report 0 for every directory.
-      if (other.getModificationTime() > 0 && other.getModificationTime() < oldest) {
+      boolean isOld = other.getModificationTime() > 0 && other.getModificationTime() < oldest;
+      if (isOld && !isNeededForRepair(other.getPath())) {
         fs.delete(other.getPath(), true);
       } else {
         isEmpty = false;
@@ -136,6 +137,12 @@ public final class JobDirectory {
     if (isEmpty) {
       Directories.removeIfStillEmpty(fs, all);
     }
+  }
+
+  /** Returns whether a directory has the old files of a table that a commit has left incomplete. */
+  private boolean isNeededForRepair(Path other) {
+    return other.getName().startsWith(UndoableFiles.REPLACED)
+        && FileChange.isMarked(path().getParent().getParent());
   }
 
   /**

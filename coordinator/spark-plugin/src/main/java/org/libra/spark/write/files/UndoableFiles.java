@@ -36,6 +36,9 @@ import org.slf4j.LoggerFactory;
 public final class UndoableFiles {
   private static final Logger LOG = LoggerFactory.getLogger(UndoableFiles.class);
 
+  /** The directory with a job's replaced files has this prefix, followed by the job's id. */
+  static final String REPLACED = "replaced-";
+
   /** One rename. If it is not confirmed, the call has failed, but may still have taken effect. */
   private record Rename(Path hidden, boolean isConfirmed) {}
 
@@ -69,7 +72,7 @@ public final class UndoableFiles {
       FileSystem fs, Path table, String jobId, Set<Path> exclusive, Runnable checkLocks) {
     this.fs = fs;
     this.table = table;
-    this.replacedFiles = new Path(table, JobDirectory.TEMPORARY_DIRECTORY + "/replaced-" + jobId);
+    this.replacedFiles = new Path(table, JobDirectory.TEMPORARY_DIRECTORY + "/" + REPLACED + jobId);
     this.exclusive = exclusive;
     this.checkLocks = checkLocks;
   }
@@ -256,7 +259,8 @@ public final class UndoableFiles {
     Rename rename = published.get(target);
     if (rename.isConfirmed() || fs.exists(target)) {
       boolean isOurs = rename.isConfirmed() || !fs.exists(rename.hidden());
-      require(isOurs && fs.delete(target, true), "remove " + target);
+      // A TRUNCATE or DROP can have removed the file already.
+      require(isOurs && (fs.delete(target, true) || !fs.exists(target)), "remove " + target);
     }
   }
 

@@ -41,6 +41,7 @@ import org.libra.spark.write.conflicts.FilesRead;
 import org.libra.spark.write.files.HiveInsert;
 import org.libra.spark.write.files.JobDirectory;
 import org.libra.spark.write.files.ReplacedEntry;
+import org.libra.spark.write.files.StatementFiles;
 import org.libra.spark.write.files.WrittenPartitions;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -94,6 +95,9 @@ public final class LockedCommand implements Plans.Wrapper {
   private HiveInsert hiveInsert;
 
   private volatile WrittenPartitions writtenPartitions;
+
+  /** Null until the statement runs. */
+  private volatile StatementFiles files;
 
   private volatile ReplacedEntry replacedEntry;
 
@@ -207,11 +211,17 @@ public final class LockedCommand implements Plans.Wrapper {
     afterFailure = action;
   }
 
-  /** Call this when a job of the statement has moved its files into the given directory. */
-  public void afterJobCommit(Path directory, Configuration conf) throws IOException {
+  /** Returns the changes of files that end with the present run of the statement. */
+  public StatementFiles files() {
+    return files;
+  }
+
+  /** Call this when Hive's writer has staged its files in the given directory. */
+  public void beforeHiveMoves(Path staging, Configuration conf) throws IOException {
     if (hiveInsert != null) {
-      hiveInsert.listTargets(directory, conf);
+      hiveInsert.listTargets(staging, conf);
     }
+    files.beforeHiveMoves(staging, hiveInsert);
   }
 
   void changes(TableIdentifier table) {
@@ -399,7 +409,8 @@ public final class LockedCommand implements Plans.Wrapper {
   }
 
   private LogicalPlan run(LogicalPlan analyzed, Configuration conf) throws IOException {
-    Set<Path> changed = directories();
+    List<CatalogTable> entries = new ArrayList<>();
+    Set<Path> changed = directories(entries);
     for (Path directory : changedDirectories) {
       changed.add(directory.getFileSystem(conf).makeQualified(directory));
     }
@@ -408,24 +419,50 @@ public final class LockedCommand implements Plans.Wrapper {
       awaitGrant();
     }
     changedFromCommit = changesAtOnce ? Set.of() : changed;
-    Runnable undo = WriteAttempts.current().undoOfNextCommit();
+    files = new StatementFiles(session, conf, changed);
     AtomicReference<LogicalPlan> result = new AtomicReference<>();
-    try {
-      TableVersions.runAndBumpVersions(
-          changesAtOnce ? changed : Set.of(),
-          conf,
-          () -> result.set(Dataset$.MODULE$.ofRows(session, analyzed).logicalPlan()));
-    } catch (Exception error) {
-      afterFailure.run();
-      if (hiveInsert != null && hiveInsert.areTargetsUnchanged(conf)) {
-        undo.run();
-      }
-      throw error;
-    }
-    if (hiveInsert != null) {
-      hiveInsert.checkOldFilesAreDeleted(conf);
-    }
+    // A mark must reach the registry before the new versions let readers list the files.
+    TableVersions.runAndBumpVersions(
+        changesAtOnce ? changed : Set.of(),
+        conf,
+        () -> result.set(Errors.orThrow(() -> execute(analyzed, entries, conf))));
     return result.get();
+  }
+
+  private LogicalPlan execute(LogicalPlan analyzed, List<CatalogTable> entries, Configuration conf)
+      throws IOException {
+    try (StatementFiles ofRun = files) {
+      ofRun.createsTablesIn(newDirectories);
+      Plans.commands(analyzed).forEach(command -> ofRun.beforeCommand(command, entries));
+      Runnable undo = WriteAttempts.current().undoOfNextCommit();
+      LogicalPlan result;
+      try {
+        result = Dataset$.MODULE$.ofRows(session, analyzed).logicalPlan();
+      } catch (Exception error) {
+        afterFailure.run();
+        boolean isUnchanged = hiveInsert != null && hiveInsert.areTargetsUnchanged(conf);
+        if (isUnchanged) {
+          undo.run();
+        }
+        ofRun.fail(isUnchanged || (ofRun.hasOpenChanges() && hasCreatedNoTable()));
+        throw error;
+      }
+      if (hiveInsert != null) {
+        hiveInsert.checkOldFilesAreDeleted(conf);
+      }
+      ofRun.finish();
+      return result;
+    }
+  }
+
+  /** Returns whether the statement was to create a table, which certainly does not exist. */
+  private boolean hasCreatedNoTable() {
+    try {
+      return !newDirectories.isEmpty()
+          && created.keySet().stream().noneMatch(catalog()::tableExists);
+    } catch (Exception unavailable) {
+      return false;
+    }
   }
 
   /**
@@ -455,14 +492,18 @@ public final class LockedCommand implements Plans.Wrapper {
 
   /**
    * Returns the directory of each changed table. A table that does not exist yet gets its default
-   * location in the warehouse. Waits for the commits to each Delta table that will be removed.
+   * location in the warehouse. Waits for the commits to each Delta table that will be removed. Adds
+   * the tables that exist and have a directory to {@code entries}.
    */
-  private Set<Path> directories() throws IOException {
+  private Set<Path> directories(List<CatalogTable> entries) throws IOException {
     Set<Path> directories = new HashSet<>();
     for (TableIdentifier name : changedTables) {
       CatalogTable table = TableEntries.load(name, session);
       if (table != null) {
-        table.storage().locationUri().foreach(directory -> directories.add(new Path(directory)));
+        if (table.storage().locationUri().isDefined()) {
+          directories.add(new Path(table.location()));
+          entries.add(table);
+        }
         if (removesTables && table.provider().exists("delta"::equalsIgnoreCase)) {
           runAfterStatement(lockDeltaDirectory(new Path(table.location()), true)::close);
         }

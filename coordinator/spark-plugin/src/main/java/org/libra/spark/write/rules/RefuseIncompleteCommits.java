@@ -23,8 +23,8 @@ import org.libra.spark.storage.Directories;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Fails a query of plain files after a dead writer's incomplete commit, until the writer's locks
- * are released. The query would otherwise succeed with a part of the rows.
+ * Fails a query of plain files after an incomplete commit: while a dead writer holds its locks, and
+ * then as long as the table has a mark. The query would otherwise succeed with a part of the rows.
  *
  * <p>Delta, Iceberg and the file sink of a stream commit atomically, so their readers go on.
  */
@@ -117,13 +117,11 @@ public final class RefuseIncompleteCommits implements PlanRule {
     return Errors.raise(
         ERROR_CLASS,
         SQL_STATE,
-        ("%s may be incomplete: %s has stopped answering during a commit%s. Reads fail until"
-                + " the table lock is released. An operator can help: libra admin doctor")
+        "%s may be incomplete: %s"
             .formatted(
                 table == null
                     ? "The data at " + pathsOf(read).get(0)
                     : "The table " + nameOf(table),
-                commit.owner(),
-                commit.jobId().isEmpty() ? "" : " of " + commit.jobId()));
+                commit.explain()));
   }
 }
