@@ -13,7 +13,7 @@ use libra_proto::registry::{
 };
 use libra_proto::safety::{self, Safety};
 use libra_proto::sql::is_connection_setup;
-use libra_proto::types::{JobId, group_name};
+use libra_proto::types::{FOURTH_LEVEL, JobId, group_name};
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 
@@ -187,8 +187,10 @@ impl Registry {
             });
         let (confirmed, source) = found.ok_or(None)?;
         let terms = confirmed.cache_entry_terms().ok_or(None)?;
-        let doubt = if terms.needs_staleness {
+        let doubt = if terms.needs_staleness && self.feature_level() < FOURTH_LEVEL {
             Some("its user's file permissions may have changed".to_owned())
+        } else if terms.needs_staleness {
+            Some("an external table, or its user's file permissions, may have changed".to_owned())
         } else {
             let writer = self.writer_of(&terms.directories);
             writer.map(|it| format!("{it} may be writing"))
