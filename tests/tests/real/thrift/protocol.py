@@ -195,11 +195,19 @@ def statements_stop():
     assert final_state(cursor) == State.TIMEDOUT_STATE
 
 
-def the_query_of_a_client_that_has_left_is_cancelled():
-    cursor = binary("bob")
-    cursor.execute(SLOW, async_=True)
-    cursor._connection._transport.close()
-    eventually(lambda: statement_of(cursor)["state"], "cancelled", "the state", seconds=120)
+def the_statements_of_a_client_that_has_left_are_cancelled():
+    query, table = binary("bob"), f"t{uuid.uuid4().hex}"
+    query.execute(f"CREATE TABLE {table} (id BIGINT) USING parquet")
+    # This write gets its commit grant, because the connection is open.
+    query.execute(f"INSERT INTO {table} VALUES (1)")
+    write = query._connection.cursor()
+    query.execute(SLOW, async_=True)
+    write.execute(f"INSERT INTO {table} SELECT max(hash(id)) FROM range(0, 1000000000000, 1, 1)", async_=True)
+    eventually(lambda: statement_of(write)["state"], "running", "the state of the write", seconds=120)
+    query._connection._transport.close()
+    eventually(lambda: [statement_of(it)["state"] for it in (query, write)], 2 * ["cancelled"], "the states", seconds=120)
+    assert statement_of(write)["written"] == "no"
+    assert rows(binary("bob"), f"TABLE {table}") == [(1,)]
 
 
 def a_metadata_call_whose_client_stops_waiting_is_cancelled():
@@ -246,7 +254,7 @@ def a_result_over_the_row_limit_is_never_silently_truncated():
 
 with ThreadPoolExecutor(3) as threads:
     cases = [
-        the_query_of_a_client_that_has_left_is_cancelled,
+        the_statements_of_a_client_that_has_left_are_cancelled,
         lambda: each_transport_knows_its_user("alice"),
         lambda: each_transport_knows_its_user("bob"),
         a_wrong_login_is_refused,
