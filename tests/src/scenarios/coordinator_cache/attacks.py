@@ -160,16 +160,27 @@ def attack_3_a_partition_in_another_table_and_a_wildcard():
     inner.insert()
     for sql in (outer.query, wildcard, inner.query):
         admin.gets(sql, 1)
-    admin.hit(inner.query)
+    admin.hit(inner.query, pool="stale")
     admin.sql(f"INSERT INTO {outer.name} VALUES (2, 9)")
-    admin.gets(inner.query, 2)
+    admin.gets(inner.query, 2, pool="stale")
+
+
+@attack(quick=True, applies=not IS_LAKE)
+def another_program_adds_a_file_to_an_external_table():
+    place, name = directory(new_name()), new_name()
+    admin.sql(f"CREATE TABLE {name} USING json LOCATION '{place}' AS SELECT 0L AS n")
+    sql = f"SELECT max(n) FROM {name}"
+    admin.hit(sql, pool="stale")
+    assert not any(is_coordinator_hit(admin.gets(sql, 0)) for _ in range(3))
+    Path(place, "new.json").write_text('{"n": 1}')
+    assert "external table" in admin.gets(sql, 1)["cache"]["missReason"]
 
 
 @attack(applies=not IS_LAKE)
 def attack_4_a_batch_writes_without_spark():
     place, name = directory(new_name()), new_name()
     admin.sql(f"CREATE TABLE {name} USING json LOCATION '{place}' AS SELECT 0L AS n")
-    sql, stop = f"SELECT max(n) FROM {name}", Path(directory(new_name()))
+    sql, stop = Counter().query, Path(directory(new_name()))
     program = f"import os, time\nwith open('{place}/_new', 'w') as f: f.write('{{\"n\": 1}}')\nos.rename('{place}/_new', '{place}/new.json')\n"
     program += f"while not os.path.exists('{stop}'): time.sleep(0.1)"
     request("PUT", f"{admin.url}/api/v1/files/{name}.py", program.encode(), admin.headers | {"Content-Type": "application/octet-stream"})
@@ -177,7 +188,8 @@ def attack_4_a_batch_writes_without_spark():
     batch = admin.call("POST", "batches", {"file": f"libra:{name}.py"})["batchId"]
     try:
         wait_until("the batch has written", Path(place, "new.json").exists)
-        assert batch in admin.gets(sql, 1)["cache"]["missReason"]
+        admin.gets(f"SELECT max(n) FROM {name}", 1)
+        assert batch in admin.gets(sql, 0)["cache"]["missReason"]
         assert batch in admin.page("/usage") and batch in libra("doctor", check=False)
         assert "ageSeconds" in admin.hit(sql, pool="stale")["cache"]
     finally:

@@ -11,6 +11,7 @@ import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.NoSuchNamespaceException;
 import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.util.CharVarcharUtils;
 import org.apache.spark.sql.classic.SparkSession;
@@ -71,6 +72,17 @@ public final class TableEntries {
 
   private static boolean isIcebergSessionCatalog(CatalogPlugin catalog) {
     return CatalogAdapter.extendsMetastore(catalog) && CatalogAdapter.of(catalog).isIceberg();
+  }
+
+  /** Returns whether a DROP deletes the table's files. Hive 4 stores such tables as external. */
+  public static boolean ownsFiles(CatalogTable table) {
+    return table.storage().locationUri().isDefined()
+        && (table.tableType() == CatalogTableType.MANAGED()
+            || (isSet(table, "TRANSLATED_TO_EXTERNAL") && isSet(table, "external.table.purge")));
+  }
+
+  private static boolean isSet(CatalogTable table, String property) {
+    return table.properties().get(property).exists("true"::equalsIgnoreCase);
   }
 
   /** Adds the catalog to the name in a record of the metastore. */

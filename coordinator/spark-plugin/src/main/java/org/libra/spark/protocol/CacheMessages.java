@@ -31,8 +31,8 @@ public final class CacheMessages {
    *
    * @param validForMs counted from the arrival of the query
    * @param refusal why the result depends on more than that; or empty
-   * @param needsStaleness the result also depends on its user's permissions in the file system or
-   *     the catalog
+   * @param needsStaleness the result also depends on the files of an external table, or on its
+   *     user's permissions in the file system or the catalog
    */
   public record CacheEntryTerms(
       List<String> directories, long validForMs, String refusal, boolean needsStaleness) {}

@@ -13,6 +13,7 @@ import org.apache.spark.sql.catalyst.catalog.SQLFunction;
 import org.apache.spark.sql.catalyst.plans.logical.View;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.catalog.Catalogs;
+import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.UserCatalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.HadoopLogin;
@@ -48,6 +49,9 @@ final class CoordinatorCacheCheck {
   private final Set<String> directories = new TreeSet<>();
   private final Set<String> catalogs = new TreeSet<>();
   private String refusal = "";
+
+  /** Other programs add files to an external table, even where Libra is the declared writer. */
+  private volatile boolean hasExternalTable;
 
   /**
    * Returns why a query with this text, or with a view of it, misses the coordinator cache; or "".
@@ -95,6 +99,8 @@ final class CoordinatorCacheCheck {
         table.flatMap(it -> it.storage().locationUri()).map(it -> String.valueOf(it.getPath()));
     if (path.forall(it -> WILDCARD.matcher(it).find())) {
       refuse("it reads files by their path, or with a wildcard");
+    } else if (!TableEntries.ownsFiles(table.get())) {
+      hasExternalTable = true;
     }
     addCatalog(Catalogs.SESSION_CATALOG);
   }
@@ -106,6 +112,11 @@ final class CoordinatorCacheCheck {
   /** Returns whether the query reads a catalog that keeps its own permissions. */
   synchronized boolean hasUserCatalog() {
     return catalogs.stream().anyMatch(UserCatalogs::isUserCatalog);
+  }
+
+  /** Returns whether the result can change without a statement that Libra sees. */
+  boolean needsStaleness() {
+    return hasExternalTable || HadoopLogin.USER != null || hasUserCatalog();
   }
 
   synchronized void addDirectory(Path directory) {
@@ -135,8 +146,7 @@ final class CoordinatorCacheCheck {
     }
     long validForMs = Duration.between(began, expressions.nextVisibleTime(began)).toMillis();
     return refusal.isEmpty()
-        ? new CacheEntryTerms(
-            List.copyOf(directories), validForMs, "", HadoopLogin.USER != null || hasUserCatalog())
+        ? new CacheEntryTerms(List.copyOf(directories), validForMs, "", needsStaleness())
         : new CacheEntryTerms(List.of(), 0, refusal, false);
   }
 }

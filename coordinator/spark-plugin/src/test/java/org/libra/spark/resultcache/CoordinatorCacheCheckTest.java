@@ -3,10 +3,18 @@ package org.libra.spark.resultcache;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotEquals;
 
+import java.net.URI;
 import java.time.Instant;
 import java.util.List;
 import java.util.Map;
+import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.catalog.CatalogStorageFormat;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
+import org.apache.spark.sql.types.StructType;
 import org.junit.jupiter.api.Test;
+import org.libra.spark.compat.CaseClass;
+import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
 class CoordinatorCacheCheckTest {
@@ -37,6 +45,28 @@ class CoordinatorCacheCheckTest {
             "date::string",
             "identifier = 1")) {
       assertEquals("", CoordinatorCacheCheck.refusalFor(text), text);
+    }
+  }
+
+  @Test
+  void onlyAnExternalTableNeedsAPoolThatToleratesStaleness() {
+    var storage =
+        CaseClass.copy(
+            CatalogStorageFormat.empty(), "locationUri", Option.apply(URI.create("file:/t")));
+    CoordinatorCacheCheck check = new CoordinatorCacheCheck();
+    for (CatalogTableType type : List.of(CatalogTableType.MANAGED(), CatalogTableType.EXTERNAL())) {
+      Map<String, Object> fields =
+          Map.of(
+              "identifier",
+              new TableIdentifier("t"),
+              "tableType",
+              type,
+              "storage",
+              storage,
+              "schema",
+              new StructType());
+      check.addTable(Option.apply(CaseClass.create(CatalogTable.class, fields)));
+      assertEquals(type == CatalogTableType.EXTERNAL(), check.needsStaleness());
     }
   }
 

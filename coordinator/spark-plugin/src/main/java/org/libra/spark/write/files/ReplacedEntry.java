@@ -124,7 +124,7 @@ public final class ReplacedEntry {
    * is only logged, because the table is complete.
    */
   public void deleteOldDirectories() {
-    if (!ownsFiles(old)) {
+    if (!TableEntries.ownsFiles(old)) {
       return;
     }
     Path root = new Path(old.location());
@@ -142,17 +142,6 @@ public final class ReplacedEntry {
         LOG.warn("cannot remove the replaced files in {}", directory, error);
       }
     }
-  }
-
-  /** Returns whether a DROP deletes the table's files. Hive 4 stores such tables as external. */
-  public static boolean ownsFiles(CatalogTable table) {
-    return table.storage().locationUri().isDefined()
-        && (table.tableType() == CatalogTableType.MANAGED()
-            || (isSet(table, "TRANSLATED_TO_EXTERNAL") && isSet(table, "external.table.purge")));
-  }
-
-  private static boolean isSet(CatalogTable table, String property) {
-    return table.properties().get(property).exists("true"::equalsIgnoreCase);
   }
 
   /**

@@ -129,7 +129,7 @@ public record KeepUntilReplaced(SparkSession session) implements PlanRule {
       FileIndex list = RefreshFileLists.listOf(node);
       boolean readsFiles =
           list != null
-              && ReplacedEntry.ownsFiles(table)
+              && TableEntries.ownsFiles(table)
               && list.rootPaths()
                   .exists(root -> Directories.isSameOrAncestor(new Path(table.location()), root));
       if (readsFiles || (read != null && read.identifier().equals(table.identifier()))) {
@@ -151,7 +151,7 @@ public record KeepUntilReplaced(SparkSession session) implements PlanRule {
     FileSystem fs = given.getFileSystem(conf);
     Path directory = fs.makeQualified(given);
     boolean isOfOldTable =
-        ReplacedEntry.ownsFiles(old)
+        TableEntries.ownsFiles(old)
             && Directories.nameInRegistry(new Path(old.location()))
                 .equals(Directories.nameInRegistry(directory));
     if (table.tableType() == CatalogTableType.MANAGED()
@@ -229,7 +229,7 @@ public record KeepUntilReplaced(SparkSession session) implements PlanRule {
     TableIdentifier name = table.identifier();
     boolean isManaged = table.tableType() == CatalogTableType.MANAGED();
     if (!isManaged
-        && ReplacedEntry.ownsFiles(old)
+        && TableEntries.ownsFiles(old)
         && ReplacedEntry.mayOverlap(new Path(old.location()), directory)) {
       throw refusal(table, "the new path overlaps the directory of the managed table");
     }
