@@ -17,6 +17,10 @@ const PLUGIN_MISMATCH: &str = "LIBRA_PLUGIN_MISMATCH: ";
 pub(super) const HOOKS_UNPROVEN: &str = "LIBRA_HOOKS_UNPROVEN: ";
 /// Error prefix of a plug-in that refuses all calls, because its server belongs to another cluster.
 pub(super) const SERVER_BOUND: &str = "LIBRA_SERVER_BOUND: ";
+/// The plug-in's error class for an operation that has failed after its SparkContext had stopped.
+const CONTEXT_STOPPED: &str = "LIBRA_SPARK_STOPPED";
+/// The plug-in's refusal of all calls while the process exits. The server's port closes within seconds.
+const EXITING: &str = "this Spark server is exiting";
 /// The beginning of the plug-in's answer if Spark lacks a class or method that one call needs.
 const UNFIT_PLUGIN: &str = "Libra's plug-in was built for another release";
 
@@ -57,12 +61,13 @@ pub enum SparkErrorKind {
     JobCancelled,
     /// The server does not support this request.
     Unimplemented,
-    /// The server refuses connections: its process does not run.
+    /// The server refuses connections or all calls: its process does not run, or is exiting.
     Refused,
     /// No answer from Spark: the connection was reset or timed out, the server is overloaded, or a proxy does
     /// not reach the server. It is unknown whether the request was executed.
     Unreachable,
-    /// An error that Spark does not explain. It may be temporary or permanent.
+    /// An error that Spark does not explain, or that comes from the end of its SparkContext. It may be temporary or
+    /// permanent.
     Unexplained,
     /// A Java error in Spark's server, such as a stack overflow, without details.
     JavaError,
@@ -82,7 +87,7 @@ pub enum SparkErrorKind {
 pub fn classify(status: &Status) -> SparkErrorKind {
     match details::spark_class(status) {
         Some(class) => of_class(&class),
-        None if refused(status) => SparkErrorKind::Refused,
+        None if refused(status) || is_exiting(status) => SparkErrorKind::Refused,
         None if is_undecodable(status) => SparkErrorKind::Unreadable,
         None => of_code(status),
     }
@@ -149,6 +154,16 @@ impl SparkError {
         )
     }
 
+    /// Whether the operation has failed because its SparkContext has stopped, and not for a reason of its own.
+    pub fn is_of_stopped_context(&self) -> bool {
+        self.error.error_class == CONTEXT_STOPPED
+    }
+
+    /// Whether the operation has exhausted the driver's memory. Its server may end, but it must not run again.
+    pub fn is_out_of_memory(&self) -> bool {
+        self.error.error_class == "LIBRA_OUT_OF_MEMORY"
+    }
+
     /// Whether the operation or one of its jobs was cancelled.
     pub fn is_cancel(&self) -> bool {
         matches!(
@@ -204,6 +219,7 @@ fn of_class(class: &str) -> SparkErrorKind {
         }
         "OPERATION_CANCELED" => SparkErrorKind::OperationCanceled,
         "SPARK_JOB_CANCELLED" => SparkErrorKind::JobCancelled,
+        CONTEXT_STOPPED => SparkErrorKind::Unexplained,
         _ => SparkErrorKind::Statement,
     }
 }
@@ -246,6 +262,10 @@ fn is_undecodable(status: &Status) -> bool {
         && status
             .message()
             .starts_with("failed to decode Protobuf message")
+}
+
+fn is_exiting(status: &Status) -> bool {
+    status.code() == Code::Unavailable && status.message() == EXITING
 }
 
 /// Whether the operating system of the server refused the connection.

@@ -85,6 +85,7 @@ fn errors_without_spark_details_are_classified_by_grpc_code() {
     }
     let java_error = Status::new(Code::Unknown, "");
     assert_eq!(classify(&java_error), Kind::JavaError);
+    assert_eq!(classify(&Status::unavailable(EXITING)), Kind::Refused);
 }
 
 #[test]

@@ -476,6 +476,7 @@ impl Runner {
         // A JVM that shuts down fails its jobs before it closes its port. Treat that as a lost server, not a failed
         // write.
         if (refused || is_unexplained || error.is_of_statement() || error.is_cancel())
+            && !error.is_out_of_memory()
             && self.recoverable_write().is_some()
             && self.spark.has_context().await != Ok(true)
         {

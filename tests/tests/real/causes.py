@@ -17,7 +17,7 @@ from pathlib import Path
 
 from libra_kit import LivySession, equal, fails, run_cases, wait_until
 from libra_kit.checks import IS_LONG
-from libra_kit.users import REST, TOKENS, api, flight, session, shell, tool
+from libra_kit.users import REST, TOKENS, api, connect, flight, session, shell, tool
 from pyhive import hive
 
 THRIFT, LIVY = map(int, sys.argv[5:7])
@@ -34,6 +34,7 @@ def file_with(name, text):
 # The message of this error does not quote its cause.
 MALFORMED = "SELECT from_csv('x' || id, 'a INT', map('mode', 'FAILFAST')) FROM range(0, 1, 1, 1)"
 NO_NUMBER = "NumberFormatException"
+TOO_COMPLEX = "FAILED_TO_PARSE_TOO_COMPLEX"
 
 
 def log_of(user, statement):
@@ -59,6 +60,19 @@ def each_port_shows_the_root_cause():
         shell(f'libra sql --url {REST} "{MALFORMED}" 2>&1 || true'),
     ]:
         assert NO_NUMBER in text, text
+
+
+def each_port_refuses_a_text_that_is_too_deep():
+    # The plug-in counts parentheses. The negations overflow the stack of the parser.
+    query = f"SELECT {'(' * 5000}1{')' * 5000}"
+    write = f"INSERT OVERWRITE DIRECTORY '{directory.name}/deep' USING csv SELECT {'NOT ' * 20000}true"
+    equal(alice.run(query)["error"]["errorClass"], TOO_COMPLEX)
+    statement = alice.run(write)
+    equal((statement["error"]["errorClass"], statement["written"]), (TOO_COMPLEX, "no"))
+    thrift = hive.connect("127.0.0.1", THRIFT, username="bob", password=TOKENS["bob"], auth="LDAP").cursor().execute
+    for run in (connect("bob"), flight("bob"), thrift, LivySession(f"127.0.0.1:{LIVY}", TOKENS["bob"]).sql):
+        fails(lambda: run(query), TOO_COMPLEX)
+        fails(lambda: run(write), TOO_COMPLEX, "written: no")
 
 
 def a_failure_of_pyspark_has_its_causes_in_the_client_and_in_the_history():
@@ -157,6 +171,7 @@ def cases():
         yield each_port_shows_the_root_cause
         yield a_failure_of_pyspark_has_its_causes_in_the_client_and_in_the_history
         yield a_log_has_only_the_lines_of_its_statement
+        yield each_port_refuses_a_text_that_is_too_deep
         for name in usual_failures() if IS_LONG else []:
             yield rest_and_beeline_show_the_root_cause_of_pyspark, name
 

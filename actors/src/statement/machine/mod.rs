@@ -215,15 +215,15 @@ impl Machine {
             Failure::JavaError(cause) => self.on_java_error(&cause, now),
             Failure::Unreachable(cause) => self.failed_again(&cause, false, now),
             Failure::ContextStopped { refused } => {
-                let never_ran = refused && first_send;
-                finish(self.without_context(never_ran || self.recovery.only_reads))
+                self.on_stopped_context(refused && first_send, now)
             }
         }
     }
 
     /// Retries once, because perhaps only the call has failed. Then asks for the operation's status.
     fn on_java_error(&mut self, cause: &str, now: Now) -> Action {
-        let asks = self.outage.is_some() && self.has_sent() && self.recovery.remembers_operations;
+        let is_repeated = self.repeats.was_last_answered();
+        let asks = is_repeated && self.has_sent() && self.recovery.remembers_operations;
         match self.failed_again(cause, true, now) {
             Action::Wait { .. } if asks => {
                 self.question = Some(Question::JavaError);
@@ -231,6 +231,22 @@ impl Machine {
             }
             action => action,
         }
+    }
+
+    /// A query that was running waits for the end of the process, as if Spark were silent. Then it runs again.
+    fn on_stopped_context(&mut self, never_ran: bool, now: Now) -> Action {
+        let may_run_again = self.recovery.only_reads && self.recovery.session_continues;
+        let outage = self.outage(now);
+        outage.refused_since_ms = None;
+        let waited_ms = now.monotonic_ms.saturating_sub(outage.since_ms);
+        if may_run_again
+            && !never_ran
+            && !self.intents.any()
+            && waited_ms < self.limits.unreachable_ms
+        {
+            return self.silent(now);
+        }
+        finish(self.without_context(never_ran || self.recovery.only_reads))
     }
 
     /// How a statement ends when the SparkContext has stopped. `is_harmless`: the statement has certainly

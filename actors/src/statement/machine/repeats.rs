@@ -23,6 +23,12 @@ impl Repeats {
         self.responses = self.responses.saturating_add(1);
     }
 
+    /// Whether Spark has answered the last failed attempt with an error. Responses since then change nothing, because
+    /// Spark repeats those of a failed operation before its error.
+    pub(super) fn was_last_answered(&self) -> bool {
+        self.last.is_some_and(|(answered, _)| answered)
+    }
+
     /// Records a failure. Returns how long (in ms) the attempts have kept failing in the same way. "The same way"
     /// includes the number of responses before the failure. `answered` is true if Spark has answered with an error. A
     /// failure without an answer, such as a lost connection, counts only if this attempt has received responses.

@@ -490,6 +490,32 @@ fn a_statement_fails_if_the_spark_context_has_stopped() {
 }
 
 #[test]
+fn a_query_waits_for_the_end_of_a_server_whose_spark_context_has_stopped() {
+    let stopped = |refused| Event::Failed(Failure::ContextStopped { refused });
+    let waiting = || {
+        let mut machine = begun(RecoveryState {
+            only_reads: true,
+            session_continues: true,
+            ..FRESH
+        });
+        let action = machine.on(stopped(false), at(1));
+        assert!(matches!(action, Action::Wait { .. }), "{action:?}");
+        machine
+    };
+
+    let mut exits = waiting();
+    exits.on(Event::Failed(Failure::Refused), at(1_000));
+    let action = exits.on(Event::Failed(Failure::Refused), at(4_000));
+    assert!(matches!(action, Action::SessionLost { .. }), "{action:?}");
+
+    let mut stays = waiting();
+    let action = stays.on(stopped(true), at(240_000));
+    assert!(matches!(action, Action::Wait { .. }), "{action:?}");
+    let action = stays.on(stopped(true), at(240_001));
+    assert_eq!(class_of(&action), "LIBRA_SPARK_UNREACHABLE");
+}
+
+#[test]
 fn retries_stop_after_20_seconds_if_a_failure_repeats_without_progress() {
     let rejected = Failure::Rejected("no such token".into());
     let unexplained = Failure::Unexplained("boom".into());
@@ -525,6 +551,7 @@ fn a_repeated_java_error_fails_a_statement_that_is_no_longer_running() {
             "only the answer may have failed"
         );
         assert_eq!(machine.on(Event::Waited, at(50)), Action::Reattach);
+        machine.on(Event::Attached, at(50));
         assert_eq!(machine.on(java_error(), at(51)), Action::AskStatus);
         let action = machine.on(Event::Status(status), at(52));
         assert_eq!(class_of(&action), class, "{status:?}");

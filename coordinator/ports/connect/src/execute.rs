@@ -161,6 +161,10 @@ impl Connect {
             return Ok(None);
         }
         let upstream = &call.upstream;
+        let is_stopped = |end: &Status| SparkError::of("", end).is_of_stopped_context();
+        if upstream.keeps_state && end.as_ref().is_some_and(is_stopped) {
+            return Err(status::session_moves().into());
+        }
         if upstream.keeps_state && end.is_none_or(|it| it.code() != Code::Ok) {
             // Another node may have moved the session. Without a leader, this node uses what it knows.
             let _ = self.services.core.read_index(&call.caller).await;

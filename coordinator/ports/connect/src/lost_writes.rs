@@ -29,7 +29,8 @@ const BROKEN: &str = "the connection to Spark broke";
 pub(super) async fn is_attempt_lost(upstream: &Upstream, operation: &str) -> bool {
     let until = Instant::now() + MAX_WAIT;
     let is_undecided = |it: Arc<StatementRecord>| {
-        upstream.has_run(&it) && it.is_recoverable() && !it.state().has_ended()
+        let is_wanted_query = it.is_query() && it.cancel_requested_at_ms == 0;
+        upstream.has_run(&it) && (it.is_recoverable() || is_wanted_query) && !it.state().has_ended()
     };
     while upstream.statement(operation).is_some_and(is_undecided)
         && Instant::now() <= until

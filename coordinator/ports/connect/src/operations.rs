@@ -348,6 +348,13 @@ impl OperationStream {
         failure: Option<(Status, StatementError)>,
     ) -> Option<HoldBack> {
         let (status, error) = failure.unzip();
+        // A JVM that shuts down fails its jobs before it closes its port. That is a loss, not an error of the statement.
+        let may_be_lost = self.upstream.keeps_state
+            && status.as_ref().is_some_and(|status| {
+                let error = SparkError::of("ExecutePlan", status);
+                error.is_of_stopped_context()
+                    || (self.record.can_write() && !error.is_out_of_memory())
+            });
         let status = status.filter(|_| self.record.can_write());
         let (tells_written, operations) = (status.is_some(), self.operations.clone());
         self.has_ended = true;
@@ -363,8 +370,7 @@ impl OperationStream {
         let may_change_session = upstream.keeps_state && !only_reads;
         let committed = tokio::spawn(async move {
             let (attempt, id) = (upstream.attempt_of(&record), &record.operation_id);
-            // A JVM that shuts down fails its jobs before it closes its port. That is a loss, not an error of the write.
-            if tells_written && upstream.keeps_state && is_attempt_lost(&upstream, id).await {
+            if may_be_lost && is_attempt_lost(&upstream, id).await {
                 return Some(status::session_moves());
             }
             // The registry ignores the end of a lost attempt, so its client must not see it either.
@@ -444,8 +450,10 @@ impl OperationStream {
             }
             status
         });
-        let waits_for_commit =
-            !self.upstream.supports_operation_status || may_change_session || tells_written;
+        let waits_for_commit = !self.upstream.supports_operation_status
+            || may_change_session
+            || tells_written
+            || may_be_lost;
         (is_cancelled || waits_for_commit).then(|| {
             let wait = async move {
                 if waits_for_commit && let Ok(Some(error)) = committed.await {
@@ -514,7 +522,7 @@ impl Drop for OperationStream {
 /// operation may still be running.
 fn end_of(status: &Status) -> Option<(StatementState, Option<StatementError>)> {
     let error = SparkError::of("ExecutePlan", status);
-    let state = if error.is_of_statement() {
+    let state = if error.is_of_statement() || error.is_of_stopped_context() {
         StatementState::Failed
     } else if error.is_cancel() {
         StatementState::Cancelled
@@ -538,5 +546,7 @@ mod tests {
         assert_eq!(of(Status::unavailable("gone")), None);
         let failed = Status::internal("[TABLE_OR_VIEW_NOT_FOUND] no t SQLSTATE: 42P01");
         assert_eq!(of(failed), Some(StatementState::Failed));
+        let stopped = Status::internal("[LIBRA_SPARK_STOPPED] The SparkContext has stopped");
+        assert_eq!(of(stopped), Some(StatementState::Failed));
     }
 }

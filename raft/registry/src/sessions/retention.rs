@@ -25,8 +25,8 @@ const MIN_SUSPENDED_TIMEOUT_MS: u64 = 86_400_000;
 
 impl Registry {
     /// Returns at most `limit` overdue statements. Statements whose timeout has passed come first, starting with the
-    /// longest overdue. Statements that have run or been queued for longer than their pools allow come next. Statements that are being
-    /// ended already are left out.
+    /// longest overdue. Statements that have run or been queued for longer than their pools allow come
+    /// next, and then second attempts whose wait for their turn is over. Statements that are being ended already are left out.
     pub fn overdue(&self, now_ms: u64, limit: usize) -> Vec<JobId> {
         let due = self
             .index
@@ -36,7 +36,8 @@ impl Registry {
         let due = due.map(|(_, job)| *job);
         let over_limit = self
             .over_run_time(now_ms)
-            .chain(self.over_queue_time(now_ms));
+            .chain(self.over_queue_time(now_ms))
+            .chain(self.overdue_turns(now_ms));
         due.chain(over_limit).take(limit).collect()
     }
 

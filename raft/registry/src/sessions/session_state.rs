@@ -10,7 +10,9 @@ use libra_proto::registry::{
     NoteSessionState, RejectionCode, ResetSession, SessionState, SessionStateChange,
     SessionStateRecord, StatementRecord, StatementSource,
 };
-use libra_proto::types::{CACHE_OBJECT, ErrorClass, JobId, LOST_OBJECT, MAX_SESSION_STATE_BYTES};
+use libra_proto::types::{
+    CACHE_OBJECT, ErrorClass, FOURTH_LEVEL, LOST_OBJECT, MAX_SESSION_STATE_BYTES,
+};
 use prost::Message as _;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -20,7 +22,7 @@ use crate::apply::{Outcome, Step, done};
 use crate::error::reject;
 use crate::pools::express_reads::forget_express_slot;
 use crate::state::lost_state;
-use crate::state::records::{has_intent, holds_slot, waits_for_slot};
+use crate::state::records::{has_intent, waits_for_slot};
 use crate::statements::ends::End;
 
 /// Maximum size of the state of all sessions, in bytes. The state is in the memory of each node.
@@ -213,7 +215,13 @@ impl Step<'_> {
                 has_reported || (!command.is_drain && !command.never_sent.contains(&job.0));
             if runs && was_sent && !may_run_again(statement) && !statement.is_recoverable() {
                 let moves = statement.server != to;
-                self.end(job, server_lost(&command.reason));
+                let is_second_loss = statement.is_query() && statement.has_run_again;
+                let end = if is_second_loss && self.registry.feature_level() >= FOURTH_LEVEL {
+                    lost_twice(&command.reason)
+                } else {
+                    server_lost(&command.reason)
+                };
+                self.end(job, end);
                 if moves {
                     // The old server does not answer, but may still run the statement.
                     self.keep_slot(job);
@@ -235,35 +243,6 @@ impl Step<'_> {
             self.release_followers(job);
         }
         self.update_turns();
-    }
-
-    /// Lets only one statement of a server group run again at a time. Otherwise a query that ends its Spark server
-    /// would end the next server too, and the other queries of the first server would lose their only second run. The
-    /// rule applies only to shared servers, because an exclusive server has only one session.
-    pub(crate) fn update_turns(&mut self) {
-        let group = |statement: &StatementRecord| {
-            let session = self.session(&statement.session_id).ok()?;
-            let is_shared =
-                session.is_suspended() || self.registry.shared_server(&statement.server).is_some();
-            is_shared.then(|| session.group())
-        };
-        let repeated = self.registry.running_statements();
-        let repeated: Vec<_> = repeated
-            .filter(|it| it.has_run_again && group(it).is_some())
-            .collect();
-        let running = repeated.iter().filter(|it| holds_slot(it));
-        let taken: BTreeSet<_> = running.map(|it| group(it)).collect();
-        let changed = repeated
-            .into_iter()
-            .filter(|it| it.waits_for_turn != (it.waits_again && taken.contains(&group(it))));
-        let changed: Vec<_> = changed
-            .map(|it| (JobId(it.job), it.session_id.clone()))
-            .collect();
-        for (job, session) in changed {
-            self.registry
-                .update_statement(job, |it| it.waits_for_turn = !it.waits_for_turn);
-            self.statement_changed(job, &session);
-        }
     }
 
     /// Like [`Self::end_left_behind`], for a server that is lost. Queries and guarded writes continue where the session
@@ -383,6 +362,14 @@ impl Step<'_> {
 fn server_lost(reason: &str) -> End {
     End::failed(ErrorClass::OutcomeUnknown.error(format!(
         "the Spark server was lost while the statement ran, so it may or may not have changed data: {reason}"
+    )))
+}
+
+/// A driver that is killed, or that Libra has launched, ends without naming the statement that has exhausted its memory.
+fn lost_twice(reason: &str) -> End {
+    End::failed(ErrorClass::OutcomeUnknown.error(format!(
+        "the Spark server was lost in both attempts of this query, so the query may have exhausted the driver's \
+         memory: {reason}"
     )))
 }
 

@@ -1,7 +1,8 @@
 //! Statements, from their acceptance to their end.
 //!
 //! Commands, in the order of a statement's life: [`submit`], [`starts`], [`ends`], [`usage`] and [`lineage`]. Reads:
-//! [`streams`] and [`lineage_reads`]. [`cache`] answers statements with earlier results.
+//! [`streams`] and [`lineage_reads`]. [`cache`] answers statements with earlier results, and [`turns`] orders second
+//! attempts.
 
 mod cache;
 pub(crate) mod ends;
@@ -10,4 +11,5 @@ pub(crate) mod lineage_reads;
 mod starts;
 pub(crate) mod streams;
 mod submit;
+mod turns;
 mod usage;

@@ -124,6 +124,9 @@ impl Step<'_> {
         for batch in &command.batches {
             self.time_out_batch(BatchId(*batch));
         }
+        if self.registry.bounds_turns() {
+            self.update_turns();
+        }
         Ok(applied::Result::Jobs(JobList { jobs }))
     }
 

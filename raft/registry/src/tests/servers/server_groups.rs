@@ -284,10 +284,34 @@ fn queries_are_retried_one_at_a_time_after_their_server_is_lost() {
         [first, queued].map(|it| bench.error_class(it)),
         ["LIBRA_OUTCOME_UNKNOWN"; 2]
     );
+    assert!(bench.error_message(first).contains("both attempts"));
     assert_eq!(
         (bench.state(second), bench.waiting_in_bi()),
         (StatementState::Running, 1)
     );
+}
+
+#[test]
+fn a_retry_waits_at_most_a_minute_behind_one_that_does_not_end() {
+    for (level, is_bounded) in [(3, false), (4, true)] {
+        let mut bench = with_open_session();
+        bench.registry.records.feature_level = level;
+        bench.add_ready_server();
+        let (endless, short) = (bench.report("a", true), bench.report("a", true));
+        bench.done(lose("bi-1"));
+        bench.done(bench.placing("a", "bi-2"));
+        bench.open_with_state("a");
+        assert_eq!(bench.jobs(start(&[endless, short])), [endless]);
+
+        let limit = bench.statement(endless).started_at_ms + 60_000;
+        assert_eq!(bench.registry.overdue(limit - 1, 9), []);
+        let overdue = bench.registry.overdue(limit, 9);
+        assert_eq!(overdue.iter().any(|it| it.0 == short), is_bounded);
+        bench.now = limit;
+        assert!(bench.jobs(time_out(&[short])).is_empty(), "nothing ends");
+        assert_eq!(bench.registry.overdue(limit, 9), []);
+        assert_eq!(bench.jobs(start(&[short])) == [short], is_bounded);
+    }
 }
 
 #[test]
