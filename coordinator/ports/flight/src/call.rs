@@ -58,8 +58,9 @@ pub(super) struct Call {
     pub(super) allocates_by_length: bool,
     /// Whether the client reads all endpoints of a result. Some clients read only the first one.
     pub(super) reads_all_endpoints: bool,
-    /// Whether the client may be a JDBC driver. This driver can cancel a query only while it reads the result.
-    pub(super) cancels_only_reads: bool,
+    /// Whether the client may be a JDBC driver. This driver can cancel a query only while it reads the result. It
+    /// expects rows only from a prepared statement that has columns.
+    pub(super) may_be_jdbc: bool,
     /// The host and port to which the client has connected.
     pub(super) authority: Option<String>,
     /// Unique id of the client's connection.
@@ -102,7 +103,7 @@ impl Call {
             accepts_unknown_count: is_adbc,
             allocates_by_length: starts_with(b"grpc-c++"),
             reads_all_endpoints: is_adbc,
-            cancels_only_reads: starts_with(b"grpc-java"),
+            may_be_jdbc: starts_with(b"grpc-java"),
             authority: request.uri.authority().map(ToString::to_string),
             connection: cookie.unwrap_or(peer.connection),
             has_cookie: cookie.is_some(),

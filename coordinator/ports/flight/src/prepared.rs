@@ -4,15 +4,12 @@ use arrow_flight::sql::{ActionCreatePreparedStatementResult, Any, ProstMessageEx
 use arrow_schema::{DataType, Field, Schema};
 use bytes::Bytes;
 use libra_api::SubmitRequest;
-use libra_proto::sql::{Kind, is_one_of, next_token};
+use libra_proto::sql::{Kind, Output, classify, is_one_of, next_token};
 use prost::Message;
 use serde_json::Value;
 use tonic::Status;
 
 use super::parameters::BoundParameters;
-
-/// In a statement that begins with `WITH` or `FROM`, the first of these words shows what the statement does.
-const VERBS: [&str; 5] = ["SELECT", "INSERT", "MERGE", "UPDATE", "DELETE"];
 
 impl From<SubmitRequest> for Prepared {
     fn from(query: SubmitRequest) -> Self {
@@ -59,16 +56,6 @@ impl PrepareResult {
         };
         any.encode_to_vec()
     }
-}
-
-/// The output of a statement, as far as its text shows it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Output {
-    /// Rows of a query, which can be used as a subquery.
-    Rows,
-    /// A list, for example of tables. The statement changes nothing, but cannot be a subquery.
-    List,
-    Nothing,
 }
 
 impl Prepared {
@@ -172,46 +159,17 @@ impl Prepared {
         Schema::new(fields.collect::<Vec<_>>())
     }
 
-    fn output(&self) -> Output {
-        let mut depth = 0_usize;
-        let mut words = self.tokens().enumerate().filter_map(|(n, (kind, text))| {
-            match text {
-                "(" => depth += 1,
-                ")" => depth = depth.saturating_sub(1),
-                _ => {}
-            }
-            // Ignores words in parentheses. The first token always counts, because a statement can begin with a
-            // parenthesis.
-            let counts = depth == 0 || n == 0;
-            (counts && (kind == Kind::Word || text == "(")).then_some(text)
-        });
-        let mut verb = words.next().unwrap_or_default();
-        if is_one_of(verb, &["WITH", "FROM"]) {
-            verb = words
-                .find(|word| is_one_of(word, &VERBS))
-                .unwrap_or("SELECT");
-        }
-        if is_one_of(verb, &["SELECT", "VALUES", "TABLE", "("]) {
-            Output::Rows
-        } else if is_one_of(verb, &["SHOW", "DESCRIBE", "DESC", "EXPLAIN", "LIST"]) {
-            Output::List
-        } else {
-            Output::Nothing
-        }
+    pub(super) fn output(&self) -> Output {
+        classify(&self.sql).output
     }
 
-    /// Whether the statement certainly returns rows. Their columns may be unknown before it runs.
-    pub(super) fn returns_rows(&self) -> bool {
-        self.output() != Output::Nothing
-    }
-
-    /// A cheap query with the same schema as this statement. `None` if the statement returns no rows.
+    /// A cheap query with the same schema as this statement. `None` for a command, which must not run twice.
     pub(super) fn for_schema(&self) -> Option<SubmitRequest> {
         let text = self.without_end();
         let sql = match self.output() {
-            Output::Rows => format!("SELECT * FROM (\n{text}\n) LIMIT 0"),
-            Output::List => text.to_owned(),
-            Output::Nothing => return None,
+            Output::Query => format!("SELECT * FROM (\n{text}\n) LIMIT 0"),
+            Output::Listing => text.to_owned(),
+            Output::Count | Output::Unknown => return None,
         };
         let values = self.int_markers().map(|needs_int| {
             if needs_int {

@@ -11,13 +11,15 @@ use arrow_flight::{
     Empty, FlightData, FlightDescriptor, FlightInfo, HandshakeRequest, HandshakeResponse, PollInfo,
     PutResult, Result as ActionResult, SchemaResult, Ticket,
 };
-use arrow_schema::Schema;
+use arrow_schema::{DataType, Field, Schema};
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use libra_api::SubmitRequest;
 use libra_middleware::Failure;
 use libra_proto::registry::StatementState;
+use libra_proto::sql::{Output, classify};
 use libra_proto::types::JobId;
+use libra_service::Client;
 use prost::Message;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -60,9 +62,8 @@ impl Call {
         match query_of(&command)? {
             Some(query) => {
                 // The driver needs no columns, because it has prepared the query.
-                let reads_at_once = self.cancels_only_reads
-                    && is_prepared
-                    && Prepared::from(query.clone()).returns_rows();
+                let reads_at_once =
+                    self.may_be_jdbc && is_prepared && classify(&query.code).only_reads();
                 self.query(query, descriptor, reads_at_once).await
             }
             None => {
@@ -90,7 +91,8 @@ impl Call {
                     ..PollInfo::new().with_info(info)
                 });
             };
-            self.submit(query)
+            // Any node can answer the next poll, so the statement outlives this connection.
+            self.submit_as(Client::InOpenSession, query)
                 .await?
                 .wait(Until::Readable, POLL_WAIT)
                 .await?
@@ -101,29 +103,39 @@ impl Call {
     async fn schema(&self, descriptor: &FlightDescriptor) -> Result<Bytes, Failure> {
         let command = command(&descriptor.cmd)?;
         match query_of(&command)? {
-            Some(query) => self.query_schema(&Prepared::from(query)).await,
+            Some(query) => match self.query_schema(&Prepared::from(query)).await? {
+                Some(schema) => Ok(schema),
+                None => Ok(schema_message(&Schema::empty())?),
+            },
             None => Ok(schema_message(&*super::metadata::schema(&command)?)?),
         }
     }
 
-    /// The schema of a query's result, as an Arrow message.
-    async fn query_schema(&self, prepared: &Prepared) -> Result<Bytes, Failure> {
+    /// The schema of a query's result, as an Arrow message. `None` for a command.
+    async fn query_schema(&self, prepared: &Prepared) -> Result<Option<Bytes>, Failure> {
         match prepared.for_schema() {
-            None => Ok(schema_message(&Schema::empty())?),
-            Some(query) => Ok(self.schema_of(&self.result(query).await?).await?),
+            None => Ok(None),
+            Some(query) => Ok(Some(self.schema_of(&self.result(query).await?).await?)),
         }
     }
 
     /// Prepares a statement. Spark does not run the statement yet. Spark only runs a query that finds the columns, with
-    /// NULL for each parameter. If this query fails, for example because a function needs another type, the response
-    /// contains no columns.
+    /// NULL for each parameter. If this query fails, for example because a function needs another type, the columns
+    /// are unknown, like those of a command.
     async fn prepare(&self, prepared: &Prepared) -> Result<PrepareResult, Failure> {
+        let may_return_rows = prepared.output() != Output::Count;
         let dataset_schema = if self.reads_prepared_schema {
-            match self.query_schema(prepared).await {
-                Err(Failure::Status(status)) if is_about_sql(&status) => {
-                    schema_message(&Schema::empty())?
-                }
+            let known = match self.query_schema(prepared).await {
+                Err(Failure::Status(status)) if is_about_sql(&status) => None,
                 schema => schema?,
+            };
+            // Without a column, the JDBC driver runs the statement as an update, and drops its rows. It replaces this
+            // column with those of the result.
+            let placeholder = (may_return_rows && self.may_be_jdbc)
+                .then(|| Field::new("result", DataType::Utf8, true));
+            match known {
+                Some(schema) => schema,
+                None => schema_message(&Schema::new(Vec::from_iter(placeholder)))?,
             }
         } else {
             Bytes::new()
@@ -132,7 +144,7 @@ impl Call {
             handle: prepared.handle(),
             dataset_schema,
             parameter_schema: schema_message(&prepared.parameter_schema())?,
-            is_update: prepared.returns_rows().then_some(false),
+            is_update: may_return_rows.then_some(false),
         })
     }
 

@@ -14,6 +14,7 @@ use futures::{StreamExt as _, stream};
 use libra_api::SubmitRequest;
 use libra_middleware::Failure;
 use libra_proto::registry::StatementSource;
+use libra_proto::sql::classify;
 use libra_proto::types::{ErrorClass, JobId};
 use libra_service::{
     Client, ErrorCode, OpenResult, ServiceError, StatementSnapshot, Submission, already_read,
@@ -90,9 +91,20 @@ impl Drop for AwaitedStatement {
 }
 
 impl Call {
-    /// Submits a query as a statement.
-    pub(super) async fn submit(
+    /// Submits a statement for which the client waits in this call. It cannot reattach, and takes a lost connection for
+    /// a failure. So a write ends with the connection.
+    async fn submit(&self, query: SubmitRequest) -> Result<AwaitedStatement, ServiceError> {
+        let client = if classify(&query.code).can_write() {
+            Client::OnConnection
+        } else {
+            Client::InOpenSession
+        };
+        self.submit_as(client, query).await
+    }
+
+    pub(super) async fn submit_as(
         &self,
+        client: Client,
         query: SubmitRequest,
     ) -> Result<AwaitedStatement, ServiceError> {
         let submission = Submission {
@@ -106,7 +118,7 @@ impl Call {
             idempotency_key: String::new(),
             body_hash: Vec::new(),
             source: StatementSource::Flight,
-            client: Some(Client::InOpenSession),
+            client: Some(client),
             trace_context: self.trace.clone(),
         };
         let call = Box::new(self.clone());
@@ -118,8 +130,13 @@ impl Call {
                 .statements
                 .submit(&call.caller_now(), submission)
                 .await?;
+            let job = submitted.statement.job();
+            if client == Client::OnConnection {
+                let statements = &call.services.statements;
+                statements.end_with_connection(job, call.peer.closed.clone());
+            }
             Ok(AwaitedStatement {
-                job: submitted.statement.job(),
+                job,
                 call,
                 is_done: false,
             })

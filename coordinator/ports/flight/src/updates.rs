@@ -2,6 +2,7 @@
 
 use libra_api::SubmitRequest;
 use libra_middleware::Failure;
+use libra_proto::sql::classify;
 use tonic::Status;
 use tonic_types::StatusExt as _;
 
@@ -11,17 +12,19 @@ use super::statements::rows_of;
 impl Call {
     /// Runs a statement, and returns the number of changed rows. -1 if Spark does not report it.
     pub(super) async fn update(&self, query: SubmitRequest) -> Result<i64, Failure> {
+        let is_query = classify(&query.code).is_query();
         let opened = self.result(query).await?;
         let Some(reader) = &opened.reader else {
             return Ok(-1);
         };
-        let schema = reader.schema().iter();
-        let counts = schema.map(|it| &*it.name).eq(["num_affected_rows"]);
-        if !counts || reader.row_count() != 1 {
+        // Delta's MERGE has further columns, with the parts of this number.
+        let mut columns = reader.schema().iter();
+        let column = columns.position(|it| &*it.name == "num_affected_rows");
+        let Some(column) = column.filter(|_| !is_query && reader.row_count() == 1) else {
             return Ok(-1);
-        }
+        };
         let rows = rows_of(&opened).await?;
-        let count = rows.first().and_then(|row| row.first()?.as_i64());
+        let count = rows.first().and_then(|row| row.get(column)?.as_i64());
         Ok(count.unwrap_or(-1))
     }
 

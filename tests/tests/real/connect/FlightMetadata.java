@@ -295,10 +295,10 @@ public class FlightMetadata {
     }
   }
 
-  /** A query that Spark refuses is prepared without columns. */
+  /** A query that Spark refuses is prepared with a placeholder for its columns. */
   private boolean isValid(String query) throws SQLException {
     try (PreparedStatement prepared = connection.prepareStatement(query)) {
-      return prepared.getMetaData().getColumnCount() > 0;
+      return !prepared.getMetaData().getColumnName(1).equals("result");
     }
   }
 

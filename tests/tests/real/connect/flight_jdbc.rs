@@ -24,8 +24,16 @@ use crate::common::{TIME_LIMIT, contains_all};
 type Driver = FlightSqlServiceClient<Channel>;
 
 async fn connect(node: &Libra) -> Result<Driver> {
+    connect_as(node, "rust").await
+}
+
+async fn connect_as(node: &Libra, agent: &str) -> Result<Driver> {
     let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{}", node.flight()))?;
-    let channel = endpoint.timeout(TIME_LIMIT).connect().await?;
+    let channel = endpoint
+        .user_agent(agent)?
+        .timeout(TIME_LIMIT)
+        .connect()
+        .await?;
     let mut driver = Driver::new(channel);
     let refused = driver.handshake("ann", "secret").await;
     contains_all(
@@ -130,6 +138,19 @@ async fn real_the_call_sequence_of_the_flight_jdbc_driver_succeeds() -> Result<(
     let listed = driver.prepare("SHOW TABLES".to_owned(), None).await?;
     assert_eq!(listed.dataset_schema()?.fields().len(), 3);
     listed.close().await?;
+
+    // A count can have further columns, as that of Delta's MERGE has. The value of a query is no count.
+    let counts = "SELECT 1 AS num_updated_rows, 3 AS num_affected_rows";
+    let command = format!("EXECUTE IMMEDIATE '{counts}'");
+    assert_eq!(driver.execute_update(command.clone(), None).await?, 3);
+    assert_eq!(driver.execute_update(counts.to_owned(), None).await?, -1);
+
+    // The real driver gets a column for each statement that may return rows.
+    let mut java = connect_as(&node, "grpc-java").await?;
+    for (sql, columns) in [(&*command, 1), ("SET my.test", 1), ("SET my.test=1", 0)] {
+        let prepared = java.prepare(sql.to_owned(), None).await?;
+        assert_eq!(prepared.dataset_schema()?.fields().len(), columns, "{sql}");
+    }
 
     // Metadata that tools request before they show a table.
     let info = driver.get_catalogs().await?;
