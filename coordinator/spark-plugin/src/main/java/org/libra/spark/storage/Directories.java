@@ -14,6 +14,7 @@ import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.PathIsNotEmptyDirectoryException;
+import org.libra.spark.catalog.objects.Locations;
 
 /** File operations for directories that other writers create and remove at the same time. */
 public final class Directories {
@@ -46,10 +47,16 @@ public final class Directories {
             .replaceFirst(":[0-9]+$", "");
     String path =
         scheme.equals("file") ? new File(uri.getPath()).getCanonicalPath() : uri.getPath();
-    return SAME_SCHEMES.getOrDefault(scheme, scheme)
-        + "://"
-        + host.toLowerCase(Locale.ROOT)
-        + (path.endsWith("/") ? path : path + "/");
+    return Locations.withOneAzureHost(
+        SAME_SCHEMES.getOrDefault(scheme, scheme)
+            + "://"
+            + host.toLowerCase(Locale.ROOT)
+            + (path.endsWith("/") ? path : path + "/"));
+  }
+
+  /** Returns whether the path is a symbolic link on the local disk. */
+  public static boolean isLink(FileSystem fs, Path path) {
+    return isLocal(fs) && Files.isSymbolicLink(new File(path.toUri().getPath()).toPath());
   }
 
   /** Returns the entries of a directory. A directory that does not exist has none. */

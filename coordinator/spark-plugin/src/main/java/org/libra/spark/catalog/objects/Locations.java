@@ -2,6 +2,8 @@ package org.libra.spark.catalog.objects;
 
 import java.net.URI;
 import java.util.List;
+import java.util.Locale;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
@@ -25,6 +27,24 @@ public record Locations(List<Path> bases, boolean takesRelative) {
 
   /** Matches a glob whose expansion can leave the directory in which its text begins. */
   private static final Pattern UNCONFINED_GLOB = Pattern.compile("(?s)\\\\[./]|\\{.*/.*\\}");
+
+  /** Matches the scheme and host of an Azure container, in each of Azure's clouds. */
+  private static final Pattern AZURE_CONTAINER =
+      Pattern.compile(
+          "(?i)^(?:abfs|wasb)s?://([^/@]+@[^/.@]+(?:\\.privatelink|\\.z\\d+)?)\\.(?:dfs|blob)\\."
+              + "(core\\.(?:windows\\.net|chinacloudapi\\.cn|usgovcloudapi\\.net)|storage\\.azure\\.net)(?=/|$)");
+
+  /**
+   * Returns one spelling for all URLs of a file in Azure. An account serves the same files with two
+   * protocols, each under its own host and schemes. Other URLs stay as they are.
+   */
+  public static String withOneAzureHost(String url) {
+    Matcher container = AZURE_CONTAINER.matcher(url);
+    return container.lookingAt()
+        ? ("abfss://" + container.group(1) + ".dfs." + container.group(2)).toLowerCase(Locale.ROOT)
+            + url.substring(container.end())
+        : url;
+  }
 
   /** Returns the locations of the server's default file system. */
   public static Locations ofServer() {

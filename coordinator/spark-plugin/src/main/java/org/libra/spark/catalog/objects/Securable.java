@@ -122,7 +122,7 @@ public record Securable(Kind kind, List<String> name, String owner) {
   public List<Securable> grantKeysOfSelfAndParents() {
     List<Securable> keys = new ArrayList<>();
     if (kind == Kind.PATH) {
-      String url = name.get(0);
+      String url = grantKey().name.get(0);
       for (int end = url.length(); end > 0; end = url.lastIndexOf('/', end - 1)) {
         keys.add(new Securable(kind, List.of(url.substring(0, end)), ""));
       }
@@ -140,7 +140,9 @@ public record Securable(Kind kind, List<String> name, String owner) {
 
   /** Returns the lookup key of the grants on exactly this object. */
   public Securable grantKey() {
-    return withOwner("");
+    return kind == Kind.PATH
+        ? new Securable(kind, List.of(Locations.withOneAzureHost(name.get(0))), "")
+        : withOwner("");
   }
 
   /**

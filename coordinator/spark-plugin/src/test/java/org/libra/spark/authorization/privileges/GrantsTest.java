@@ -13,12 +13,15 @@ import java.io.IOException;
 import java.util.List;
 import java.util.Map;
 import java.util.regex.Pattern;
+import org.apache.hadoop.fs.Path;
 import org.apache.spark.connect.proto.AddArtifactsRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.Relation;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.libra.spark.authorization.early.RequestCheck;
 import org.libra.spark.authorization.python.PythonPrivileges;
 import org.libra.spark.catalog.objects.Privilege;
@@ -29,6 +32,7 @@ import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.PoolsAndPrivilegesUpdate;
 import org.libra.spark.request.Caller;
+import org.libra.spark.storage.Directories;
 import org.sparkproject.connect.protobuf.ByteString;
 
 class GrantsTest {
@@ -101,6 +105,25 @@ class GrantsTest {
     assertFalse(
         allow(ann, Privilege.CODE, Securable.ALL_CODE)
             || allow(Caller.ANONYMOUS, Privilege.SELECT, ORDERS));
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    "abfss://lake@acme.dfs.core.windows.net/in/x, true",
+    "abfs://lake@acme.blob.core.windows.net/in/x, true",
+    "wasb://lake@ACME.blob.core.windows.net/in/x, true",
+    "abfss://lake@acme.dfs.core.windows.net/IN/x, false",
+    "abfss://other@acme.dfs.core.windows.net/in/x, false",
+    "abfss://lake@other.dfs.core.windows.net/in/x, false",
+    "abfss://lake@acme.dfs.core.usgovcloudapi.net/in/x, false",
+    "abfss://lake@acme.dfs.core.windows.net.example/in/x, false"
+  })
+  void bothHostsOfAnAzureAccountShareGrantsAndLocks(String url, boolean isSame) throws IOException {
+    String granted = "wasbs://lake@acme.blob.core.windows.net/in";
+    grant("ON", "{'privilege': 'PATH', 'kind': 'PATH', 'name': ['" + granted + "'], 'to': 'ann'}");
+    assertEquals(isSame, allow(caller("ann", "{}"), Privilege.PATH, Securable.path(url)));
+    String lock = Directories.nameInRegistry(new Path(granted));
+    assertEquals(isSame, Directories.nameInRegistry(new Path(url)).startsWith(lock));
   }
 
   @Test
