@@ -244,7 +244,7 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
   @Override
   public void setupJob(JobContext job) {
     if (command != null && command.files() != null) {
-      command.files().finishEarlierWrites();
+      command.finishEarlierWrites();
     }
     try {
       super.setupJob(job);

@@ -17,6 +17,7 @@ import javassist.util.proxy.ProxyObject;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.hive.HiveExternalCatalog;
 import org.apache.spark.sql.hive.client.HiveClient;
 import org.apache.spark.sql.hive.client.IsolatedClientLoader;
@@ -209,5 +210,10 @@ public final class HiveClients {
 
   private static Field field(Object owner, String name) throws NoSuchFieldException {
     return Reflection.field(owner.getClass(), name);
+  }
+
+  /** Returns the directory into which the job of an {@code InsertIntoHiveTable} commits. */
+  public static Path stagingDirectoryOf(LogicalPlan insert) {
+    return Reflection.callGetterChain(insert, "hiveTmpPath", "externalTempPath");
   }
 }

@@ -8,6 +8,7 @@ import java.util.HashSet;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
+import java.util.function.Supplier;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
@@ -32,6 +33,12 @@ public final class HiveInsert {
   private final CatalogTable table;
   private final Map<String, String> staticPartitions = new HashMap<>();
   private final boolean overwrites;
+  private final Supplier<Path> stagingDirectory;
+
+  /** The directory that queries read for each written partition; none if it does not exist yet. */
+  private final Map<Map<String, String>, Option<Path>> partitionsBefore = new HashMap<>();
+
+  private volatile boolean isStaged;
 
   /** Each directory that Hive may write, with the values of its partition. */
   private final Map<Path, Map<String, String>> targets = new HashMap<>();
@@ -43,7 +50,9 @@ public final class HiveInsert {
       ExternalCatalog catalog,
       CatalogTable table,
       Map<String, String> staticPartitions,
-      boolean overwrites) {
+      boolean overwrites,
+      Supplier<Path> stagingDirectory) {
+    this.stagingDirectory = stagingDirectory;
     this.overwrites = overwrites;
     this.catalog = catalog;
     this.table = table;
@@ -53,8 +62,14 @@ public final class HiveInsert {
                 column, value == null ? ExternalCatalogUtils.DEFAULT_PARTITION_NAME() : value));
   }
 
+  /** Returns whether this INSERT's job commits into the directory. */
+  public boolean isStagedIn(Path directory) {
+    return directory.toUri().getPath().equals(stagingDirectory.get().toUri().getPath());
+  }
+
   /** Call this when the new files are in the directory {@code staging}, before Hive moves them. */
   public void listTargets(Path staging, Configuration conf) throws IOException {
+    isStaged = true;
     addTargets(staging.getFileSystem(conf), staging, staticPartitions);
     try {
       filesBefore = filesIn(targets(), conf);
@@ -71,6 +86,21 @@ public final class HiveInsert {
     try {
       return filesBefore != null && filesBefore.equals(filesIn(targets(), conf));
     } catch (IOException | RuntimeException unavailable) {
+      return false;
+    }
+  }
+
+  /**
+   * Like {@link #areTargetsUnchanged}, for one of several clauses. It may not have begun, or may
+   * have succeeded and added a partition without rows.
+   */
+  public boolean hasChangedNothing(Configuration conf) {
+    try {
+      return !isStaged
+          || (areTargetsUnchanged(conf)
+              && partitionsBefore.entrySet().stream()
+                  .allMatch(it -> presentDirectory(it.getKey()).equals(it.getValue())));
+    } catch (Exception unavailable) {
       return false;
     }
   }
@@ -126,7 +156,8 @@ public final class HiveInsert {
               directory, ExternalCatalogUtils.getPartitionPathString(name, partition.get(column)));
     }
     targets.put(directory, partition);
-    presentDirectory(partition).foreach(it -> targets.put(it, partition));
+    partitionsBefore.put(partition, presentDirectory(partition));
+    partitionsBefore.get(partition).foreach(it -> targets.put(it, partition));
   }
 
   /** Returns the directory that queries read; none if the partition does not exist. */

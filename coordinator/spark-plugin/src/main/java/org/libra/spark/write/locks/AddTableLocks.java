@@ -37,6 +37,7 @@ import org.libra.spark.catalog.commands.FileInsert;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
+import org.libra.spark.compat.HiveClients;
 import org.libra.spark.storage.TableSettings;
 import org.libra.spark.write.conflicts.FileWrite;
 import org.libra.spark.write.files.HiveInsert;
@@ -229,7 +230,12 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
         CollectionConverters.asJava(((V1WriteCommand) insert).staticPartitions());
     boolean overwrites = isSet(insert, "overwrite") && !isSet(insert, "ifPartitionNotExists");
     locked.writesWithHive(
-        new HiveInsert(catalog().externalCatalog(), table, staticPartitions, overwrites));
+        new HiveInsert(
+            catalog().externalCatalog(),
+            table,
+            staticPartitions,
+            overwrites,
+            () -> HiveClients.stagingDirectoryOf(insert)));
     // Spark's native writer can also append to Parquet and ORC tables, and takes no partition
     // locks. For these formats, lock the whole table exclusively if files may be deleted.
     boolean hasOtherWriter =

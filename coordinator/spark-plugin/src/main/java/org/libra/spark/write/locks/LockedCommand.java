@@ -91,8 +91,8 @@ public final class LockedCommand implements Plans.Wrapper {
   /** The metadata of the statement's target tables, as it was when the statement was planned. */
   private final List<CatalogTable> assumed = new ArrayList<>();
 
-  /** Null unless the statement is a single INSERT with Hive's writer. */
-  private HiveInsert hiveInsert;
+  /** The statement's INSERT clauses that use Hive's writer. */
+  private final List<HiveInsert> hiveInserts = new ArrayList<>();
 
   private volatile WrittenPartitions writtenPartitions;
 
@@ -172,7 +172,7 @@ public final class LockedCommand implements Plans.Wrapper {
   }
 
   void writesWithHive(HiveInsert insert) {
-    hiveInsert = Plans.commands(plan).size() == 1 ? insert : null;
+    hiveInserts.add(insert);
   }
 
   /** Returns whether the statement is one INSERT of Spark's writer into a partitioned table. */
@@ -218,10 +218,40 @@ public final class LockedCommand implements Plans.Wrapper {
 
   /** Call this when Hive's writer has staged its files in the given directory. */
   public void beforeHiveMoves(Path staging, Configuration conf) throws IOException {
-    if (hiveInsert != null) {
-      hiveInsert.listTargets(staging, conf);
+    boolean isSingle = Plans.commands(plan).size() == 1;
+    for (HiveInsert insert : hiveInserts) {
+      // A single INSERT can run again after a conflict, with another staging directory.
+      if (isSingle || insert.isStagedIn(staging)) {
+        insert.listTargets(staging, conf);
+      }
     }
-    files.beforeHiveMoves(staging, hiveInsert);
+    files.beforeHiveMoves(staging, isSingle && !hiveInserts.isEmpty() ? hiveInserts.get(0) : null);
+  }
+
+  /** Throws if an OVERWRITE of Hive's writer that has ended has left old files. */
+  private void checkHiveOverwrites(Configuration conf) throws IOException {
+    for (HiveInsert insert : hiveInserts) {
+      insert.checkOldFilesAreDeleted(conf);
+    }
+  }
+
+  /** Call this before a job. The earlier INSERT clauses of the statement have then ended. */
+  public void finishEarlierWrites() {
+    if (!hiveInserts.isEmpty() && Plans.commands(plan).size() > 1) {
+      // Check them now, so that a failure marks their table, and not that of a later clause.
+      Errors.orThrow(() -> checkHiveOverwrites(session.sessionState().newHadoopConf()));
+    }
+    files.finishEarlierWrites();
+  }
+
+  /** Returns whether a failed statement has only INSERTs of Hive's writer, and none had effect. */
+  private boolean hasHiveChangedNothing(Configuration conf) {
+    int clauses = Plans.commands(plan).size();
+    return !hiveInserts.isEmpty()
+        && hiveInserts.size() == clauses
+        && hiveInserts.stream()
+            .allMatch(
+                it -> clauses == 1 ? it.areTargetsUnchanged(conf) : it.hasChangedNothing(conf));
   }
 
   void changes(TableIdentifier table) {
@@ -440,16 +470,14 @@ public final class LockedCommand implements Plans.Wrapper {
         result = Dataset$.MODULE$.ofRows(session, analyzed).logicalPlan();
       } catch (Exception error) {
         afterFailure.run();
-        boolean isUnchanged = hiveInsert != null && hiveInsert.areTargetsUnchanged(conf);
+        boolean isUnchanged = hasHiveChangedNothing(conf);
         if (isUnchanged) {
           undo.run();
         }
         ofRun.fail(isUnchanged || (ofRun.hasOpenChanges() && hasCreatedNoTable()));
         throw error;
       }
-      if (hiveInsert != null) {
-        hiveInsert.checkOldFilesAreDeleted(conf);
-      }
+      checkHiveOverwrites(conf);
       ofRun.finish();
       return result;
     }
