@@ -2,11 +2,9 @@ package org.libra.spark;
 
 import static org.libra.spark.common.Errors.orThrow;
 
-import java.io.File;
 import java.io.FileNotFoundException;
 import java.io.IOException;
 import java.io.UncheckedIOException;
-import java.nio.file.Files;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
@@ -20,6 +18,7 @@ import org.apache.hadoop.mapreduce.JobContext;
 import org.apache.hadoop.mapreduce.OutputCommitter;
 import org.apache.hadoop.mapreduce.TaskAttemptContext;
 import org.apache.hadoop.mapreduce.lib.output.FileOutputCommitter;
+import org.apache.hadoop.mapreduce.lib.output.FileOutputFormat;
 import org.apache.parquet.hadoop.ParquetOutputCommitter;
 import org.apache.parquet.hadoop.ParquetOutputFormat;
 import org.apache.parquet.hadoop.ParquetOutputFormat.JobSummaryLevel;
@@ -89,6 +88,12 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
   /** The directories that an OVERWRITE replaces. Their old files are deleted at commit time. */
   private final transient Set<Path> replaced = new LinkedHashSet<>();
 
+  /**
+   * Where the tasks write if an OVERWRITE finds a file or a symbolic link in place of the table's
+   * directory; otherwise null. The commit replaces the link, and leaves its target alone.
+   */
+  private transient Path beside;
+
   /** The job's temporary directory. Null if the job uses an unrecognized committer. */
   private transient JobDirectory directory;
 
@@ -148,7 +153,8 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
     return hasCloudCommitter
         ? FileCommitProtocol.instantiate(
             TableSettings.CLOUD_COMMIT_PROTOCOL_CLASS, jobId, table, false)
-        : new SQLHadoopMapReduceCommitProtocol(jobId, table, replacesPartitions);
+        : new SQLHadoopMapReduceCommitProtocol(
+            jobId, beside == null ? table : beside.toString(), replacesPartitions);
   }
 
   /**
@@ -159,12 +165,9 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
   public boolean deleteWithJob(FileSystem fs, Path given, boolean recursive) {
     // If the table is at the root of a bucket, Spark passes a path without scheme and bucket.
     Path path = fs.makeQualified(given);
-    // For a symbolic link, keep Spark's behaviour: delete the link now, and leave its target alone.
-    boolean isLink =
-        "file".equals(fs.getUri().getScheme())
-            && Files.isSymbolicLink(new File(path.toUri().getPath()).toPath());
-    if (isLink || orThrow(() -> isFile(fs, path))) {
-      return deleteNow(path, fs.getConf());
+    if (path.equals(fs.makeQualified(new Path(table)))
+        && (Directories.isLink(fs, path) || orThrow(() -> isFile(fs, path)))) {
+      beside = Directories.child(path.getParent(), stagingDir().getName());
     }
     replaced.add(path);
     return true;
@@ -211,7 +214,15 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
       for (Path path : replaced) {
         deleteNow(path, conf);
       }
+      beside = null;
       return found;
+    }
+    if (beside != null && hasCloudCommitter) {
+      // Its tasks upload the files to their final paths.
+      deleteNow(new Path(table), conf);
+      beside = null;
+    } else if (beside != null) {
+      conf.set(FileOutputFormat.OUTDIR, beside.toString());
     }
     // Give the job its own _temporary/N directory, and keep Hadoop from deleting those of other
     // jobs.
@@ -455,6 +466,11 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
 
   private void deleteReplaced(Path root, Configuration conf, UndoableFiles files)
       throws IOException {
+    if (beside != null) {
+      files.replaceTableWithDirectory(beside.suffix("-replaced"));
+      // A link has the version of its target. The new directory has its own.
+      TableVersions.runAndBumpVersions(Set.of(root), conf, () -> {});
+    }
     List<Path> outermost =
         replaced.stream().filter(it -> !Directories.isInAny(replaced, it.getParent())).toList();
     List<Tuple2<FileSystem, Path>> old = new ArrayList<>();
@@ -649,6 +665,10 @@ public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitPr
    */
   private void removeDirectories(JobContext job) {
     try {
+      if (beside != null) {
+        files(job).delete(beside, true);
+        return;
+      }
       // This also contains the job directory of a dynamic overwrite or a cloud committer.
       files(job).delete(stagingDir(), true);
       if (!replacesPartitions && !hasCloudCommitter) {

@@ -153,7 +153,11 @@ public final class JobDirectory {
    */
   public static List<Path> committedPaths(FileSystem fs, Path directory, Path table)
       throws IOException {
-    FileStatus[] entries = Directories.list(fs, directory);
+    // As in plain Spark, the target of a link keeps its files.
+    FileStatus[] entries =
+        Directories.isLink(fs, directory) && !Directories.isSameOrAncestor(directory, table)
+            ? new FileStatus[0]
+            : Directories.list(fs, directory);
     if (!Directories.isSameOrAncestor(directory, table)
         && Arrays.stream(entries).noneMatch(JobDirectory::isUnfinished)) {
       return List.of(directory);

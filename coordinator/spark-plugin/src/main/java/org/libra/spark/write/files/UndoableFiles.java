@@ -44,7 +44,7 @@ public final class UndoableFiles {
 
   private final FileSystem fs;
   private final Path table;
-  private final Path replacedFiles;
+  private volatile Path replacedFiles;
   private final Set<Path> exclusive;
   private final Runnable checkLocks;
 
@@ -131,6 +131,20 @@ public final class UndoableFiles {
       finalChanges.decrementAndGet();
       throw refused;
     }
+  }
+
+  /**
+   * Replaces the table's path, which is a file or a symbolic link, with an empty directory. This
+   * must be the first change.
+   *
+   * @param aside a new directory outside of the table, for all that the commit replaces
+   */
+  public void replaceTableWithDirectory(Path aside) throws IOException {
+    replacedFiles = aside;
+    if (!Directories.hasAtomicRename(fs) || !moveAside(table)) {
+      delete(fs, table);
+    }
+    createDirectory(table);
   }
 
   /** Returns false if the path is on another local disk. */
