@@ -103,9 +103,9 @@ class Reads:
             if isinstance(wanted, Failure) and isinstance(found, Failure):
                 counts["reads that failed on both sides"] += 1
             elif wanted != found and name and old_layout != layout(schema, oracle):
-                count_known(counts, "A temporary view keeps the layout of its table")
+                count_known(counts, "A DataFrame reads the present rows, or fails")
             elif is_refused(found) and old_types != inferred_types(schema, code, oracle):
-                count_known(counts, "A temporary view keeps the layout of its table")
+                count_known(counts, "A DataFrame reads the present rows, or fails")
             elif wanted != found:
                 kind = f"{describe(found)} of a read in place of {describe(wanted)}"
                 return differing(index, kind, oracle=wanted, Libra=found)

@@ -233,19 +233,6 @@ def a_new_table_never_deletes_files_of_others(it):
     equal(ids(it.ana, by_path(it.directory)), [1], "the directory")
 
 
-@case("as_in_plain_spark")
-def a_dataframe_on_a_missing_directory_fails_unless_cached(it):
-    add_file(it.directory / "landing", 1, 2)
-    frame = it.ana.read.parquet(str(it.directory / "landing"))
-    frame.createOrReplaceTempView("landed")
-    cached = frame.where("id > 1").cache()
-    equal(cached.count(), 1, "at first")
-    (it.directory / "landing").rename(it.directory / "archive")
-    equal(cached.count(), 1, "the cached rows")
-    fails(lambda: ids(it.ana, "landed"), "FILE_NOT_EXIST")
-    cached.unpersist()
-
-
 # Settings.
 
 
@@ -348,6 +335,19 @@ def existing_dataframes_and_their_views_return_new_rows(it):
         equal([frame.count() for frame in frames], [rows] * 2, "the frames")
         counts = it.ben.sql("SELECT (SELECT count(*) FROM kept_0), (SELECT count(*) FROM kept_1)").first()
         equal(list(counts), [rows] * 2, "the subqueries")
+
+
+@case("with_the_plug_in")
+def a_dataframe_on_a_missing_directory_fails_even_if_cached(it):
+    add_file(it.directory / "landing", 1, 2)
+    frame = it.ana.read.parquet(str(it.directory / "landing"))
+    frame.createOrReplaceTempView("landed")
+    cached = frame.where("id > 1").cache()
+    equal(cached.count(), 1, "at first")
+    (it.directory / "landing").rename(it.directory / "archive")
+    fails(cached.count, "PATH_NOT_FOUND")
+    fails(lambda: ids(it.ana, "landed"), "FILE_NOT_EXIST")
+    cached.unpersist()
 
 
 @case("with_the_plug_in")

@@ -12,8 +12,6 @@ import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.TimeoutException;
 import java.util.regex.Pattern;
-import org.apache.spark.connect.proto.ExecutePlanRequest;
-import org.apache.spark.connect.proto.SparkConnectServiceGrpc;
 import org.apache.spark.sql.Dataset;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.classic.SparkSession;
@@ -31,8 +29,6 @@ import org.libra.spark.common.operations.StatementPath;
 import org.libra.spark.grants.policies.PolicyBarrier;
 import org.libra.spark.protocol.ProfileReport;
 import org.libra.spark.usage.ProfileCollector;
-import org.sparkproject.connect.grpc.StatusRuntimeException;
-import org.sparkproject.connect.protobuf.TextFormat;
 
 /**
  * Bob reads Ann's views, but not her tables. Only the rows 1 and 2 of {@code pay} are for him. Eve
@@ -236,36 +232,8 @@ class HidingViewsTest {
 
   /** Runs a pipeline that copies a view. Returns its responses, and its error. */
   private static String eventsOfPipeline(String user, String view, Path storage) {
-    ConnectServer.Client client = server.client(user);
-    String created =
-        respond(
-            client,
-            "create_dataflow_graph { default_catalog: 'spark_catalog' default_database: 'default'"
-                + " }");
-    String graph = created.replaceAll("(?s).*(dataflow_graph_id: \\S+).*", "$1");
-    respond(
-        client,
-        "define_sql_graph_elements { %s sql_file_path: 'a.sql' sql_text: 'CREATE MATERIALIZED VIEW of_%s AS SELECT * FROM %s' }"
-            .formatted(graph, user, view));
-    client.sql("SET spark.sql.pipelines.maxFlowRetryAttempts = 0");
-    return respond(
-        client, "start_run { %s storage: 'file://%s/%s' }".formatted(graph, storage, user));
-  }
-
-  private static String respond(ConnectServer.Client client, String pipelineCommand) {
-    String text =
-        "session_id: '%s' user_context { user_id: 'u' } request_options { reattach_options { reattachable: true } } plan { command { pipeline_command { %s } } }"
-            .formatted(client.session(), pipelineCommand);
-    var request = Errors.orThrow(() -> TextFormat.parse(text, ExecutePlanRequest.class));
-    StringBuilder responses = new StringBuilder();
-    try {
-      SparkConnectServiceGrpc.newBlockingStub(client.channel())
-          .executePlan(request)
-          .forEachRemaining(responses::append);
-    } catch (StatusRuntimeException error) {
-      responses.append(error.getMessage());
-    }
-    return responses.toString();
+    return new Pipeline(server, user, storage)
+        .run("CREATE MATERIALIZED VIEW of_%s AS SELECT * FROM %s".formatted(user, view), "");
   }
 
   @Test

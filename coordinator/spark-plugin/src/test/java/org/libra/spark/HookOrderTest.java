@@ -91,6 +91,12 @@ class HookOrderTest {
           BEFORE_EXECUTION | SetUser | *
           # No log of a Delta table is read without a privilege.
           BEFORE_EXECUTION | PrivilegeCheck | RebalanceWrites
+          # The check must see the paths that a pattern matches now.
+          BEFORE_EXECUTION | ExpandWildcards | PrivilegeCheck RefreshFileLists
+          # These check the files that the statement reads.
+          BEFORE_EXECUTION | RefreshFileLists | WildcardsListed RefuseHiddenReads
+          # Neither a file list nor cached rows come from the old directory of a table.
+          BEFORE_EXECUTION | RefuseChangedTables | RefreshFileLists RefreshStaleCacheEntries
           # The check must not see the policies' own tables.
           BEFORE_EXECUTION | PrivilegeCheck | ApplyPolicies
           # It uses the grants of the check, and changes the plan that Spark looks up in its cache.

@@ -1,6 +1,7 @@
 package org.libra.spark;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
 import static org.libra.spark.CountedQuery.cached;
@@ -66,6 +67,7 @@ class LakeListingsTest {
     settings.put("spark.sql.catalog.in_jdbc.uri", "jdbc:sqlite:" + root + "/catalog.db");
     // The default schema has no views, and fails each look-up of one.
     settings.put("spark.sql.catalog.in_jdbc.jdbc.schema-version", "V1");
+    settings.put("spark.master", "local[2]");
     // An embedded metastore has no tables for locks.
     settings.put("spark.hadoop.iceberg.engine.hive.lock-enabled", "false");
     warehouse = new RemoteWarehouse(root, settings);
@@ -84,6 +86,35 @@ class LakeListingsTest {
   @AfterAll
   static void stop() {
     warehouse.close();
+  }
+
+  @ParameterizedTest
+  @CsvSource({"delta_view, delta", "ice.db.view, iceberg"})
+  void aMaterializedViewKeepsItsRowsUntilTheNewOnesCommit(String view, String format) {
+    // With USING, a second run sets the property `provider` again, which Delta Lake rejects.
+    String using = format.equals("delta") ? "" : "USING " + format;
+    new Pipeline(warehouse.server, "admin", root, format)
+        .assertViewIsReplacedAtOnce(view, using + " PARTITIONED BY (p)");
+    String details = warehouse.server.spark.session("admin").run("DESCRIBE EXTENDED " + view);
+    assertTrue(details.contains("Provider," + format), details);
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    "moved, delta, has another directory",
+    "in_hive.default.moved_too, iceberg, TABLE_ID"
+  })
+  void aDataFrameOfATableThatWasCreatedAgainFails(String table, String format, String error) {
+    var admin = warehouse.server.spark.session("admin");
+    String create = "CREATE TABLE %s USING %s LOCATION 'file:%s/%2$s_%%d' AS SELECT 1 AS id";
+    create = create.formatted(table, format, root);
+    admin.run(create.formatted(1));
+    var rows = admin.as(() -> admin.spark().table(table));
+    admin.run("INSERT INTO " + table + " VALUES (2)");
+    assertEquals(2, admin.as(rows::count));
+    admin.run("DROP TABLE " + table, create.formatted(2));
+    Exception failure = assertThrows(Exception.class, () -> admin.as(rows::count));
+    assertTrue(failure.getMessage().contains(error), failure.getMessage());
   }
 
   @Test

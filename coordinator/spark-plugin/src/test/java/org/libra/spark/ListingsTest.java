@@ -344,14 +344,14 @@ class ListingsTest {
   }
 
   @Test
-  void aViewOfAWildcardFailsWhenAFileThatItHasMatchedIsGone() {
+  void aViewOfAWildcardHasTheFilesOfTheLastOverwrite() {
     String t = flat(2);
     run(
         admin,
         "CREATE TEMP VIEW matched (id INT) USING csv OPTIONS (path '%s/*')".formatted(pathOf(t)));
     run(admin, "INSERT OVERWRITE " + t + " VALUES (1)");
     String answer = admin.sql(sumOf("matched"));
-    assertTrue(answer.contains("FILE_NOT_EXIST"), answer);
+    assertTrue(answer.contains("<<1>>"), answer);
   }
 
   @Test

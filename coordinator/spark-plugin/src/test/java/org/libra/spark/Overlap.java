@@ -53,21 +53,22 @@ record Overlap(String first, String second, boolean secondHasWaited) {
     }
   }
 
+  static int hold(int value) throws InterruptedException {
+    boolean isFirst;
+    // Two held tasks would leave no core for the other statement.
+    synchronized (Overlap.class) {
+      isFirst = held.getCount() > 0;
+      held.countDown();
+    }
+    if (isFirst) {
+      released.await();
+    }
+    return value;
+  }
+
   /** Gives a session the function {@code hold(INT)}, which returns its argument. */
   static Session withHold(Session session) {
-    UDF1<Integer, Integer> hold =
-        value -> {
-          boolean isFirst;
-          // Two held tasks would leave no core for the other statement.
-          synchronized (Overlap.class) {
-            isFirst = held.getCount() > 0;
-            held.countDown();
-          }
-          if (isFirst) {
-            released.await();
-          }
-          return value;
-        };
+    UDF1<Integer, Integer> hold = Overlap::hold;
     session.as(
         () -> {
           session.spark().udf().register("hold", hold, DataTypes.IntegerType);

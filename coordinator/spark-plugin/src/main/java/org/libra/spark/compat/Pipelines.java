@@ -2,8 +2,11 @@ package org.libra.spark.compat;
 
 import java.util.Map;
 import java.util.Set;
+import org.apache.commons.lang3.reflect.MethodUtils;
 import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connect.pipelines.DataflowGraphRegistry;
+import org.apache.spark.sql.pipelines.graph.DataflowGraph;
 import org.apache.spark.sql.pipelines.graph.Flow;
 import org.apache.spark.sql.pipelines.graph.GraphRegistrationContext;
 
@@ -17,6 +20,15 @@ public final class Pipelines {
   /** Returns the graphs of a session by id. Changes of the map change the registry. */
   public static Map<String, GraphRegistrationContext> graphs(DataflowGraphRegistry registry) {
     return Reflection.read(registry, "dataflowGraphs");
+  }
+
+  /** Analyzes the flows of a graph. Since Spark 4.3, that takes an argument. */
+  public static DataflowGraph resolve(DataflowGraph graph, SparkSession session) {
+    Object[] arguments =
+        MethodUtils.getAccessibleMethod(DataflowGraph.class, "resolve") != null
+            ? new Object[0]
+            : new Object[] {session.sessionState().conf().caseSensitiveAnalysis()};
+    return (DataflowGraph) Reflection.call(graph, "resolve", arguments);
   }
 
   public static boolean isQueryFlow(Flow flow) {

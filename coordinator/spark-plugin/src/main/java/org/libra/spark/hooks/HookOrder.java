@@ -59,6 +59,7 @@ import org.libra.spark.authorization.usercatalogs.ReloadKeptTables;
 import org.libra.spark.authorization.views.MetricViews;
 import org.libra.spark.cache.StatementLookups;
 import org.libra.spark.cache.iceberg.KeepIcebergMetadata;
+import org.libra.spark.cache.tables.ExpandWildcards;
 import org.libra.spark.cache.tables.InlineCurrentUser;
 import org.libra.spark.cache.tables.InvalidateCatalogFunctions;
 import org.libra.spark.cache.tables.InvalidateStaleTables;
@@ -68,6 +69,7 @@ import org.libra.spark.cache.tables.ReadsInAnalysis;
 import org.libra.spark.cache.tables.RefreshCachedSnapshots;
 import org.libra.spark.cache.tables.RefreshFileLists;
 import org.libra.spark.cache.tables.RefreshStaleCacheEntries;
+import org.libra.spark.cache.tables.RefuseChangedTables;
 import org.libra.spark.calls.probes.ProbeGuard;
 import org.libra.spark.catalog.system.KeepSystemTablesFresh;
 import org.libra.spark.common.Hook;
@@ -106,6 +108,7 @@ import org.libra.spark.write.layout.SizeVacuum;
 import org.libra.spark.write.load.FullOverwrite;
 import org.libra.spark.write.load.UploadedFiles;
 import org.libra.spark.write.locks.AddTableLocks;
+import org.libra.spark.write.pipelines.KeptViews;
 import org.libra.spark.write.reruns.RerunAfterConflict;
 import org.libra.spark.write.rules.GuardSchemaEvolution;
 import org.libra.spark.write.rules.GuardWrites;
@@ -119,6 +122,7 @@ import org.libra.spark.write.rules.RefuseRowChangesInFiles;
 import org.libra.spark.write.rules.RegisterCancellableWrites;
 import org.libra.spark.write.rules.VerifyExecutedWrites;
 import org.libra.spark.write.streams.ManagedCheckpoints;
+import org.libra.spark.write.streams.RefuseHiddenReads;
 import org.libra.spark.write.streams.StreamLog;
 import org.libra.spark.write.streams.StreamWatcher;
 
@@ -130,7 +134,8 @@ public final class HookOrder {
     List<Hook> hooks = new ArrayList<>();
     hooks.add(planner("SmallQueries", new SmallQueries()::strategy));
     hooks.addAll(forParameters());
-    hooks.addAll(forUsers());
+    ExpandWildcards wildcards = new ExpandWildcards();
+    hooks.addAll(forUsers(wildcards));
     if (SparkVersion.runtimeVersion().startsWith("4.1.")) {
       hooks.add(afterOptimization("TimeTravel", PrivilegeCheck::checkTimeTravelSubquery));
       hooks.add(afterOptimization("ReloadKeptTables", ReloadKeptTables::checkTimeTravelSubquery));
@@ -140,7 +145,7 @@ public final class HookOrder {
     hooks.add(beforeExecution("RecheckOwnership", RecheckOwnership::new));
     hooks.add(beforeExecution("ExpireGrants", ExpireGrants::new));
     hooks.add(beforeExecution("RecordOwners", RecordOwners::new));
-    hooks.addAll(forSharedTables());
+    hooks.addAll(forSharedTables(wildcards));
     hooks.addAll(forFinalPlan());
     hooks.addAll(forSchemaEvolution(CheckSchemaEvolution::check));
     return hooks;
@@ -150,6 +155,7 @@ public final class HookOrder {
   public static List<Hook> ofBatch(String user) {
     // Most threads inherit the user from BatchAgent, but those of Java's common pool do not.
     PlanRule setUser = observer(plan -> CurrentUserContext.CURRENT_USER().set(user));
+    ExpandWildcards wildcards = new ExpandWildcards();
     List<Hook> own =
         List.of(
             beforeAnalysis("SetUser", session -> setUser),
@@ -166,8 +172,11 @@ public final class HookOrder {
                     (plan, session) -> before -> Optional.empty(),
                     (operation, progress) -> BatchListener.recordStream(progress))),
             beforeExecution("SetUser", session -> setUser),
+            beforeExecution(
+                "ExpandWildcards", it -> plan -> wildcards.beforeExecution(plan, () -> {})),
             beforeExecution("Lineage", session -> BatchLineage.rule(session, true)));
-    return Stream.of(own, forLocks(), forSharedTables(), forSchemaEvolution((plan, session) -> {}))
+    return Stream.of(
+            own, forLocks(), forSharedTables(wildcards), forSchemaEvolution((plan, session) -> {}))
         .flatMap(List::stream)
         .toList();
   }
@@ -180,7 +189,7 @@ public final class HookOrder {
         parser("DroppedParserCalls", (parser, session) -> DroppedParserCalls.wrapParser(parser)));
   }
 
-  private static List<Hook> forUsers() {
+  private static List<Hook> forUsers(ExpandWildcards wildcards) {
     return List.of(
         parser("GlobalTempViews", GlobalTempViewsByUser::installBefore),
         parser("GrantStatements", GrantStatements::wrapParser),
@@ -201,6 +210,7 @@ public final class HookOrder {
         beforeAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
         beforeAnalysis("CatalogGate", CatalogGate::new),
         beforeAnalysis("StatementLookups", StatementLookups::beforeAnalysis),
+        beforeAnalysis("KeptViews", session -> KeptViews::beforeAnalysis),
         beforeAnalysis("ResolveSystemTables", ResolveSystemTables::new),
         beforeAnalysis("EarlyCheck", EarlyCheck::new),
         beforeAnalysis("KeepIcebergMetadata", KeepIcebergMetadata::installer),
@@ -239,6 +249,12 @@ public final class HookOrder {
             "BeforeChecks", session -> observer(plan -> StatementLookups.beforeChecks())),
         beforeExecution("CatalogGate", CatalogGate::new),
         beforeExecution("ReloadKeptTables", ReloadKeptTables::new),
+        beforeExecution(
+            "ExpandWildcards",
+            it ->
+                plan ->
+                    wildcards.beforeExecution(
+                        plan, () -> PrivilegeCheck.checkAnalyzedPlan(plan, it))),
         beforeExecution("PrivilegeCheck", PrivilegeCheck::new),
         beforeExecution("RefuseNestedCommands", session -> new RefuseNestedCommands()),
         beforeExecution("FilterTableLists", FilterTableLists::beforeExecution),
@@ -269,7 +285,8 @@ public final class HookOrder {
         beforeExecution("AddTableLocks", AddTableLocks::new));
   }
 
-  private static List<Hook> forSharedTables() {
+  private static List<Hook> forSharedTables(ExpandWildcards wildcards) {
+    RefuseChangedTables changedTables = new RefuseChangedTables();
     return List.of(
         beforeAnalysis(
             "RecordVisibleChanges", session -> observer(RecordVisibleChanges::beforeAnalysis)),
@@ -279,11 +296,16 @@ public final class HookOrder {
         beforeAnalysis("ReadsInAnalysis", session -> observer(ReadsInAnalysis::record)),
         beforeAnalysis("LockIcebergCommits", LockIcebergCommits::beforeAnalysis),
         beforeAnalysis("DeltaCommits", session -> DeltaCommits.watchTransactions()),
+        beforeAnalysis("ExpandWildcards", session -> observer(ExpandWildcards::beforeAnalysis)),
         afterAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
+        afterAnalysis("ExpandWildcards", session -> observer(wildcards::afterAnalysis)),
+        afterAnalysis("RefuseChangedTables", session -> observer(changedTables::afterAnalysis)),
         afterAnalysis("RefreshFileLists", RefreshFileLists::afterAnalysis),
         afterAnalysis("RebalanceWrites", RebalanceWrites::afterAnalysis),
         beforeExecution("DeltaCommits", session -> DeltaCommits.watchTransactions()),
         beforeExecution("LockIcebergCommits", LockIcebergCommits::beforeExecution),
+        beforeExecution(
+            "RefuseChangedTables", it -> observer(plan -> changedTables.beforeExecution(plan, it))),
         beforeExecution("RecordUserInTableFormats", RecordUserInTableFormats::new),
         beforeExecution("KeepOwnerOnReplace", KeepOwnerOnReplace::new),
         beforeExecution(
@@ -297,6 +319,8 @@ public final class HookOrder {
         beforeExecution("RefuseIncompleteCommits", session -> new RefuseIncompleteCommits()),
         beforeExecution("RebalanceWrites", RebalanceWrites::beforeExecution),
         beforeExecution("RefreshFileLists", RefreshFileLists::beforeExecution),
+        beforeExecution("WildcardsListed", session -> observer(wildcards::afterListing)),
+        beforeExecution("RefuseHiddenReads", RefuseHiddenReads::new),
         beforeExecution("InlineCurrentUser", InlineCurrentUser::new),
         beforeExecution("RefreshCachedSnapshots", it -> new RefreshCachedSnapshots(it, true)),
         beforeExecution("RecordTargetReads", RecordTargetReads::new),

@@ -1,6 +1,7 @@
 package org.libra.spark.authorization.pipelines;
 
 import java.io.IOException;
+import java.util.List;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.PipelineCommand;
 import org.apache.spark.connect.proto.PipelineCommand.StartRun;
@@ -19,6 +20,8 @@ import org.libra.spark.compat.Pipelines;
 import org.libra.spark.request.ConnectPlans;
 import org.libra.spark.request.RequestContext;
 import org.libra.spark.write.WriteAttempts;
+import org.libra.spark.write.pipelines.KeptViews;
+import org.libra.spark.write.pipelines.RefreshedTable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
@@ -80,7 +83,11 @@ public final class PipelineRuns {
       }
       DataflowGraph graph = super.toDataflowGraph();
       new PipelinePrivileges(holder.session()).check(graph, command);
+      List<RefreshedTable> tables = RefreshedTable.allOf(graph, command, this, holder.session());
+      tables.forEach(table -> table.refuseToHideFiles(holder.session()));
+      KeptViews views = new KeptViews(tables, graph, holder.session());
       if (!command.getDry()) {
+        context.getOrAttach(KeptViews.class, () -> views);
         graph = NewTableOwners.addTo(graph, holder.session());
         WriteAttempts.current().markScript();
         WriteAttempts.beginChange();

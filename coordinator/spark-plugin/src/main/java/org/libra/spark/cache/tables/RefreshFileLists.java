@@ -20,6 +20,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.DDLUtils;
 import org.apache.spark.sql.execution.datasources.CatalogFileIndex;
 import org.apache.spark.sql.execution.datasources.FileIndex;
+import org.apache.spark.sql.execution.datasources.FileStatusCache;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
@@ -298,6 +299,10 @@ public final class RefreshFileLists implements PlanRule {
         stateOf(replacement).listedFor.set(wanted);
         stateOf(replacement).isWhole = true;
         replacements.put(node, withList((LogicalRelation) node, replacement));
+        if (list instanceof MetadataLogFileIndex && replacement instanceof InMemoryFileIndex) {
+          // The overwrite that has removed the log may still be committing.
+          refresh(replacements.get(node), wanted, session);
+        }
         checkPartitionColumns(replacements.get(node));
         return;
       }
@@ -475,11 +480,13 @@ public final class RefreshFileLists implements PlanRule {
           Arrays.stream(files.schema().fields())
               .filter(it -> !(it.dataType() instanceof NullType))
               .toArray(StructField[]::new);
-      return new MetadataLogFileIndex(
-          files.sparkSession(),
-          old.rootPaths().head(),
-          files.options(),
-          Option.apply(new StructType(typed)));
+      Option<StructType> columns = Option.apply(new StructType(typed));
+      Path directory = old.rootPaths().head();
+      // After an overwrite, the log is gone. Its index would create an empty one, which hides the
+      // new files from everybody.
+      return isGone(new Path(directory, FileStreamSink.metadataDir()), session)
+          ? listOfPaths(files, List.of(directory), columns)
+          : new MetadataLogFileIndex(files.sparkSession(), directory, files.options(), columns);
     }
     // With manageFilesourcePartitions=false, refresh() does not find a Hive table's new partitions.
     if (files.location() instanceof InMemoryFileIndex old
@@ -495,6 +502,19 @@ public final class RefreshFileLists implements PlanRule {
           .filterPartitions(Plans.seq(List.of()));
     }
     return null;
+  }
+
+  /** Lists other paths with the options of a relation. */
+  static FileIndex listOfPaths(
+      HadoopFsRelation files, List<Path> paths, Option<StructType> columns) {
+    return new InMemoryFileIndex(
+        files.sparkSession(),
+        Plans.seq(paths),
+        files.options(),
+        columns,
+        FileStatusCache.getOrCreate(files.sparkSession()),
+        Option.empty(),
+        Option.empty());
   }
 
   static LogicalPlan withList(LogicalRelation table, FileIndex list) {

@@ -31,6 +31,7 @@ import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.libra.spark.cache.listings.Validity;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.common.operations.JobGate;
@@ -83,8 +84,8 @@ public record RefreshStaleCacheEntries(SparkSession session) implements PlanRule
     }
 
     /**
-     * Returns whether any source has changed. Deleted sources are ignored, because the cached rows
-     * are then the only copy.
+     * Returns whether any source has changed. Deleted sources are ignored: see {@link
+     * #refuseIfGone}.
      *
      * @param earlier the fingerprints from which the rows were computed; null if unknown
      */
@@ -172,6 +173,7 @@ public record RefreshStaleCacheEntries(SparkSession session) implements PlanRule
     for (CachedData cached : PrivateMembers.cachedData(cache)) {
       if (parts.stream().anyMatch(part -> part.sameResult(cached.plan()))) {
         Entry entry = new Entry(cached, fingerprints(cached.plan()));
+        refuseIfGone(entry);
         COMPUTED_FROM.computeIfAbsent(
             entry.rows(), rows -> WHEN_CACHED.remove(cached.plan().canonicalized()));
         if (entry.hasChangedSince(COMPUTED_FROM.get(entry.rows()))) {
@@ -180,6 +182,21 @@ public record RefreshStaleCacheEntries(SparkSession session) implements PlanRule
       }
     }
     return outdated;
+  }
+
+  /**
+   * Throws if a directory of the entry was deleted. The entry stays, because it may be the only
+   * copy of the rows, and is valid again if the files come back.
+   */
+  private static void refuseIfGone(Entry entry) {
+    // The cache manager must be able to remove the entry.
+    if (entry.sources().contains(GONE) && !CallStack.isInCacheManager()) {
+      throw Errors.raise(
+          "PATH_NOT_FOUND",
+          "42K03",
+          "A directory of this cached DataFrame or view no longer exists. To keep rows beyond the"
+              + " life of their files, use localCheckpoint() or a table.");
+    }
   }
 
   /** Returns one fingerprint for each file source of the plan. */

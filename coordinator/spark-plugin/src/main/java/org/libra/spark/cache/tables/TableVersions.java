@@ -25,6 +25,7 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
+import org.libra.spark.compat.SparkThreads;
 import org.libra.spark.registry.DirectoryVersions;
 import org.libra.spark.registry.LockRegistries;
 import org.libra.spark.registry.LockRegistryClient;
@@ -87,6 +88,16 @@ public final class TableVersions {
     return DriverContext.clientOperationId().isEmpty()
         ? other
         : Operations.ofThread().getOrAttach(UNTIL_OWN_WRITE, Validity::unique);
+  }
+
+  /**
+   * Returns a value that stays equal while this thread may rely on its earlier look at a catalog or
+   * a directory. A batch program and a streaming query must look again each time.
+   */
+  static Validity ofStatement() {
+    return SparkThreads.isOfStream(Thread.currentThread())
+        ? Validity.unique()
+        : ofRequestOr(Validity.unique());
   }
 
   /**

@@ -39,6 +39,11 @@ public final class FullOverwrite {
             == SQLConf.PartitionOverwriteMode$.MODULE$.STATIC()) {
       return insert;
     }
+    return byName(insert, table);
+  }
+
+  /** Returns a write that replaces all rows of a V2 table with those of an unresolved insert. */
+  public static LogicalPlan byName(LogicalPlan insert, Table table) {
     Map<String, String> options =
         TableFormats.isDeltaObject(table)
             ? Map.of(DataSourceUtils.PARTITION_OVERWRITE_MODE(), "static")

@@ -98,6 +98,12 @@ public final class StreamLog {
     return !conf.getBoolean(IGNORE_LOGS, false) && files.exists(log);
   }
 
+  /** Returns whether the directory has data files, although no query was allowed to start. */
+  boolean isEmptyBesideFiles() throws IOException {
+    // A query that starts meanwhile opens the log before it writes a file.
+    return entries().isEmpty() && hasDataFiles(directory) && entries().isEmpty();
+  }
+
   /** If only one session ignores the log, the log still hides files from all other sessions. */
   private boolean isIgnoredByAllSessions() {
     return conf.getBoolean(IGNORE_LOGS, false)
