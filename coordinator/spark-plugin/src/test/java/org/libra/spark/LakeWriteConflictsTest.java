@@ -13,7 +13,16 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Callable;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Supplier;
+import org.apache.logging.log4j.Level;
+import org.apache.logging.log4j.LogManager;
+import org.apache.logging.log4j.core.Appender;
+import org.apache.logging.log4j.core.LogEvent;
+import org.apache.logging.log4j.core.Logger;
+import org.apache.logging.log4j.core.appender.AbstractAppender;
+import org.apache.logging.log4j.core.config.Configurator;
+import org.apache.logging.log4j.core.config.Property;
 import org.apache.spark.sql.connector.catalog.Column;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
@@ -293,6 +302,32 @@ class LakeWriteConflictsTest {
               return "";
             });
     assertEquals(new Overlap("none", "", false), overlap);
+  }
+
+  /** Iceberg logs in the middle of narrowing the scan, so a slow log lets the other stage pass. */
+  @Test
+  void anUpdateWithASubqueryDoublesNoRow() {
+    String name = "org.apache.iceberg.spark.source.SparkCopyOnWriteScan";
+    AtomicInteger pauses = new AtomicInteger();
+    Appender slow =
+        new AbstractAppender("slow", null, null, true, Property.EMPTY_ARRAY) {
+          @Override
+          public void append(LogEvent event) {
+            pauses.incrementAndGet();
+            Errors.orThrow(() -> Thread.sleep(1000));
+          }
+        };
+    slow.start();
+    Configurator.setLevel(name, Level.INFO);
+    Logger logger = (Logger) LogManager.getLogger(name);
+    logger.addAppender(slow);
+    try {
+      run(other, "UPDATE $t SET p = 9 WHERE id IN (SELECT id FROM range(2))");
+    } finally {
+      logger.removeAppender(slow);
+    }
+    assertEquals("[1,9][2,2]", run(other, "SELECT * FROM $t"));
+    assertEquals(1, pauses.get());
   }
 
   @Test

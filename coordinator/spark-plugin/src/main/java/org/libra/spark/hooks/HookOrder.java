@@ -103,6 +103,7 @@ import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.write.formats.DeltaCommits;
 import org.libra.spark.write.formats.IcebergCommits;
 import org.libra.spark.write.formats.LockIcebergCommits;
+import org.libra.spark.write.formats.SynchronizeFileFilters;
 import org.libra.spark.write.layout.RebalanceWrites;
 import org.libra.spark.write.layout.SizeVacuum;
 import org.libra.spark.write.load.FullOverwrite;
@@ -331,6 +332,7 @@ public final class HookOrder {
         planner("IcebergCommits", session -> new IcebergCommits()),
         planner("LockIcebergCommits", session -> new LockIcebergCommits()),
         planner("RefuseRowChangesInFiles", session -> new RefuseRowChangesInFiles()),
+        columnar("SynchronizeFileFilters", session -> new SynchronizeFileFilters()),
         columnar("SizeVacuum", SizeVacuum::new),
         executedPlan(
             "RecordVisibleChanges", (plan, session) -> RecordVisibleChanges.afterPlanning()),

@@ -26,6 +26,7 @@ import org.libra.spark.common.UserCode;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
+import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.smallqueries.plan.OwnOperator;
@@ -145,7 +146,8 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
     String name = node.getClass().getSimpleName();
     boolean isSafe =
         node instanceof BatchScanExec source
-            ? source.scan() instanceof FileScan || TableFormats.isIcebergObject(source.scan())
+            ? source.scan() instanceof FileScan
+                || TableFormats.isIcebergObject(ForwardingProxy.unwrap(source.scan()))
             : isCommand(node)
                 || SAFE.contains(name)
                 || (SAFE_WITHOUT_REAPER.contains(name)
