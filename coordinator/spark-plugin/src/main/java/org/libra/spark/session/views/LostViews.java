@@ -18,8 +18,8 @@ import org.libra.spark.compat.CaseClass;
 import org.libra.spark.protocol.SessionObjectFormats;
 
 /**
- * Keeps the name of a lost temporary view from meaning a table (I41). A placeholder has the name
- * until the user creates the view again, or drops it. Each query that reads it fails.
+ * Keeps the name of a lost temporary view from meaning a table. A placeholder has the name until
+ * the user creates the view again, or drops it. Each query that reads it fails.
  */
 public record LostViews(SparkSession session) implements PlanRule {
   /** The kind of a placeholder in a session's log. */
