@@ -26,7 +26,8 @@ WITHOUT_CALLER = {
     "they keep the records of a client's session or operation, which can outlast the client's call": """
         client_session is_client_session touch_client_session continue_client_session session_state record_session_state
         client_operation until_started has_client_here is_active is_abandoned record_client operations_here limit_error
-        record_streaming_query end_operation is_suspended lacks_spark_session can_resume new_prober""",
+        record_streaming_query end_operation is_suspended lacks_spark_session can_resume new_prober
+        end_with_connection""",
 }
 IMPL = re.compile(r"^impl (Core|\w+Service) \{$(.*?)^\}", re.M | re.S)
 METHOD = re.compile(r"^    (pub\S* )?(?:const |async )?fn (\w+)(.*?)\{$", re.M | re.S)

@@ -151,7 +151,7 @@ enum AdminCommand {
     /// The Spark servers: list, guarantees, add, set, drain, undrain, remove.
     #[command(subcommand)]
     Servers(servers::ServersCommand),
-    /// The locks of tables: list, release.
+    /// The locks of tables: list, release, accept.
     #[command(subcommand)]
     Locks(locks::LocksCommand),
     /// The settings of the cluster: list, set, reset.
