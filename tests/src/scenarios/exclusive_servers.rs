@@ -13,7 +13,7 @@ use reqwest::{Method, RequestBuilder};
 use super::steps::{count_markers, kill_and_restart, pause, try_send};
 use super::{Options, Scenario};
 use crate::fault_loop::Client;
-use crate::harness::{Api, Cluster, Marker, Standalone, Statement, Submit, until_some};
+use crate::harness::{Api, Cluster, Marker, Metastore, Standalone, Statement, Submit, until_some};
 use crate::load::targets::Targets;
 use crate::report::Report;
 use crate::rng::Rng;
@@ -42,7 +42,11 @@ impl Scenario for ExclusiveServers {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
         let spark = Standalone::start(32, 20).await?;
         let table = tempfile::tempdir()?;
-        let builder = Cluster::on(NOWHERE).isolated(self.sessions as usize + 2);
+        let metastore = Metastore::start().await?;
+        let builder = Cluster::on(NOWHERE)
+            .isolated(self.sessions as usize + 2)
+            .set("spark.catalog.metastore", metastore.uri())
+            .set("spark.catalog.warehouse", metastore.warehouse());
         let mut cluster = spark.configure_cluster(builder).start().await?;
         let writers = (1..=self.sessions).map(|number| Writer {
             session: format!("s-{number}"),
@@ -116,14 +120,15 @@ struct Writer {
 
 impl Client for Writer {
     async fn step(&mut self, report: &mut Report) -> Result<()> {
+        let name = format!("marks_{}", self.session.replace('-', "_"));
         let create = format!(
-            "CREATE TABLE IF NOT EXISTS marks (marker STRING) USING parquet LOCATION '{}'",
+            "CREATE TABLE IF NOT EXISTS {name} (marker STRING) USING parquet LOCATION '{}'",
             self.table
         );
         let marker = format!("m-{}", Marker::new());
-        let insert = format!("INSERT INTO marks VALUES ('{marker}')");
+        let insert = format!("INSERT INTO {name} VALUES ('{marker}')");
         let mut ended = self.statement(&insert).await?;
-        // A new driver does not know the tables of the previous one.
+        // A kill can also hit the creation of the table.
         while ended.error_class() == Some("TABLE_OR_VIEW_NOT_FOUND") {
             self.statement(&create).await?;
             ended = self.statement(&insert).await?;

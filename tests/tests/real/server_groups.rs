@@ -4,17 +4,15 @@ use anyhow::{Result, ensure};
 use libra_tests::harness::{ADMIN_TOKEN, Metastore};
 use libra_tests::scenarios::{self, server_groups::script_for};
 
-use crate::privileges::launching_node;
+use crate::privileges::launching_node_on;
 
 /// The servers run in local mode, which is much cheaper than the scenario's Standalone cluster.
 #[tokio::test]
 async fn real_sessions_of_all_ports_survive_scaling_to_zero() -> Result<()> {
     let metastore = Metastore::start().await?;
-    let node = launching_node()?
+    let node = launching_node_on(&metastore)?
         .with_logins()
         .without_authorization()
-        .set("spark.catalog.metastore", metastore.uri())
-        .set("spark.catalog.warehouse", metastore.warehouse())
         .start()
         .await?;
     let mut script = script_for(&node, ADMIN_TOKEN).await?;

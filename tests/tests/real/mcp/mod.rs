@@ -1,10 +1,10 @@
 //! Agents use a real Spark through `/mcp`. The tests of privileges try each kind of statement as a `query`.
 
 use anyhow::Result;
-use libra_tests::harness::{BorrowedSpark, Libra, SparkServer};
+use libra_tests::harness::{BorrowedSpark, Libra, Metastore, SparkServer};
 use libra_tests::scenarios;
 
-use crate::privileges::{launching_node, run_with_authorization, run_with_logins};
+use crate::privileges::{launching_node_on, run_with_authorization, run_with_logins};
 
 const SCRIPT: &str = "real/mcp/tools.py";
 
@@ -17,7 +17,8 @@ async fn real_mcp_tools_work_with_authorization_on() -> Result<()> {
 
 #[tokio::test]
 async fn long_real_agents_work_on_exclusive_servers() -> Result<()> {
-    let node = launching_node()?
+    let metastore = Metastore::start().await?;
+    let node = launching_node_on(&metastore)?
         .set("libra.session.mode", "ISOLATED")
         .set("libra.mcp", "write");
     run_with_authorization(node, SCRIPT, &["repeats"])

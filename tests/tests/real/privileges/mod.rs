@@ -10,8 +10,8 @@ mod setup;
 
 use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{
-    ADMIN_TOKEN, Cluster, Libra, LibraBuilder, SharedSpark, SparkBuilder, SparkServer, Yarn, libra,
-    run_users, tokens_of_users, until_some,
+    ADMIN_TOKEN, Cluster, Libra, LibraBuilder, Metastore, SharedSpark, SparkBuilder, SparkServer,
+    Yarn, libra, run_users, tokens_of_users, until_some,
 };
 use libra_tests::rng::seed;
 use libra_tests::scene::{NOWHERE, TIME_LIMIT};
@@ -44,6 +44,13 @@ pub(crate) fn with_local_drivers(node: LibraBuilder) -> Result<LibraBuilder> {
 /// A node that has no Spark server but those that it launches.
 pub(crate) fn launching_node() -> Result<LibraBuilder> {
     with_local_drivers(Libra::on(NOWHERE).set("spark.launch.master", "local[2]"))
+}
+
+/// Like [`launching_node`], for servers that create tables.
+pub(crate) fn launching_node_on(metastore: &Metastore) -> Result<LibraBuilder> {
+    Ok(launching_node()?
+        .set("spark.catalog.metastore", metastore.uri())
+        .set("spark.catalog.warehouse", metastore.warehouse()))
 }
 
 /// Like [`run_with_authorization`], but all users may use all tables.
@@ -327,7 +334,8 @@ async fn long_real_two_streaming_queries_never_share_a_checkpoint() -> Result<()
 
 #[tokio::test]
 async fn long_real_privileges_hold_in_exclusive_servers() -> Result<()> {
-    let node = launching_node()?.set("libra.session.mode", "ISOLATED");
+    let metastore = Metastore::start().await?;
+    let node = launching_node_on(&metastore)?.set("libra.session.mode", "ISOLATED");
     run_with_authorization(node, "real/privileges/exclusive_server.py", &[]).await?;
     Ok(())
 }

@@ -14,6 +14,9 @@ for user in ("alice", "bob"):
     app_ids.add(app_id)
 assert len(app_ids) == 2, app_ids
 
+# These servers have no metastore.
+fails(lambda: rest("alice")("CREATE TABLE lost (id INT) USING parquet"), "spark.catalog.metastore")
+
 fails(lambda: call("bob", "GET", "sessions/default@alice/server"), "session-not-found")
 fails(lambda: call("bob", "POST", "sessions/default@alice/statements", {"code": "SELECT 1"}), "session-not-found")
 fails(lambda: rest("admin")("SELECT 1"), "server-group-full")

@@ -122,6 +122,9 @@ class HookOrderTest {
           BEFORE_EXECUTION | RecheckOwnership | ExpireGrants RecordOwners KeepOwnerOnReplace
           # Its wrapper hides the command, and stores the owner that the command has.
           BEFORE_EXECUTION | AddTableLocks KeepOwnerOnReplace RecordVisibleChanges | KeepUntilReplaced
+          # A user without the privilege gets the usual error. A wrapper hides the command.
+          BEFORE_EXECUTION | PrivilegeCheck | RefuseShortLivedObjects
+          BEFORE_EXECUTION | RefuseShortLivedObjects | AddTableLocks
           # It reads the owner of a new table after these have stored it.
           BEFORE_EXECUTION | ExpireGrants | RecordOwners KeepOwnerOnReplace
           # It records the files and snapshots that the query gets. Cached rows must not be older.

@@ -36,6 +36,7 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.Operations;
@@ -418,6 +419,32 @@ class NoEffectsTest {
       cases.assertFailuresReportTheNewColumn();
     } finally {
       test.server.spark.removePolicies();
+    }
+  }
+
+  @Test
+  void aLaunchedServerCreatesNoPermanentObjectInACatalogThatEndsWithIt() {
+    DriverContext.setExclusive(true);
+    try {
+      for (String request :
+          List.of(
+              "CREATE TABLE lost (id INT) USING parquet",
+              "CREATE TABLE lost USING csv LOCATION '$DIR/lost' AS SELECT 1 id",
+              "CREATE TABLE lost LIKE hr.staff",
+              "CREATE OR REPLACE VIEW lost AS SELECT 1 id",
+              "CREATE FUNCTION lost() RETURN 1",
+              "CREATE SCHEMA IF NOT EXISTS lost",
+              "Command write_operation { $ROWS table { table_name: 'lost' save_method: 1 } }")) {
+        assertRefusedWithoutChange(request, "spark.catalog.metastore");
+      }
+      test.run(
+          "admin",
+          "CREATE SCHEMA IF NOT EXISTS default",
+          "CREATE TEMP FUNCTION kept() RETURN 1",
+          "CREATE TEMP VIEW kept AS SELECT 1 id",
+          "INSERT OVERWRITE DIRECTORY '$DIR/kept' USING csv TABLE kept");
+    } finally {
+      DriverContext.setExclusive(false);
     }
   }
 

@@ -86,6 +86,7 @@ import org.libra.spark.resultcache.ResultCache;
 import org.libra.spark.scheduling.FindPreemptibleStages;
 import org.libra.spark.scheduling.ReturnCommandRowsFromDriver;
 import org.libra.spark.scheduling.diagnostics.NestingLimit;
+import org.libra.spark.session.CatalogId;
 import org.libra.spark.session.ClearOwnCache;
 import org.libra.spark.session.GlobalTempViewsByUser;
 import org.libra.spark.session.ListOwnUploads;
@@ -120,6 +121,7 @@ import org.libra.spark.write.rules.RecordVisibleChanges;
 import org.libra.spark.write.rules.RefuseHiddenWrites;
 import org.libra.spark.write.rules.RefuseIncompleteCommits;
 import org.libra.spark.write.rules.RefuseRowChangesInFiles;
+import org.libra.spark.write.rules.RefuseShortLivedObjects;
 import org.libra.spark.write.rules.RegisterCancellableWrites;
 import org.libra.spark.write.rules.VerifyExecutedWrites;
 import org.libra.spark.write.streams.ManagedCheckpoints;
@@ -141,6 +143,10 @@ public final class HookOrder {
       hooks.add(afterOptimization("TimeTravel", PrivilegeCheck::checkTimeTravelSubquery));
       hooks.add(afterOptimization("ReloadKeptTables", ReloadKeptTables::checkTimeTravelSubquery));
     }
+    hooks.add(
+        beforeExecution(
+            "RefuseShortLivedObjects",
+            it -> new RefuseShortLivedObjects(it, CatalogId::endsWithServer)));
     hooks.addAll(forLocks());
     hooks.add(beforeExecution("RerunAfterConflict", RerunAfterConflict::new));
     hooks.add(beforeExecution("RecheckOwnership", RecheckOwnership::new));

@@ -12,11 +12,13 @@ import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
+import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.util.Utils;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.compat.iceberg.IcebergAuth;
 import org.libra.spark.protocol.Json;
 import scala.Tuple2;
+import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Identifies the tables and the {@link SharedDirectory} of a server. Libra moves a session for load
@@ -29,6 +31,11 @@ public final class CatalogId {
 
   /** Matches a database that lives inside the server's process. */
   private static final Pattern EMBEDDED = Pattern.compile("jdbc:derby:(?!//)|:mem(ory)?:|InMemory");
+
+  /** Matches a database in memory, or in the working directory of the server. */
+  static final Pattern SHORT_LIVED =
+      Pattern.compile(
+          "jdbc:derby:(?!(directory:|.*databaseName=)?/)|:mem(ory)?:|InMemory(Catalog)?$");
 
   private static final Pattern LOOPBACK = Pattern.compile("//(localhost|127\\.|\\[::1])");
 
@@ -72,16 +79,28 @@ public final class CatalogId {
     return Hashing.sha256().hashUnencodedChars(isOnThisMachine ? text + host : text).toString();
   }
 
-  /** Returns whether a catalog ends with this server. {@code settings} are those of a session. */
+  /** Returns whether a catalog lives in this server. {@code settings} are those of a session. */
   public static boolean isEmbedded(
       String catalog, Map<String, String> settings, SparkContext context) {
+    return isStoredIn(EMBEDDED, catalog, settings, context);
+  }
+
+  /** Returns whether a later server would not find the objects of a catalog. */
+  public static boolean endsWithServer(String catalog, SparkSession session) {
+    Map<String, String> settings =
+        CollectionConverters.asJava(session.sessionState().conf().getAllConfs());
+    return isStoredIn(SHORT_LIVED, catalog, settings, session.sparkContext());
+  }
+
+  private static boolean isStoredIn(
+      Pattern database, String catalog, Map<String, String> settings, SparkContext context) {
     if (catalog.equals(Catalogs.SESSION_CATALOG)
-        && EMBEDDED.matcher(metastore(context.conf(), context.hadoopConfiguration())).find()) {
+        && database.matcher(metastore(context.conf(), context.hadoopConfiguration())).find()) {
       return true;
     }
     return settings.entrySet().stream()
         .filter(it -> (it.getKey() + ".").startsWith("spark.sql.catalog." + catalog + "."))
-        .anyMatch(it -> EMBEDDED.matcher(it.getValue()).find());
+        .anyMatch(it -> database.matcher(it.getValue()).find());
   }
 
   /** Says where the session catalog keeps its tables. */

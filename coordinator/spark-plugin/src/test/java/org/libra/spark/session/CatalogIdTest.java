@@ -63,4 +63,18 @@ class CatalogIdTest {
     assertEquals(expected.equals("same"), id.equals(id("", "here")));
     assertEquals(expected.equals("machine"), !id.equals(id(changes, "there")));
   }
+
+  @ParameterizedTest
+  @CsvSource({
+    "true, jdbc:derby:;databaseName=metastore_db;create=true",
+    "true, jdbc:derby:memory:hive",
+    "false, jdbc:derby:;databaseName=/data/hive;create=true",
+    "false, jdbc:derby:/data/hive",
+    "false, jdbc:derby://db/hive",
+    "false, org.apache.iceberg.inmemory.InMemoryFileIO",
+    "false, thrift://a:1"
+  })
+  void anEmbeddedDatabaseOutlivesItsServerOnlyAtAnAbsolutePath(boolean ends, String address) {
+    assertEquals(ends, CatalogId.SHORT_LIVED.matcher(address).find());
+  }
 }
