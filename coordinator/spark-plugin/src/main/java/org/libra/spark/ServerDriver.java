@@ -135,6 +135,7 @@ public final class ServerDriver {
         System.setProperty("spark.sql.artifact.isolation.enabled", "true");
         System.setProperty("spark.sql.artifact.isolation.alwaysApplyClassloader", "true");
       } else {
+        System.setProperty("spark.libra.sharedServer", "false");
         CoreScheduler.disableReservations();
         DriverContext.setExclusive(true);
       }

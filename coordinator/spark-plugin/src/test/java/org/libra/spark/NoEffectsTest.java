@@ -36,7 +36,6 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
-import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.Operations;
@@ -424,7 +423,8 @@ class NoEffectsTest {
 
   @Test
   void aLaunchedServerCreatesNoPermanentObjectInACatalogThatEndsWithIt() {
-    DriverContext.setExclusive(true);
+    var conf = test.server.spark.session("admin").spark().sparkContext().conf();
+    conf.set("spark.libra.sharedServer", "false");
     try {
       for (String request :
           List.of(
@@ -444,7 +444,7 @@ class NoEffectsTest {
           "CREATE TEMP VIEW kept AS SELECT 1 id",
           "INSERT OVERWRITE DIRECTORY '$DIR/kept' USING csv TABLE kept");
     } finally {
-      DriverContext.setExclusive(false);
+      conf.remove("spark.libra.sharedServer");
     }
   }
 

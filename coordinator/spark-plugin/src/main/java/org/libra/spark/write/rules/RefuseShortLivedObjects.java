@@ -55,8 +55,7 @@ public record RefuseShortLivedObjects(
   }
 
   private boolean isLaunched() {
-    return DriverContext.isExclusive()
-        || session.sparkContext().conf().getBoolean("spark.libra.sharedServer", false);
+    return session.sparkContext().conf().contains("spark.libra.sharedServer");
   }
 
   private boolean createsPermanentObject(LogicalPlan command) {
