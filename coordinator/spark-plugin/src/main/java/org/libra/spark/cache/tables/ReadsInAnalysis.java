@@ -24,6 +24,8 @@ import org.apache.spark.sql.catalyst.plans.logical.UnresolvedDataSource;
 import org.apache.spark.sql.catalyst.util.CaseInsensitiveMap$;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
+import org.apache.spark.sql.execution.datasources.DataSource;
+import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
 import org.libra.spark.cache.listings.DirectoryLister;
 import org.libra.spark.cache.listings.FileList;
 import org.libra.spark.cache.listings.ListingHook;
@@ -35,6 +37,7 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.common.operations.Attachment;
 import org.libra.spark.common.operations.Operations;
+import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.registry.LockRegistries;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
@@ -138,11 +141,19 @@ public final class ReadsInAnalysis {
   }
 
   /** Call this after the analysis. Throws if a commit has overlapped a listing of Spark. */
-  static void requireWholeListings() {
+  static void requireWholeListings(LogicalPlan plan) {
     ReadsInAnalysis analysis = current();
-    if (analysis != null && analysis.failure != null) {
+    if (analysis != null
+        && analysis.failure != null
+        && Plans.allNodes(plan).stream().anyMatch(ReadsInAnalysis::isReadOfUser)) {
       throw Errors.throwUnchecked(analysis.failure);
     }
+  }
+
+  /** Spark infers a schema within the same analysis, by a read that expands no wildcards. */
+  private static boolean isReadOfUser(LogicalPlan node) {
+    return RefreshFileLists.listOf(node) instanceof InMemoryFileIndex list
+        && !PrivateMembers.optionsOf(list).get(DataSource.GLOB_PATHS_KEY()).contains("false");
   }
 
   private static ReadsInAnalysis current() {
@@ -202,6 +213,7 @@ public final class ReadsInAnalysis {
         throw error;
       }
       failure = error;
+      return false;
     }
     return !found.isEmpty();
   }

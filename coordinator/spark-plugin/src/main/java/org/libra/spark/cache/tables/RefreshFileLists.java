@@ -148,7 +148,7 @@ public final class RefreshFileLists implements PlanRule {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
     if (afterAnalysis) {
-      ReadsInAnalysis.requireWholeListings();
+      ReadsInAnalysis.requireWholeListings(plan);
       Plans.allNodes(plan).forEach(this::trackIfNew);
       return plan;
     }
