@@ -1,6 +1,7 @@
-//! Batches that restart, while their users lose privileges. The test plays the drivers.
+//! Batches that restart while their users lose privileges, or that die in a commit. The test plays the drivers.
 
 use anyhow::{Context as _, Result, ensure};
+use libra_proto::registry::{FileCommit, Lock};
 use libra_proto::types::{LockReport, PLUGIN_PROTOCOL};
 use libra_tests::harness::{Libra, until, until_some};
 use libra_tests::scene::{TIME_LIMIT, stub};
@@ -78,10 +79,15 @@ impl Driver {
         let secret = variable
             .and_then(|it| it.split(' ').nth(2))
             .context("no secret")?;
-        let lock = libra_proto::registry::Lock {
+        let lock = Lock {
             name: "t".to_owned(),
             is_exclusive: true,
             has_grant: true,
+            commit: Some(FileCommit {
+                table: "s3a://b/t/".to_owned(),
+                directories: vec!["s3a://b/t/p=1/".to_owned()],
+                ..FileCommit::default()
+            }),
             ..Default::default()
         };
         let report = json!(LockReport {
@@ -214,5 +220,78 @@ async fn privileges_are_rechecked_when_a_batch_restarts() -> Result<()> {
         .await?;
         ann.answers(&format!("GET {path}"), 200, words).await?;
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn operators_see_and_accept_an_incomplete_table() -> Result<()> {
+    a_mark_reaches_a_restored_cluster(false).await
+}
+
+/// A lock is stuck only after 20 s.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_a_backup_marks_the_table_of_a_stuck_lock() -> Result<()> {
+    a_mark_reaches_a_restored_cluster(true).await
+}
+
+async fn a_mark_reaches_a_restored_cluster(is_stuck: bool) -> Result<()> {
+    let (stub, master) = (stub().await?, StubMaster::without_drivers().await?);
+    let builder = || Libra::on(stub.connection_string()).set("libra.audit.file", "audit.log");
+    let old = master.configure(builder()).start().await?;
+    let client = Client::new(&old.api);
+    client.json(r#"POST batches {"file": "/a.py"}"#).await?;
+    let driver = Driver::next(&old, &master, "batch-1").await?;
+    driver.lock().await?;
+    if is_stuck {
+        until("a stuck lock", TIME_LIMIT, || async {
+            driver.report(json!({"phase": "running"})).await?;
+            Ok(Admin::of(&old).json("locks list").await?["locks"][0]["ownerIsSilent"] == true)
+        })
+        .await?;
+    } else {
+        driver.end("killed", 137).await?;
+        Admin::of(&old)
+            .until_prints("locks list", "incomplete")
+            .await?;
+    }
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("backup").display().to_string();
+    Admin::of(&old).script(&format!("$ backup {file}")).await?;
+
+    let new = builder().start().await?;
+    let (admin, client) = (Admin::of(&new), Client::new(&new.api));
+    admin.script(&format!("$ restore {file} --yes")).await?;
+    admin
+        .until_script(
+            "$ doctor
+               exit 1
+               s3a://b/t/ may be incomplete
+               overwrite s3a://b/t/p=1/",
+        )
+        .await?;
+    client
+        .answers("GET /servers accept:text/html", 200, "locks accept")
+        .await?;
+    let metric = r#"libra_table_locks{state="incomplete"} 1"#;
+    client
+        .answers("GET /actuator/prometheus", 200, metric)
+        .await?;
+    admin
+        .script(
+            r#"$ locks list -o json
+                 "state": "incomplete"
+                 "owner": "batch-1"
+               $ locks accept s3a://b/t
+                 exit 2
+                 add --yes
+               $ locks accept s3a://b/ --yes
+                 nothing was changed
+               $ locks accept s3a://b/t --yes
+                 were accepted
+               $ locks list
+                 no locks"#,
+        )
+        .await?;
+    until_audited(&new, &[("/what", "incomplete-table-accepted")]).await?;
     Ok(())
 }
