@@ -1,6 +1,7 @@
 //! Users of Delta Lake and Iceberg, with authorization on. The cases are in the Python scripts of this directory.
 
 use std::collections::BTreeMap;
+use std::process::Command;
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::{
@@ -9,6 +10,7 @@ use libra_tests::harness::{
 use libra_tests::scenarios::lake::{cancel_inserts, recover_commits};
 use libra_tests::scenarios::policies;
 
+use crate::common::{TIME_LIMIT, output_of};
 use crate::parameters;
 
 const OWNERS: &str = "real/privileges/owners.py";
@@ -83,6 +85,22 @@ async fn long_real_privileges_are_enforced_with_iceberg_as_the_session_catalog()
     let arguments = [tokens.as_str(), "iceberg_in_metastore", "parquet"];
     run_users("real/lake/privileges.py", &node, &arguments).await?;
     run_users(OWNERS, &node, &[&tokens, "spark_catalog:iceberg"]).await
+}
+
+#[tokio::test]
+async fn long_real_the_flight_jdbc_driver_gets_the_counts_and_rows_of_commands() -> Result<()> {
+    let lake = Lake::start().await?;
+    let spark = quick_spark(&lake).start().await?;
+    let node = Libra::on(&spark.address()).start().await?;
+    let mut java = Command::new("java");
+    java.args(["--add-opens=java.base/java.nio=ALL-UNNAMED", "-cp"])
+        .arg(std::env::var("LIBRA_TEST_FLIGHT_JDBC")?)
+        .arg(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/tests/real/lake/FlightCommands.java"
+        ))
+        .arg(node.flight().to_string());
+    output_of(java, 5 * TIME_LIMIT).await.map(drop)
 }
 
 async fn generate_parameters(spark: SparkBuilder, format: &str) -> Result<()> {

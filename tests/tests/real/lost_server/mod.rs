@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use futures::future::try_join;
 use libra_tests::harness::{GroupProcess, Libra, SparkServer, pyspark, until};
 use serde_json::Value;
@@ -23,6 +23,26 @@ async fn real_sessions_move_when_their_server_is_drained_or_killed() -> Result<(
 #[tokio::test]
 async fn long_real_sessions_survive_moves_and_restarts_of_the_only_server() -> Result<()> {
     kill_servers(2, &[Duration::ZERO, Duration::from_secs(210)], "--long").await
+}
+
+#[tokio::test]
+async fn long_real_only_the_statement_that_exhausts_the_heap_does_not_run_again() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let spark = SparkServer::builder().with_plugin().cores(6);
+    let mut spark = spark.start().await?;
+    let node = Libra::on(&spark.address()).set("libra.scheduler.slots", 8);
+    let node = node.start().await?;
+    let mut command = pyspark()?;
+    command.arg(SCRIPT.replace("notebook.py", "memory.py"));
+    let connect = format!("127.0.0.1:{}", node.connect());
+    command.args([node.api.base(), &connect, &spark.ui_url()]);
+    command.arg(directory.path());
+    let mut users = GroupProcess::start("users", command, &directory.path().join("log"))?;
+    until_printed(&mut users, "ended", 1).await?;
+    spark.restart().await?;
+    let has_succeeded = users.ended(TIME_LIMIT).await?.success();
+    ensure!(has_succeeded, "{}", users.printed()?);
+    Ok(())
 }
 
 /// First drains the server that has the users' sessions, while they run statements. Then kills their server `moves` times

@@ -1,5 +1,7 @@
 //! Unmodified clients of HiveServer2's Thrift protocol, on a real Spark.
 
+mod lost_coordinator;
+
 use anyhow::Result;
 use libra_tests::harness::{
     ADMIN_TOKEN, Certificates, Directory, HiveDriver, Libra, SharedSpark, SparkServer, run_users,
