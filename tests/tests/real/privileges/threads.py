@@ -283,9 +283,12 @@ def select_allows_only_read_only_streaming_until_revoked():
     # Without its commit, the checkpoint has an open batch with Alice's file. It must not be read in the name of Bob's table.
     for file in (FILES / "bob/open/commits").iterdir():
         file.unlink()
+    assert SQL["bob"]("SELECT id FROM bob.followed") == [(1,)]
+    # The table takes another checkpoint only without its log.
+    SQL["bob"]("TRUNCATE TABLE bob.followed")
     resumed = start("bob", "open", source("bob", recursiveFileLookup=True))
     fails(lambda: resumed.toTable("bob.followed").awaitTermination(), DENIED, "alice.db/shared")
-    assert SQL["bob"]("SELECT id FROM bob.followed") == [(1,)]
+    assert SQL["bob"]("SELECT id FROM bob.followed") == []
 
 
 @long_only
