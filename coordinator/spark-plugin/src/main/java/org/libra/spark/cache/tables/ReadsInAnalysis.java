@@ -68,7 +68,7 @@ public final class ReadsInAnalysis {
   /** A read by path that Spark lists itself, and the time since when no commit may overlap it. */
   private record Watch(WholeCommits commits, long since) {}
 
-  /** Answers the indexes that the analysis of this thread creates. */
+  /** Provides the listings for the file indexes that this thread's analysis creates. */
   public static final ListingHook.Source SOURCE =
       new ListingHook.Source() {
         @Override
@@ -196,7 +196,7 @@ public final class ReadsInAnalysis {
     scope.roots().forEach(it -> watches.computeIfAbsent(it, root -> new ArrayList<>()).add(watch));
   }
 
-  /** Returns null if the root belongs to no read by path so far. */
+  /** Returns the watches that cover a directory; null if no read by path covers it. */
   private List<Watch> watchesOf(Path root) {
     return root == null
         ? null

@@ -43,7 +43,7 @@ public final class StatementFiles implements AutoCloseable {
   private final List<FileChange> open = new ArrayList<>();
   private boolean isClosed;
 
-  /** Directories whose marks end if the statement succeeds. */
+  /** The directories that are no longer marked as incomplete if the statement succeeds. */
   private final Set<Path> emptied = new HashSet<>();
 
   /** Directories whose marks end if the statement has removed them. */
