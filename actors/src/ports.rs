@@ -133,6 +133,11 @@ pub trait RegistryPort: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// The session's running statements whose analysis a change of the session waits for.
+    fn awaited_analyses(&self, _id: &SessionId) -> Vec<Arc<StatementRecord>> {
+        Vec::new()
+    }
+
     /// Whether a probe in this Spark session can help the statement.
     fn probe_need(&self, _job: JobId, _spark_session_id: &str) -> ProbeNeed {
         ProbeNeed::Never

@@ -148,6 +148,7 @@ pub(super) fn open(state: &mut State, to: &ActorRef<Message>, conf: Conf) {
             Ok(Opened {
                 incarnation,
                 keeps_state: restored.is_some(),
+                lacks_only_objects: restored.as_ref().is_some_and(|it| it.lacks_only_objects),
                 not_restored: restored.unwrap_or_default().losses,
             })
         };

@@ -21,6 +21,7 @@ use crate::spark::{SparkError, SparkErrorKind};
 use crate::statement::machine::Limits;
 use crate::statement::{Cleaned, Outcome, Runner, Watcher, spans};
 
+use super::analyses;
 use super::connection::{self, Conf};
 use super::message::{Message, Opened, Proposal};
 use super::state::{Running, State, intents_of};
@@ -45,6 +46,7 @@ pub(super) fn handle(me: &Me, message: Message, state: &mut State) {
                     incarnation: *incarnation,
                     keeps_state: false,
                     not_restored: String::new(),
+                    lacks_only_objects: false,
                 };
                 propose_incarnation(me, state, Proposal::Ui, found);
             }
@@ -107,6 +109,7 @@ fn reconcile(me: &Me, state: &mut State) {
             adopt_incarnation(me, state, &view);
             run_statements(me, state, &view);
             probe_statements(state);
+            analyses::watch(state);
         }
         SessionState::Closing => {
             adopt_incarnation(me, state, &view);
@@ -183,6 +186,7 @@ fn adopt_incarnation(me: &Me, state: &mut State, view: &SessionView) {
     if state.incarnation.as_ref() != Some(committed) {
         state.incarnation = Some(committed.clone());
         state.probes.clear();
+        state.analyses.clear();
         connection::pace_keep_alive(state, me);
         connection::find_ui(state, me);
     }
@@ -195,6 +199,7 @@ fn propose_incarnation(me: &Me, state: &mut State, what: Proposal, opened: Opene
         incarnation: Some(opened.incarnation),
         keeps_state: opened.keeps_state,
         not_restored: opened.not_restored,
+        lacks_only_objects: opened.lacks_only_objects,
     };
     connection::propose(state, me, what, command::Kind::OpenSession(open));
 }

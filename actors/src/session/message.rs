@@ -55,6 +55,8 @@ pub(crate) struct Opened {
     pub(crate) keeps_state: bool,
     /// What could not be restored from the previous Spark session, with the reasons. Empty if nothing is missing.
     pub(crate) not_restored: String,
+    /// Whether the current schema and the settings were restored.
+    pub(crate) lacks_only_objects: bool,
 }
 
 /// Kinds of proposals by a session actor. At most one of each kind is pending.

@@ -7,6 +7,7 @@
 //! **Invariant:** only the registry says what should run. The actor acts only while the registry names this
 //! node and this epoch, and while this node holds its lease.
 
+mod analyses;
 mod begun;
 mod conf;
 mod connection;

@@ -50,6 +50,8 @@ pub(crate) struct State {
     pub(crate) runners: BTreeMap<JobId, Running>,
     /// The tasks that probe queued statements in the current Spark session.
     pub(crate) probes: BTreeMap<JobId, AbortOnDrop>,
+    /// The tasks that wait for the analysis of running statements, by statement and operation.
+    pub(crate) analyses: BTreeMap<(JobId, String), AbortOnDrop>,
     /// Running statements that may already have been sent to Spark.
     pub(crate) sent: SentStatements,
     /// Running statements that Spark never received, because their Spark session was already gone.
@@ -103,6 +105,7 @@ impl State {
             incarnation: None,
             runners: BTreeMap::new(),
             probes: BTreeMap::new(),
+            analyses: BTreeMap::new(),
             sent: SentStatements::default(),
             never_sent: BTreeSet::new(),
             cleaning: BTreeSet::new(),

@@ -852,6 +852,7 @@ mod tests {
             Call::PushSettings(&read("pool-settings")),
             Call::OpenSession(&read("session-open")),
             Call::SessionChanges(&read("session-changes-request")),
+            Call::IsAnalyzed(""),
             Call::ExchangeFile(&read("file-exchange")),
             Call::Probe(&read("probe")),
             Call::NextRowsRequest(""),

@@ -75,6 +75,8 @@ pub(super) enum Call<'a> {
     PushSettings(&'a PoolSettings),
     OpenSession(&'a Open),
     SessionChanges(&'a ChangesRequest),
+    /// With `SESSION/OPERATION/USER`.
+    IsAnalyzed(&'a str),
     ExchangeFile(&'a FileExchange),
     Probe(&'a ProbeRequest),
     /// With the id of this cluster's registry.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use libra_proto::registry::{
     SessionObject, SessionStateChange, SessionStateRecord, StatementError,
 };
-use libra_proto::types::{ErrorClass, MAX_SESSION_STATE_BYTES};
+use libra_proto::types::{ErrorClass, MAX_SESSION_STATE_BYTES, lost_views};
 use prost::Message as _;
 
 use super::context::Unusable;
@@ -23,12 +23,19 @@ const CHANGES_LIMIT: Duration = Duration::from_secs(60);
 /// Timeout for that report during a move. It is short, because the session's calls are refused meanwhile. A failed move
 /// is tried again.
 const HANDOFF_LIMIT: Duration = Duration::from_secs(3);
+/// Timeout for the question whether an operation is analyzed. The caller asks again.
+const ANALYSIS_LIMIT: Duration = Duration::from_secs(3);
+
+/// The kinds of state that can affect a statement which does not name them.
+const AMBIENT_KINDS: [&str; 3] = ["schema", "path", "setting"];
 
 /// The outcome of [`SparkSession::restore_state`].
 #[derive(Debug, Default)]
 pub struct Restored {
     /// The objects that could not be restored, with the reasons. Empty if there are none.
     pub losses: String,
+    /// Whether the current schema and the settings were restored.
+    pub lacks_only_objects: bool,
     /// A hash of the server's settings and release. Empty if the coordinator cache must not be used.
     pub environment: String,
 }
@@ -84,7 +91,11 @@ impl SparkSession {
                 return Err(SparkError::rejected(&message));
             }
         };
-        let losses = if state.is_some_and(|state| state.too_large) {
+        let is_too_large = state.is_some_and(|state| state.too_large);
+        let is_ambient = |what: &str| AMBIENT_KINDS.iter().any(|kind| what.starts_with(kind));
+        let lacks_only_objects =
+            !is_too_large && !opened.not_restored.iter().any(|it| is_ambient(&it.what));
+        let losses = if is_too_large {
             "its state was too large to keep".to_owned()
         } else {
             let failed = opened
@@ -95,6 +106,7 @@ impl SparkSession {
         };
         Ok(Some(Restored {
             losses,
+            lacks_only_objects,
             environment: opened.environment,
         }))
     }
@@ -152,10 +164,18 @@ impl SparkSession {
         };
         // The command that carries this change must fit into the registry's log.
         if change.encoded_len() as u64 > MAX_SESSION_STATE_BYTES {
-            change.objects.clear();
+            change.objects = lost_views(&change.objects);
             change.too_large = true;
         }
         Ok(change)
+    }
+
+    /// Whether a change of the session can no longer alter what the operation means. False if Spark does not say so.
+    pub(crate) async fn is_analyzed(&self, operation_id: &str) -> bool {
+        let attempt = format!("{}/{operation_id}/{}", self.session_id(), self.user_id());
+        let call = Call::IsAnalyzed(&attempt);
+        let answer = self.client().call_plugin(call, ANALYSIS_LIMIT).await;
+        matches!(answer, Ok(Some(true)))
     }
 
     /// The error if the plug-in does not know the session, because Spark was restarted.

@@ -171,8 +171,8 @@ pub struct WaitingFor {
     /// pool already runs its maximum number of statements. `pool-paused`: an operator has paused the pool.
     /// `session-starting`: the statement's session has no Spark session yet. `spark-unreachable`: Spark does not
     /// answer. `table`: the statement runs, and needs a table that other statements write. `spark-busy`: Spark still
-    /// computes statements that have ended. `earlier-statement`: the statement belongs to a Livy session, whose
-    /// statements run in order. `core`: the statement runs, but all its tasks wait for cores. `equal-query`: an equal
+    /// computes statements that have ended. `earlier-statement`: an earlier statement of its session comes first,
+    /// such as a `USE`. `core`: the statement runs, but all its tasks wait for cores. `equal-query`: an equal
     /// query runs, and this one will get its result. `server-starting`: a Spark server of its server group is starting.
     /// `group-at-max`: its server group needs more servers than it may have. `no-capacity`: Spark's cluster has no capacity
     /// for another server. `recovery`: its server was lost during its commit, and the outcome is not known yet.

@@ -99,7 +99,7 @@ async fn changing_the_sharing_level_resets_the_default_session() {
     assert_eq!(refused.json["error"]["errorClass"], "LIBRA_SESSION_RESET");
     refused.assert_contains("the sharing level was changed");
     assert!(!refused.header("libra-session-reset").is_empty());
-    assert_eq!(submit(&ann, "SELECT 1", &[]).await.json["state"], "queued");
+    assert_eq!(submit(&ann, "USE sales", &[]).await.json["state"], "queued");
     assert_eq!(
         ann.get("/api/v1/sessions").await.each("sessions", "user"),
         json!(["ann"])

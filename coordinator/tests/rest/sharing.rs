@@ -16,7 +16,7 @@ async fn run_as(node: &TestNode, user: &str, code: &str) -> Answer {
 }
 
 #[tokio::test]
-async fn after_a_session_reset_the_first_insert_of_each_user_fails() {
+async fn after_a_session_reset_the_inserts_of_each_user_fail_until_a_use() {
     let node = TestNode::shared().await;
     run_as(&node, "ana", "USE sa").await;
     run_as(&node, "ben", "INSERT INTO t SELECT 1").await;
@@ -32,7 +32,10 @@ async fn after_a_session_reset_the_first_insert_of_each_user_fails() {
         assert_eq!(refused.json["error"]["errorClass"], "LIBRA_SESSION_RESET");
         assert!(refused.header("libra-session-reset").ends_with('Z'));
         let repeated = run_as(&node, user, "INSERT INTO t SELECT 2").await;
-        assert_eq!(repeated.json["state"], "queued");
+        repeated.assert_contains("refused until you send USE");
+        run_as(&node, user, "USE sa").await;
+        let repeated = run_as(&node, user, "INSERT INTO t SELECT 2").await;
+        assert_eq!(repeated.json["waitingFor"]["reason"], "earlier-statement");
     }
 }
 

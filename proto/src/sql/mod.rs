@@ -5,11 +5,13 @@ mod blocks;
 mod effects;
 mod result_cache;
 mod script;
+mod session_changes;
 pub mod unclassified;
 
 pub use effects::{Effects, Output, SessionEffect, Steps, Writes, classify};
 pub use result_cache::{is_connection_setup, may_name_table, query_hash};
 pub use script::{Script, split};
+pub use session_changes::session_change;
 
 /// Keywords that auto-completion offers, separated by spaces.
 pub const KEYWORDS: &str = "\

@@ -17,6 +17,8 @@ pub enum ErrorClass {
     /// The Spark session for which the statement was accepted is gone, and with it the session state that the
     /// statement may need.
     SessionReset,
+    /// The statement cannot run in the order in which it was sent, relative to a change of its session such as `USE`.
+    SessionOrder,
     /// The statement's session was closed.
     SessionClosed,
     /// Spark cancelled the statement, although Libra had not asked for that.
@@ -32,12 +34,13 @@ pub enum ErrorClass {
 }
 
 impl ErrorClass {
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Timeout,
         Self::OutcomeUnknown,
         Self::ServerLost,
         Self::ResultLost,
         Self::SessionReset,
+        Self::SessionOrder,
         Self::SessionClosed,
         Self::Interrupted,
         Self::SparkUnreachable,
@@ -59,6 +62,7 @@ impl ErrorClass {
             Self::ServerLost => "LIBRA_SERVER_LOST",
             Self::ResultLost => "LIBRA_RESULT_LOST",
             Self::SessionReset => "LIBRA_SESSION_RESET",
+            Self::SessionOrder => "LIBRA_SESSION_ORDER",
             Self::SessionClosed => "LIBRA_SESSION_CLOSED",
             Self::Interrupted => "LIBRA_INTERRUPTED",
             Self::SparkUnreachable => "LIBRA_SPARK_UNREACHABLE",
@@ -76,6 +80,7 @@ impl ErrorClass {
             Self::ServerLost => "08006",
             Self::ResultLost => "58030",
             Self::SessionReset | Self::SessionClosed | Self::ClientLost => "08003",
+            Self::SessionOrder => "55000",
             Self::SparkUnreachable => "08001",
             Self::LimitExceeded => "54000",
             Self::ProgramFailed => "38000",

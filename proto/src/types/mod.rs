@@ -66,7 +66,9 @@ pub use servers::{
     AS_USER_PREFIX, DEFAULT_GROUP, FILE_HASH_KEY, MAX_FAILED_STARTS, exclusive_name, group_name,
     session_of_server, stored_group, suspended_server_name,
 };
-pub use session_state::{CACHE_OBJECT, LOST_OBJECT, MAX_SESSION_STATE_BYTES, UPLOAD_OBJECT};
+pub use session_state::{
+    CACHE_OBJECT, LOST_OBJECT, MAX_SESSION_STATE_BYTES, UPLOAD_OBJECT, lost_views,
+};
 pub use setting::AUTHORIZATION_SETTING;
 pub use size::parse_bytes;
 pub use upload::UploadReference;

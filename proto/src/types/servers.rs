@@ -129,6 +129,14 @@ impl SessionRecord {
             && self.client.as_ref().is_some_and(|it| it.is_displaced)
     }
 
+    /// Whether a close still changes something after the session's end: it discards kept state, or the record of a loss.
+    pub fn has_remains(&self) -> bool {
+        self.is_displaced()
+            || self.has_state
+            || self.lost_state.is_some()
+            || self.lost_schema.is_some()
+    }
+
     /// Whether the client has recently made a call, other than a statement, that waits for a server.
     pub fn has_waiting_call(&self, now_ms: u64) -> bool {
         self.called_at_ms != 0 && now_ms < self.called_at_ms.saturating_add(CALL_COUNTS_FOR_MS)

@@ -117,7 +117,7 @@ pub(super) async fn get(call: &Call) -> Result<Vec<u8>, Failure> {
 pub(super) async fn close(call: &Call) -> Result<Vec<u8>, Failure> {
     let id = call.session_id()?;
     let known = call.services.sessions.client_session(&id);
-    if known.is_some_and(|known| known.state().is_live() || known.is_displaced()) {
+    if known.is_some_and(|known| known.state().is_live() || known.has_remains()) {
         let caller = call.caller_now();
         call.services.sessions.close_session(&caller, &id).await?;
     }

@@ -278,6 +278,10 @@ impl RegistryPort for RaftRegistry {
         })
     }
 
+    fn awaited_analyses(&self, id: &SessionId) -> Vec<Arc<StatementRecord>> {
+        self.view(|registry| registry.awaited_analyses(id))
+    }
+
     fn probe_need(&self, job: JobId, spark_session_id: &str) -> ProbeNeed {
         self.view(|registry| {
             let is_in_session = |statement: &StatementRecord| {

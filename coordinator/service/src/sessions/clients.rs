@@ -339,7 +339,7 @@ impl SessionService {
             idempotency_key: String::new(),
             body_hash: Vec::new(),
         };
-        match self.create_session_in(caller, group, new).await {
+        match self.create_session_in(caller, group, new, true).await {
             Ok(session) => Ok(session.record),
             Err(error) if error.code == ErrorCode::SessionTaken => {
                 self.core.require_own_session(caller, &id)?;
@@ -425,7 +425,7 @@ impl SessionService {
     /// Whether the caller's next statement in the session is refused, because the session has lost a part of its state.
     pub fn has_unreported_loss(&self, caller: &Caller, id: &SessionId) -> bool {
         self.core
-            .view(|registry| registry.has_unreported_loss(id, caller.user.as_str()))
+            .view(|registry| registry.refuses_after_loss(id, caller.user.as_str()))
     }
 
     /// What this node knows about the state of a session in Spark.

@@ -96,15 +96,17 @@ impl SessionService {
         caller: &Caller,
         new: NewSession,
     ) -> Result<SessionSnapshot, ServiceError> {
-        self.create_session_in(caller, &self.pools.group_for(caller, ""), new)
+        self.create_session_in(caller, &self.pools.group_for(caller, ""), new, false)
             .await
     }
 
+    /// `is_implicit` = the caller has not asked for a new session, so an ended one keeps its state or its loss.
     pub(crate) async fn create_session_in(
         &self,
         caller: &Caller,
         group: &str,
         new: NewSession,
+        is_implicit: bool,
     ) -> Result<SessionSnapshot, ServiceError> {
         caller.may_run()?;
         self.core.check_accepts_work()?;
@@ -140,6 +142,7 @@ impl SessionService {
         let timeout = new.timeout_minutes.map(|m| Duration::from_secs(m * 60));
         let mut create = self.create_command(id_text, &caller.user, group, new.conf, timeout)?;
         create.idempotency_key = key;
+        create.is_implicit = is_implicit;
         let mut has_waited = false;
         let applied = loop {
             let kind = || command::Kind::CreateSession(create.clone());
@@ -345,7 +348,7 @@ impl SessionService {
         })
     }
 
-    /// Closes a session. Does nothing if the session is already closing or closed. Users who close their own session
+    /// Closes a session. An expired session loses the state that it has kept. Users who close their own session
     /// are not notified that its state is lost.
     ///
     /// # Errors
@@ -389,7 +392,7 @@ impl SessionService {
         if matches!(
             found.record.state(),
             SessionState::Closing | SessionState::Closed
-        ) && !found.record.is_displaced()
+        ) && !found.record.has_remains()
         {
             return Ok(());
         }
@@ -482,7 +485,7 @@ fn is_listed(registry: &Registry, caller: &Caller, session: &SessionRecord) -> b
     if registry.is_superseded(&session.session_id) {
         return session.state().is_live() && caller.may_observe().is_ok();
     }
-    caller.sees_session(session)
+    caller.sees_session(session) && !registry.is_only_remembered(session)
 }
 
 fn validate(new: &NewSession, launched: Option<&Spark>) -> Result<(), ServiceError> {

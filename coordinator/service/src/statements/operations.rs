@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use libra_actors::probes::Prober;
 use libra_proto::registry::{
-    Attend, CancelStatements, Finish, Forwarded, NoteSessionState, SessionRecord,
+    Attend, CancelStatements, Finish, Forwarded, NoteSessionState, SessionChange, SessionRecord,
     SessionStateChange, StatementError, StatementRecord, StatementSource, StatementState,
     StreamingQuery, Submit, UpdateOperation, Written, applied, command,
 };
 use libra_proto::sql::classify;
+use libra_proto::sql::session_change;
 use libra_proto::types::{JobId, SessionId};
 use libra_raft::registry::Registry;
 use tokio::time::Instant;
@@ -52,6 +53,18 @@ impl InterruptTarget {
             Self::Tag(tag) => forwarded.tags.contains(tag),
             Self::Operation(id) => record.operation_id == *id,
         })
+    }
+}
+
+/// How an operation takes part in the order of its session. Each call of a client returns only when it is done, so
+/// operations overlap only if they come from several threads. Such threads create views of their own all the time, and
+/// must not wait for each other. Only what affects all their statements is ordered.
+fn ordered_change(code: &str) -> SessionChange {
+    match session_change(code) {
+        change @ (SessionChange::Schema | SessionChange::Settings) => change,
+        SessionChange::Unspecified | SessionChange::Objects | SessionChange::IfTemporary => {
+            SessionChange::Unspecified
+        }
     }
 }
 
@@ -115,6 +128,7 @@ impl OperationService {
                 .forwarded(&query.session, &query.operation_id)
                 .is_none();
             is_new
+                && !registry.has_pending_change(&query.session, caller.user.as_str())
                 && registry
                     .exceeded_budget([&query.pool, &limiting_pool], now_ms)
                     .is_none()
@@ -147,6 +161,7 @@ impl OperationService {
             limiting_pool: self.pools.limiting_pool(caller, &operation.pool),
             pool: operation.pool,
             effects: Some(classify(&operation.code).into()),
+            session_change: ordered_change(&operation.code).into(),
             code: operation.code,
             description: operation.description,
             tags: operation.statement_tags,

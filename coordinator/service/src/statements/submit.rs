@@ -6,8 +6,8 @@ use std::time::Duration;
 use libra_actors::failpoint;
 use libra_api::SubmitRequest;
 use libra_proto::parameters::{InvalidParameter, with_parameters};
-use libra_proto::registry::{Mode, StatementSource, Submit, applied, command};
-use libra_proto::sql::classify;
+use libra_proto::registry::{Mode, SessionChange, StatementSource, Submit, applied, command};
+use libra_proto::sql::{classify, session_change};
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::{JobId, SessionId, refusal_of_set};
 use libra_raft::registry::SHARED_SESSION;
@@ -409,10 +409,12 @@ impl StatementService {
         let mut access = self.privileges.statement_access(caller);
         access.is_reader |= caller.only_reads;
         let effects = classify(&request.code);
+        let change = session_change(&request.code);
         let mut submit = Submit {
             failed: refused.map(Box::new),
             session_id: session.to_string(),
-            changes_session: effects.may_add_to_session(),
+            changes_session: effects.may_add_to_session() && change != SessionChange::Unspecified,
+            session_change: change.into(),
             only_reads: effects.only_reads(),
             effects: Some(effects.into()),
             connection_node: match submission.client {

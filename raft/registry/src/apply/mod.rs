@@ -180,6 +180,7 @@ impl Step<'_> {
             Kind::StartStatements(command) => self.start_statements(command),
             Kind::NoteProbe(command) => self.record_probe(command),
             Kind::NoteGiveUp(command) => self.record_give_up(command),
+            Kind::NoteAnalyzed(command) => self.record_analysis(command),
             Kind::Cancel(command) => self.cancel(command),
             Kind::CancelStatements(command) => self.cancel_statements(command),
             Kind::TimeOut(command) => self.time_out(command),

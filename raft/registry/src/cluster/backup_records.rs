@@ -21,9 +21,11 @@ use uuid::Uuid;
 
 use crate::error::reject;
 use crate::nodes::placement::{Load, place};
+use crate::sessions::expiry::forget_resumption;
 use crate::state::lost_state;
 use crate::state::records::{MAX_RESETS, Records, has_ended};
 use crate::statements::lineage_reads;
+use crate::statements::order::leave_order;
 
 /// Sessions restored from a backup give this as the reason for their reset.
 const RESTORE_REASON: &str = "restored from a backup";
@@ -389,7 +391,7 @@ fn end_of(
     statement.error = Some(ErrorClass::OutcomeUnknown.error(message));
     statement.completed_at_ms = now;
     statement.ended_on_node = owner;
-    statement.waits_for_earlier = false;
+    leave_order(&mut statement);
     statement.write = None;
     summary.outcomes_unknown += 1;
     statement
@@ -436,6 +438,10 @@ impl SessionRestorer<'_> {
         let id = session.session_id.clone();
         if let Some(server) = self.moved.get(&session.server) {
             session.server.clone_from(server);
+        }
+        if self.present.feature_level >= libra_proto::types::FOURTH_LEVEL {
+            // A backup has no state of sessions.
+            forget_resumption(&mut session);
         }
         let known = self.present.sessions.get(&id);
         let known = known.map_or(0, |session| session.epoch);

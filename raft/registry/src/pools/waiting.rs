@@ -11,7 +11,8 @@ use crate::state::records::is_open;
 /// Why a queued statement waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WaitReason {
-    /// The statement's session runs statements in order, and this earlier one comes first.
+    /// This earlier statement of the session comes first: one of the two changes the session, or the session runs all
+    /// statements in order.
     EarlierStatement(JobId),
     /// The statement has lost its Spark server, and another such statement runs again first.
     OtherRetry,
@@ -118,8 +119,13 @@ impl Registry {
     fn waiting_in_session(&self, statement: &StatementRecord) -> Option<Waiting> {
         let jobs = self.index.sessions.get(&statement.session_id);
         let active = &jobs.filter(|_| statement.waits_for_earlier)?.active;
+        let earlier = if statement.waits_only_for_changes {
+            self.blocker_of(statement)?
+        } else {
+            *active.first()?
+        };
         Some(Waiting {
-            reason: WaitReason::EarlierStatement(*active.first()?),
+            reason: WaitReason::EarlierStatement(earlier),
             ahead: active.range(..JobId(statement.job)).count() as u64,
         })
     }

@@ -10,7 +10,7 @@ use libra_proto::types::{ErrorClass, JobId};
 
 use crate::apply::limits::Need;
 use crate::apply::{Outcome, Step, done, malformed};
-use crate::state::lost_state;
+use crate::state::{Registry, lost_state};
 
 impl Step<'_> {
     /// Records the node to which the client of a forwarded operation is connected, or that this connection is lost.
@@ -63,6 +63,8 @@ impl Step<'_> {
         }
         self.put_forwarded(job, forwarded);
         self.update_turns();
+        let id = self.statement(job)?.session_id.clone();
+        self.release_held_changes(&id);
         Ok(done(true))
     }
 
@@ -176,25 +178,30 @@ impl Step<'_> {
     }
 
     /// Returns the state that a client may have lost with its previous connection; `None` if nothing was lost. The loss
-    /// is recorded in the client's new session.
+    /// is recorded in the client's new session. The second value is the id of a session that had such state.
     ///
     /// A client that is identified only by its connection cannot say which session it had. When a node ends, all its
     /// clients connect again and get new sessions. If any of a user's cut-off sessions had state, each new session of
     /// this user counts as one that has lost state, until there are as many new sessions as cut-off ones. So some
     /// clients are warned without need, but no client with lost state is missed.
-    pub(super) fn lost_with_connection(&mut self, command: &CreateSession) -> Option<LostState> {
+    pub(super) fn lost_with_connection(
+        &mut self,
+        command: &CreateSession,
+    ) -> Option<(LostState, String)> {
         let connection = command.client.as_ref()?.connection.as_ref()?;
         if connection.is_first {
             return None;
         }
         let sessions = self.registry.index.connected.get(&command.user)?.iter();
         let sessions = sessions.filter_map(|id| self.session(id).ok());
-        let cut_off = sessions.filter(|it| connection_of(it).is_some_and(|it| self.is_cut_off(it)));
+        let cut_off =
+            sessions.filter(|it| connection_of(it).is_some_and(|it| self.registry.is_cut_off(it)));
         let (with_state, without): (Vec<_>, Vec<_>) =
-            cut_off.partition(|it| it.has_state || it.lost_state.is_some());
+            cut_off.partition(|it| it.has_state || lost_state::has_loss(it));
         let last = with_state.first()?;
         let earlier = without.first().unwrap_or(last).session_id.clone();
         let node = connection_of(last).map_or(0, |it| it.node_id);
+        let last = last.session_id.clone();
         self.registry.update_session(&earlier, |session| {
             if let Some(client) = &mut session.client {
                 client.connection = None;
@@ -202,7 +209,7 @@ impl Step<'_> {
         });
         self.session_changed(&earlier);
         let reason = format!("the connection to node {node} was lost");
-        Some(lost_state::loss_for(&command.user, reason, self.now))
+        Some((lost_state::loss_for(&command.user, reason, self.now), last))
     }
 
     /// The data about the client for the record of its new session; `None` if the session has no Spark Connect client.
@@ -214,13 +221,6 @@ impl Step<'_> {
             pool: pool.unwrap_or_default(),
             ..client
         })
-    }
-
-    /// Whether the client has lost its connection, or will lose it soon: its node has restarted, was removed, or is
-    /// DOWN or DRAINING.
-    fn is_cut_off(&self, connection: &ClientConnection) -> bool {
-        let node = self.registry.records.nodes.get(&connection.node_id);
-        node.is_none_or(|node| node.boot_id != connection.boot_id || !node.state().is_up())
     }
 
     /// The client sessions that run on the server of the session `host`: the id and the epoch of each.
@@ -251,6 +251,15 @@ impl Step<'_> {
             error: Some(error),
             ..FailSession::default()
         });
+    }
+}
+
+impl Registry {
+    /// Whether the client has lost its connection, or will lose it soon: its node has restarted, was removed, or is
+    /// DOWN or DRAINING.
+    pub(super) fn is_cut_off(&self, connection: &ClientConnection) -> bool {
+        let node = self.records.nodes.get(&connection.node_id);
+        node.is_none_or(|node| node.boot_id != connection.boot_id || !node.state().is_up())
     }
 }
 

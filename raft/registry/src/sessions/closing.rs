@@ -24,8 +24,13 @@ impl Step<'_> {
         {
             return Err(reject(RejectionCode::ModeShared, id));
         }
-        if session.is_displaced() && command.if_idle_since_ms == 0 {
-            self.forget_displaced(id, command.by_its_user);
+        let has_remains = session.is_displaced()
+            || session.state_kept_until_ms != 0
+            || command.by_its_user
+                && !session.state().is_live()
+                && self.registry.may_be_relied_on(session);
+        if has_remains && command.if_idle_since_ms == 0 {
+            self.forget_state(id, command.by_its_user);
             return Ok(done(true));
         }
         if !session.state().is_live() {
@@ -45,6 +50,9 @@ impl Step<'_> {
         {
             "the sharing level was changed"
         } else {
+            if idle_since != 0 {
+                self.keep_state(id);
+            }
             &command.reason
         };
         self.begin_closing(id, reason);

@@ -3,7 +3,7 @@
 //!
 //! When the level changes, the sessions of the other kind are *superseded*. A superseded session accepts no more
 //! statements, finishes the accepted ones, and is then closed. No state is copied: a user who had state there is
-//! refused once.
+//! refused until a `USE`.
 
 use libra_proto::registry::{Mode, SessionRecord, Sharing};
 use libra_proto::types::{DEFAULT_GROUP, session_of_server};

@@ -132,7 +132,7 @@ impl Step<'_> {
     }
 
     fn loses_nothing(&self, session: &SessionRecord) -> bool {
-        if session.lost_state.is_some() || session.unreported_change_job != 0 {
+        if lost_state::has_loss(session) || session.unreported_change_job != 0 {
             return false;
         }
         if !session.keeps_state {
@@ -154,29 +154,16 @@ impl Step<'_> {
     }
 
     pub(super) fn displace(&mut self, id: &str) {
-        self.set_displaced(id, true);
+        self.keep_state(id);
+        self.registry.amend_session(id, |session| {
+            if let Some(client) = &mut session.client {
+                client.is_displaced = true;
+            }
+        });
         self.begin_closing(
             id,
             "idle, and closed to make room for a new session; its client's next call resumes it",
         );
-    }
-
-    /// Ends a displaced session permanently, so that it cannot be resumed.
-    pub(super) fn forget_displaced(&mut self, id: &str, by_its_user: bool) {
-        self.set_displaced(id, false);
-        self.registry.remove_session_state(id);
-        if by_its_user {
-            self.registry.amend_session(id, lost_state::discard_state);
-        }
-        self.session_changed(id);
-    }
-
-    fn set_displaced(&mut self, id: &str, is_displaced: bool) {
-        self.registry.amend_session(id, |session| {
-            if let Some(client) = &mut session.client {
-                client.is_displaced = is_displaced;
-            }
-        });
     }
 }
 

@@ -5,9 +5,10 @@ use libra_proto::registry::{
     CreateSession, Incarnation, Mode, OpenSession, Rejection, RejectionCode, ResetSession,
     SessionRecord, SessionReset, SessionState, Settings, StatementRecord, StatementState, applied,
 };
-use libra_proto::types::{ErrorClass, JobId, SessionId, group_name};
+use libra_proto::types::{ErrorClass, FOURTH_LEVEL, JobId, SessionId, group_name};
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::expiry::forget_resumption;
 use crate::apply::limits::Need;
 use crate::apply::{Outcome, Step, done, malformed, refuse_ended, stale};
 use crate::error::reject;
@@ -25,9 +26,16 @@ impl Step<'_> {
             return Ok(applied::Result::Session(made));
         }
         let owner = self.check_create(command)?;
+        let has_fourth_level = self.registry.feature_level() >= FOURTH_LEVEL;
+        let is_new = !(self.is_for_client(command)
+            || command.session_id == SHARED_SESSION
+            || command.is_implicit && has_fourth_level);
+        if is_new && has_fourth_level && self.session(&command.session_id).is_ok() {
+            self.forget_state(&command.session_id, true);
+        }
         self.make_session(command, owner);
         self.record_waiting_call(command);
-        if !self.is_for_client(command) && command.session_id != SHARED_SESSION {
+        if is_new {
             // The user wants a new session, even if an earlier session had the same name. So the user is not told
             // about the lost state of the earlier session.
             self.registry
@@ -171,6 +179,7 @@ impl Step<'_> {
         if let Err(refusal) = self.need_client_session(command)
             && let Some(id) = self.replaceable_client(command, &refusal)
         {
+            self.keep_state(&id);
             self.begin_closing(&id, "idle, and closed to make room for a new session");
         }
     }
@@ -214,12 +223,11 @@ impl Step<'_> {
         for other in self.check_sessions(command).unwrap_or_default() {
             self.displace(&other);
         }
-        let displaced = self.session(id).ok().filter(|it| it.is_displaced());
-        let resumes = displaced.map(|it| command.client.is_some() && it.user == command.user);
+        let resumes = self.resumes(command);
         if resumes == Some(false) {
-            self.forget_displaced(id, false);
+            self.forget_state(id, false);
         }
-        let lost_state = self.lost_with_connection(command);
+        let lost = self.lost_with_connection(command);
         let client = self.client_of(command);
         if let Some(session) = self.registry.records.sessions.get(id) {
             let epoch = session.epoch.saturating_add(1);
@@ -247,9 +255,10 @@ impl Step<'_> {
             self.registry.insert_session(session);
             self.session_changed(id);
         }
-        if lost_state.is_some() {
+        if let Some((lost, earlier)) = lost {
             self.registry
-                .amend_session(id, |session| session.lost_state = lost_state);
+                .amend_session(id, |session| session.lost_state = Some(lost));
+            self.inherit_lost_views(&earlier, id, &command.user);
         }
         if let Some(new_server) = &command.new_server {
             self.assign_server(id, new_server);
@@ -314,6 +323,7 @@ impl Step<'_> {
             ..incarnation
         };
         let server = session.server.clone();
+        let is_unrestored = session.keeps_state && session.has_state && !command.keeps_state;
         self.record_answer_of(&server);
         self.bind_queued(&command.session_id, &incarnation.spark_session_id);
         self.record_spark_of_group(&command.session_id, &incarnation);
@@ -338,8 +348,19 @@ impl Step<'_> {
                 }
                 session.incarnation = Some(incarnation);
             });
-        if !command.not_restored.is_empty() {
-            self.lose_part_of_state(&command.session_id, &command.not_restored);
+        let (id, has_fourth_level) = (
+            &command.session_id,
+            self.registry.feature_level() >= FOURTH_LEVEL,
+        );
+        if is_unrestored && has_fourth_level {
+            self.lose_part_of_state(
+                id,
+                "the new Spark server could not restore the session",
+                false,
+            );
+        } else if !command.not_restored.is_empty() {
+            let is_only_of_objects = command.lacks_only_objects && has_fourth_level;
+            self.lose_part_of_state(id, &command.not_restored, is_only_of_objects);
         }
         self.session_changed(&command.session_id);
         Ok(done(true))
@@ -474,8 +495,10 @@ impl Step<'_> {
             self.session_changed(id);
             if matches!(next, SessionState::Closed | SessionState::Failed) {
                 self.release_uploads(id);
-                if !self.session(id).is_ok_and(SessionRecord::is_displaced) {
-                    self.registry.remove_session_state(id);
+                let can_resume =
+                    |it: &SessionRecord| it.is_displaced() || it.state_kept_until_ms != 0;
+                if !self.session(id).is_ok_and(can_resume) {
+                    self.reduce_to_lost_views(id);
                 }
                 self.release_server(id, "its session has ended");
             }
@@ -514,10 +537,13 @@ fn begin(session: &mut SessionRecord, command: &CreateSession, mode: Mode, now: 
     }
 }
 
-/// Reopens a displaced session. The session keeps its state, and the ids that its client knows.
+/// Reopens a displaced or expired session. The session keeps its state, and the ids that its client knows.
 fn resume(session: &mut SessionRecord, command: &CreateSession, now: u64) {
     // A client of Spark Connect names its first Spark session, and Spark refuses an id that it has closed.
-    session.spark_session_id = reset_of(session, "").new_spark_session_id;
+    session.spark_session_id = match command.client {
+        Some(_) => reset_of(session, "").new_spark_session_id,
+        None => command.spark_session_id.clone(),
+    };
     session.server_group.clone_from(&command.server_group);
     session.server.clone_from(&command.server);
     session.incarnation = None;
@@ -525,9 +551,8 @@ fn resume(session: &mut SessionRecord, command: &CreateSession, now: u64) {
     session.closed_at_ms = 0;
     session.close_reason.clear();
     session.closed_by = None;
-    if let Some(client) = &mut session.client {
-        client.is_displaced = false;
-    }
+    session.error = None;
+    forget_resumption(session);
 }
 
 fn had_spark_session(session: &SessionRecord, command: &CreateSession) -> bool {

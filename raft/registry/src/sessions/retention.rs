@@ -6,6 +6,7 @@ use std::sync::Arc;
 use libra_proto::registry::{Mode, SessionRecord, StatementRecord};
 use libra_proto::types::{JobId, SessionId};
 
+use super::expiry::MAX_REMEMBERED_SESSIONS;
 use crate::state::Registry;
 use crate::state::indexes::Retained;
 use crate::state::records::text_bytes;
@@ -36,6 +37,7 @@ impl Registry {
         let due = due.map(|(_, job)| *job);
         let over_limit = self
             .over_run_time(now_ms)
+            .chain(self.overdue_changes(now_ms))
             .chain(self.over_queue_time(now_ms))
             .chain(self.overdue_turns(now_ms));
         due.chain(over_limit).take(limit).collect()
@@ -185,19 +187,31 @@ impl Registry {
     /// statement or session can be removed when its retention time has passed, or when the registry has more ended
     /// ones than the settings allow. In the settings, 0 = no limit. Sessions are kept as long as they have statements.
     /// If the texts of all ended statements take more than 512 MiB of memory, statements that ended more than an hour
-    /// ago can be removed too.
+    /// ago can be removed too. A session that had state stays longer: it is listed once for the removal of that state.
     pub fn retirable(&self, now_ms: u64, limit: usize) -> (Vec<JobId>, Vec<SessionId>) {
         let jobs = self.retirable_jobs(now_ms, limit, MAX_ENDED_CODE_BYTES);
         let is_due = self.past_retention(self.index.ended_sessions.len(), now_ms);
         let ended = self.index.ended_sessions.iter().enumerate();
-        let sessions = ended
+        let due = ended
             .take_while(|(position, (at, _))| is_due(*position, *at))
             .filter(|(_, (_, id))| !self.index.sessions.contains_key(id) && !self.owes_reset(id))
             .filter(|(_, (_, id))| !self.awaits_client(id, now_ms))
-            .filter_map(|(_, (_, id))| id.parse().ok())
-            .take(limit)
-            .collect();
-        (jobs, sessions)
+            .filter_map(|(_, (_, id))| self.records.sessions.get(id));
+        let (remembered, unneeded): (Vec<_>, Vec<_>) =
+            due.partition(|it| self.may_be_relied_on(it));
+        let excess = remembered.len().saturating_sub(MAX_REMEMBERED_SESSIONS);
+        let sessions = unneeded
+            .into_iter()
+            .chain(remembered.into_iter().take(excess));
+        let kept = self.index.kept_states.iter();
+        let outdated = kept.take_while(|(until_ms, _)| *until_ms <= now_ms);
+        let ids = sessions
+            .map(|it| &it.session_id)
+            .chain(outdated.map(|(_, id)| id));
+        (
+            jobs,
+            ids.filter_map(|id| id.parse().ok()).take(limit).collect(),
+        )
     }
 
     /// Whether the session is displaced, and would not have reached its idle timeout yet.

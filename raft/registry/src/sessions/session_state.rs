@@ -11,7 +11,7 @@ use libra_proto::registry::{
     SessionStateRecord, StatementRecord, StatementSource,
 };
 use libra_proto::types::{
-    CACHE_OBJECT, ErrorClass, FOURTH_LEVEL, LOST_OBJECT, MAX_SESSION_STATE_BYTES,
+    CACHE_OBJECT, ErrorClass, FOURTH_LEVEL, LOST_OBJECT, MAX_SESSION_STATE_BYTES, lost_views,
 };
 use prost::Message as _;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -68,14 +68,18 @@ impl Step<'_> {
         true
     }
 
-    /// Stores the state of a session. If the state is too large, drops its objects and marks it as `too_large`.
+    /// Stores the state of a session. If the state is too large, keeps only the names of its views, and marks it as
+    /// `too_large`.
     pub(crate) fn put_session_state(&mut self, mut state: SessionStateRecord) {
         self.registry.remove_session_state(&state.session_id);
         let bytes = state.encoded_len() as u64;
         let has_room = self.has_room_for_state(&state.session_id, bytes);
         if state.too_large || bytes > MAX_SESSION_STATE_BYTES || !has_room {
             state.too_large = true;
-            state.objects.clear();
+            state.objects = lost_views(&state.objects);
+            if self.registry.feature_level() < FOURTH_LEVEL {
+                state.objects.clear();
+            }
         }
         self.registry.put_session_state(state);
     }
@@ -104,16 +108,23 @@ impl Step<'_> {
     /// Records that a session was opened without a part of its state. Without that part, a statement could use the
     /// wrong table. So waiting statements fail. Users who have no waiting statement get the error with their next
     /// statement.
-    pub(super) fn lose_part_of_state(&mut self, id: &str, reason: &str) {
+    pub(super) fn lose_part_of_state(&mut self, id: &str, reason: &str, is_only_of_objects: bool) {
         if let Some(state) = self.registry.records.session_states.get(id) {
             let mut rest = SessionStateRecord::clone(state);
             rest.too_large = false;
-            rest.objects.retain(|object| object.kind != LOST_OBJECT);
+            let keeps_names = self.registry.feature_level() >= FOURTH_LEVEL;
+            let objects = std::mem::take(&mut rest.objects)
+                .into_iter()
+                .filter_map(|it| match it.kind.as_str() {
+                    LOST_OBJECT => it.as_lost_view().filter(|_| keeps_names),
+                    _ => Some(it),
+                });
+            rest.objects = objects.collect();
             self.put_session_state(rest);
         }
         let now = self.now;
         self.registry.update_session(id, |session| {
-            lost_state::record_partial_loss(session, reason, now);
+            lost_state::record_partial_loss(session, reason, is_only_of_objects, now);
         });
         for job in self.active_jobs(id) {
             let waiting = self.statement(job).ok().filter(|it| waits_for_slot(it));
@@ -127,10 +138,8 @@ impl Step<'_> {
             let Some(user) = waiting.map(|it| it.user.clone()) else {
                 continue;
             };
-            self.end(job, End::failed(lost_state::refusal(reason, true)));
-            self.registry.amend_session(id, |session| {
-                lost_state::record_refusal(session, &user);
-            });
+            self.end(job, End::failed(self.refusal_of(id, &user, reason, true)));
+            self.record_refusal(id, &user);
         }
     }
 
@@ -164,6 +173,7 @@ impl Step<'_> {
             continues_on: to.clone(),
         }));
         self.continue_statements(command, &to);
+        self.release_held_changes(id);
         let now = self.now;
         self.set_session_state(id, SessionState::Starting, |session| {
             let (next, reason) = (&command.new_spark_session_id, command.reason.clone());

@@ -217,6 +217,9 @@ impl Step<'_> {
                 lost_state::record_loss_of(session, &command.user, &reason, now);
             }
         });
+        if had_state {
+            self.inherit_lost_views(&earlier, id, &command.user);
+        }
     }
 
     /// A server deletes the uploads of the sessions that end on it. The uploads of a suspended session wait for the

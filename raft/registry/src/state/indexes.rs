@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use libra_proto::registry::{
-    BatchRecord, ExpressSlot, OrphanedOperationRecord, ProbeVerdict, RequestRecord, SessionRecord,
-    SessionStateRecord, StatementRecord, StatementState, TokenRecord,
+    BatchRecord, ExpressSlot, OrphanedOperationRecord, ProbeVerdict, RequestRecord, SessionChange,
+    SessionRecord, SessionStateRecord, StatementRecord, StatementState, TokenRecord,
 };
 use libra_proto::types::{BatchId, JobId};
 use prost::Message;
@@ -39,6 +39,8 @@ pub(crate) struct SessionJobs {
     pub(crate) orphaned_operations: BTreeSet<JobId>,
     /// Number of queued and running statements that may change the session's state.
     pub(crate) changing_state: u64,
+    /// Queued and running statements that later statements of their user wait for.
+    pub(crate) ordered_changes: BTreeSet<JobId>,
 }
 
 /// Ended statements that share the limits of the retention.
@@ -128,6 +130,8 @@ pub(crate) struct Indexes {
     /// Queued and running statements by the time of their timeout. Statements that are cancelled or timed out already
     /// are left out.
     pub(crate) deadlines: BTreeSet<(u64, JobId)>,
+    /// The changes of sessions that wait for the analysis of earlier statements.
+    pub(crate) held_changes: BTreeSet<JobId>,
     /// Ended statements by the time of their end.
     pub(crate) ended: BTreeSet<(u64, JobId)>,
     /// Ended statements whose usage is recorded, by the time when the usage was recorded.
@@ -147,6 +151,8 @@ pub(crate) struct Indexes {
     pub(crate) owned: BTreeMap<u64, BTreeSet<String>>,
     /// Closed and failed sessions by the time of their end.
     pub(crate) ended_sessions: BTreeSet<(u64, String)>,
+    /// Expired sessions that have their state, by the time until which they keep it.
+    pub(crate) kept_states: BTreeSet<(u64, String)>,
     pub(crate) operations: BTreeMap<String, JobId>,
     pub(crate) idempotency: BTreeMap<String, Target>,
     /// Idempotency-Keys of removed statements and batches, by their hash.
@@ -316,6 +322,14 @@ impl Indexes {
             edit(&mut self.users, &statement.user, |user| {
                 count(&mut user.active, 1, present);
             });
+            if statement.session_change() != SessionChange::Unspecified {
+                self.with_session(&statement.session_id, |jobs| {
+                    put(&mut jobs.ordered_changes, job, present)
+                });
+            }
+            if statement.held_since_ms != 0 {
+                put(&mut self.held_changes, job, present);
+            }
             if statement.may_change_session() {
                 self.with_session(&statement.session_id, |jobs| {
                     count(&mut jobs.changing_state, 1, present)
@@ -398,6 +412,10 @@ impl Indexes {
             );
         } else {
             put(&mut self.unended_sessions, id.clone(), present);
+        }
+        if ended && session.state_kept_until_ms != 0 {
+            let key = (session.state_kept_until_ms, id.clone());
+            put(&mut self.kept_states, key, present);
         }
         let client = session.client.as_ref();
         if client.is_some_and(|client| client.connection.is_some()) {

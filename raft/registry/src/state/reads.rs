@@ -143,9 +143,9 @@ impl Registry {
     }
 
     /// Whether the session has lost state, and this user has not been told. Then the user's next statement is refused.
-    pub fn has_unreported_loss(&self, id: &SessionId, user: &str) -> bool {
+    pub fn refuses_after_loss(&self, id: &SessionId, user: &str) -> bool {
         let session = self.records.sessions.get(id.as_str());
-        session.is_some_and(|session| super::lost_state::unreported_loss(session, user).is_some())
+        session.is_some_and(|session| super::lost_state::is_refused(session, user))
     }
 
     /// Size of the kept states of all sessions, in bytes.

@@ -133,6 +133,10 @@ impl Registry {
             if statement.waits_for_earlier && (is_first || runs || state.has_ended()) {
                 return violation(job, "waits for an earlier statement without a reason");
             }
+            let is_blocked = !state.has_ended() && self.blocker_of(statement).is_some();
+            if statement.waits_only_for_changes && !is_blocked {
+                return violation(job, "waits for a change of its session without a reason");
+            }
             if runs && !stays && !(is_open(session) || session.state() == SessionState::Closing) {
                 return violation(job, "runs in a session that is not open");
             }

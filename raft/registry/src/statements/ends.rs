@@ -7,8 +7,10 @@ use libra_proto::registry::{
 };
 use libra_proto::types::{BatchId, ErrorClass, JobId};
 
+use super::order::leave_order;
 use crate::apply::{Outcome, Step, done, malformed};
 use crate::error::reject;
+use crate::sessions::expiry::has_outdated_state;
 
 /// Takes the place of the epoch if a statement was not ended by its session's owner. Real epochs start at 1.
 const NO_EPOCH: u64 = 0;
@@ -127,6 +129,10 @@ impl Step<'_> {
         if statement.state().has_ended() || !may_become(statement, end.state) {
             return;
         }
+        self.fail_dependents(job, &end);
+        let Ok(statement) = self.statement(job) else {
+            return;
+        };
         let (id, has_run_again) = (statement.session_id.clone(), statement.has_run_again);
         let owner = self.session(&id).map_or(0, |session| session.owner_node);
         let written = written_of(statement, &end);
@@ -148,7 +154,7 @@ impl Step<'_> {
             statement.ended_on_node = owner;
             statement.waits_again = false;
             statement.waits_for_turn = false;
-            statement.waits_for_earlier = false;
+            leave_order(statement);
             statement.access = None;
             statement.write = None;
             if let Some(cache) = statement.cache.as_mut().filter(|it| it.followed_job != 0) {
@@ -165,21 +171,10 @@ impl Step<'_> {
             self.end_writer(job, was_sent);
         }
         self.emit_end(epoch, job);
-        self.release_next(&id);
+        self.release_after(job);
         self.release_followers(job);
         if has_run_again {
             self.update_turns();
-        }
-    }
-
-    /// Lets the session's oldest active statement start, if it has waited for earlier ones.
-    fn release_next(&mut self, id: &str) {
-        let next = self.registry.first_active(id);
-        let waits = |job: &JobId| self.statement(*job).is_ok_and(|it| it.waits_for_earlier);
-        if let Some(job) = next.filter(waits) {
-            self.registry
-                .update_statement(job, |it| it.waits_for_earlier = false);
-            self.statement_changed(job, id);
         }
     }
 
@@ -248,7 +243,7 @@ impl Step<'_> {
     }
 
     /// Removes the ended statements, batches and sessions that the command names. A statement stays while it is in use,
-    /// and a session stays while it has statements.
+    /// and a session stays while it has statements. An expired session only loses its state.
     pub(crate) fn retire(&mut self, command: &Retire) -> Outcome {
         let mut changed = false;
         for job in command.jobs.iter().copied().map(JobId) {
@@ -268,6 +263,12 @@ impl Step<'_> {
         self.registry.forget_old_keys(self.now);
         for id in &command.sessions {
             if self
+                .session(id)
+                .is_ok_and(|it| has_outdated_state(it, self.now))
+            {
+                self.forget_state(id, false);
+                changed = true;
+            } else if self
                 .session(id)
                 .is_ok_and(|session| self.registry.can_be_removed(session))
             {

@@ -48,7 +48,7 @@ impl Step<'_> {
         let id = statement.session_id.clone();
         let spark_session_id = incarnation.spark_session_id.clone();
         let replicas = self.registry.replicas_for(job, session.owner_node, &[]);
-        if self.end_if_session_differs(job) {
+        if self.end_if_session_differs(job) || self.end_if_passed_by_change(job) {
             return false;
         }
         let (now, fingerprint) = (self.now, self.state_fingerprint(&id));
@@ -58,6 +58,7 @@ impl Step<'_> {
             statement.set_state(StatementState::Running);
             statement.set_express_slot(express_slot);
             statement.waits_again = false;
+            statement.is_analyzed = false;
             statement.started_at_ms = now;
             statement.spark_session_id = spark_session_id;
             statement.replicas = replicas;
@@ -131,6 +132,9 @@ impl Step<'_> {
     }
 
     fn time_out_one(&mut self, job: JobId, read_bytes: u64) -> bool {
+        if self.time_out_change(job) {
+            return true;
+        }
         let now = self.now;
         let Ok(statement) = self.statement(job) else {
             return false;

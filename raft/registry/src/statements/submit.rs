@@ -1,8 +1,9 @@
 //! Accepts new statements after a series of checks.
 
 use libra_proto::registry::{
-    CreateSession, Rejection, RejectionCode, SessionRecord, SessionState, StatementError,
-    StatementRecord, StatementSource, StatementState, Submit, Submitted, Written, applied,
+    CreateSession, Rejection, RejectionCode, SessionChange, SessionRecord, SessionState,
+    StatementError, StatementRecord, StatementSource, StatementState, Submit, Submitted, Written,
+    applied,
 };
 use libra_proto::sql::unclassified::has_unknown_kind;
 use libra_proto::types::{FOURTH_LEVEL, JobId, SECOND_LEVEL};
@@ -114,15 +115,13 @@ impl Step<'_> {
         }
         self.record_pool_use(command);
         self.carry_over_loss(command);
-        if let Some(error) = self.loss_unknown_to_sender(command) {
+        if let Some(error) = self.refusal_after_loss(command) {
             let refused = Submit {
                 failed: Some(Box::new(error)),
                 ..command.clone()
             };
             let accepted = self.accept(&refused, StatementState::Failed);
-            self.registry.amend_session(&command.session_id, |session| {
-                lost_state::record_refusal(session, &command.user);
-            });
+            self.record_refusal(&command.session_id, &command.user);
             return accepted;
         }
         let state = if starts {
@@ -164,6 +163,7 @@ impl Step<'_> {
         self.registry
             .amend_session(earlier, |session| lost_state::forget_user(session, user));
         self.session_changed(earlier);
+        self.inherit_lost_views(earlier, &command.session_id, user);
         self.registry.amend_session(&command.session_id, |session| {
             let reason =
                 "the sharing level was changed, so you now use a different `default` session";
@@ -176,13 +176,45 @@ impl Step<'_> {
         });
     }
 
-    /// The error for a statement that may rely on state that was lost with an earlier Spark session; `None` if there is
-    /// no such loss, or if the user knows of the loss.
-    fn loss_unknown_to_sender(&self, command: &Submit) -> Option<StatementError> {
-        let session = self.session(&command.session_id).ok()?;
-        let lost = lost_state::unreported_loss(session, &command.user)?;
-        (!learns_from_spark(session, command))
-            .then(|| lost_state::refusal(&lost.reason, is_partial(session)))
+    /// The error for a statement that may rely on state that was lost with an earlier Spark session. Each user gets it
+    /// once. If the schema or settings were lost, the user gets it until a `USE`.
+    fn refusal_after_loss(&self, command: &Submit) -> Option<StatementError> {
+        let (id, user) = (command.session_id.as_str(), command.user.as_str());
+        let session = self.session(id).ok();
+        let session = session.filter(|it| !learns_from_spark(it, command))?;
+        if let Some(lost) = lost_state::unreported_loss(session, user) {
+            return Some(self.refusal_of(id, user, &lost.reason, is_partial(session)));
+        }
+        let lost = lost_state::loss_of_schema(session, user)?;
+        // A statement behind a `USE` waits for it, and fails with it.
+        let chooses = command.session_change() == SessionChange::Schema
+            || self.registry.is_choosing_schema(id, user);
+        (!chooses).then(|| lost_state::refusal_until_use(&lost.reason))
+    }
+
+    /// The error that tells a user of a loss. `is_partial` = the rest of the state was restored.
+    pub(crate) fn refusal_of(
+        &self,
+        id: &str,
+        user: &str,
+        reason: &str,
+        is_partial: bool,
+    ) -> StatementError {
+        let lacks_schema = |it: &SessionRecord| lost_state::lacks_schema(it, user);
+        if self.registry.feature_level() >= FOURTH_LEVEL && self.session(id).is_ok_and(lacks_schema)
+        {
+            lost_state::refusal_until_use(reason)
+        } else {
+            lost_state::refusal(reason, is_partial)
+        }
+    }
+
+    /// Records that a statement of this user was refused because of lost state. So the user knows of the loss.
+    pub(crate) fn record_refusal(&mut self, id: &str, user: &str) {
+        let needs_use = self.registry.feature_level() >= FOURTH_LEVEL;
+        self.registry.amend_session(id, |session| {
+            lost_state::record_refusal(session, user, needs_use);
+        });
     }
 
     /// Returns the statement if it was already created by this request, or by an earlier request with the same
@@ -275,17 +307,12 @@ impl Step<'_> {
     fn starts_at_once(&self, command: &Submit) -> bool {
         self.session(&command.session_id).is_ok_and(|session| {
             is_open(session)
-                && !self.waits_for_earlier(command)
+                && !self.registry.waits_for_earlier(command)
                 && (self.starts_stream(command)
                     || self.registry.has_room(&session.server, &command.pool)
                         && !self.registry.has_waiting(&session.server)
                         && !self.registry.is_room_taken_by_waiting(&command.pool))
         })
-    }
-
-    /// Whether the new statement must wait until the earlier statements of its session have ended.
-    fn waits_for_earlier(&self, command: &Submit) -> bool {
-        command.in_order && self.registry.first_active(&command.session_id).is_some()
     }
 
     /// Refuses the command if its session or its user has reached the limit of queued and running statements.
@@ -353,6 +380,7 @@ impl Step<'_> {
         self.emit_start(job, true);
         if state.has_ended() {
             self.emit_end(0, job);
+            self.accept_chosen_schema(job);
         } else if state == StatementState::Queued && self.start_express_at_once(job) {
             statement = self.statement(job)?.clone();
         }
@@ -428,10 +456,10 @@ impl Step<'_> {
                 .access
                 .clone()
                 .filter(|_| command.forwarded.is_none()),
-            waits_for_earlier: state == StatementState::Queued && self.waits_for_earlier(command),
             cache: self.new_lookup(command),
             ..StatementRecord::default()
         };
+        self.place_in_order(&mut record, command);
         if state.has_ended() {
             record.set_written(record.written_if_it_can(Written::No));
         }

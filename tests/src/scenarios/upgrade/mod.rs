@@ -389,6 +389,8 @@ impl Site {
             matches!(first.error_class(), None | Some("LIBRA_SESSION_RESET")),
             "{first:?}"
         );
+        let chosen = self.run_as_ann("USE default").await?;
+        ensure!(chosen.error.is_none(), "{chosen:?}");
         Ok(())
     }
 }

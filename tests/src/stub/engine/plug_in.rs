@@ -66,6 +66,10 @@ impl Engine {
             }
             "stopped-write" => Some(Value::Null),
             "session-changes" => self.state_changes(argument),
+            "is-analyzed" => {
+                let operation = argument.as_str()?.split('/').nth(1)?;
+                Some(json!(self.has_run(operation)))
+            }
             "push-state" => {
                 self.pushes_with_grants +=
                     u64::from(argument["privileges"]["grants"][0].is_object());

@@ -6,10 +6,11 @@ from libra_kit.users import api, rest, through_all_ports
 
 def restored_grants_hold_and_can_be_revoked():
     users = through_all_ports()
-    # A backup has no state of Spark sessions. The first statement of each user may say so.
+    # A backup has no state of Spark sessions. The first statement of each user may say so, and a USE ends the refusals.
     for user in users:
         first = api(user).run("SELECT * FROM my_salary")
         assert first["state"] == "succeeded" or first["error"]["errorClass"] == "LIBRA_SESSION_RESET", first
+        rest(user)("USE default")
     for alice, bob, reader in zip(users["alice"], users["bob"], users["reader"]):
         assert alice("SELECT * FROM my_salary") == [(10,)]
         # Bob has this privilege through the group in his token.

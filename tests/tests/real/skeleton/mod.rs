@@ -9,6 +9,7 @@ mod cancel;
 mod guide;
 mod recovery;
 mod results;
+mod session_order;
 mod slots;
 mod stream_end;
 mod unusual;

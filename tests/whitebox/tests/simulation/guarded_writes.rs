@@ -94,6 +94,49 @@ pub(crate) async fn writes_survive_a_killed_server(world: World) -> Result<()> {
     .await
 }
 
+/// No client waits for an end, and each statement goes to any node. Each `USE` passes the writes that still compute.
+pub(crate) async fn writes_keep_the_schema_of_their_use_if_nodes_crash(world: World) -> Result<()> {
+    let script = Script::start(world).await?;
+    let (world, session) = (&script.world, SESSIONS[0]);
+    let mut writes = Vec::new();
+    for (round, schema) in ["a", "b", "c"].into_iter().enumerate() {
+        let sql = world.lake().sql_of(Write {
+            format: Format::Iceberg,
+            table: format!("t{round}"),
+            delays: vec![(Phase::Computing, 4 * A_WHILE)],
+        });
+        script.submit(session, &format!("USE {schema}")).await?;
+        writes.push(script.submit(session, &sql).await?);
+        let owner = world.owner(NODES[0], session).await?.0;
+        let victim = (round > 0).then_some(owner);
+        if let Some(victim) = victim {
+            world.crash(victim).await;
+        }
+        let table = || world.lake().progress(&sql).and_then(|it| it.table);
+        world
+            .until("the write has begun", || async { Ok(table().is_some()) })
+            .await?;
+        ensure!(
+            table() == Some(format!("{schema}.t{round}")),
+            "{:?}",
+            table()
+        );
+        if let Some(victim) = victim {
+            world.bounce(victim).await;
+            world.ready().await?;
+        }
+    }
+    let ends = try_join_all(writes.into_iter().map(|it| script.outcome(it))).await?;
+    ensure!(ends == ["succeeded"; 3], "{ends:?}");
+    let writes = script.writes.borrow().clone();
+    let (starts, ends) = (
+        writes.iter().map(|it| it.started_at_ms),
+        writes.iter().map(|it| it.completed_at_ms),
+    );
+    ensure!(starts.max() < ends.min(), "the writes have not overlapped");
+    script.check_rows()
+}
+
 pub(crate) async fn a_closed_port_does_not_confirm_termination(world: World) -> Result<()> {
     Box::pin(
         Script::start(world)

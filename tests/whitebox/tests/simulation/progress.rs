@@ -87,9 +87,12 @@ pub(crate) async fn statements_end_in_sessions_of_each_state_if_their_server_sta
         world.succeeds(at, job).await?;
     }
     world.ran_once(write)?;
-    let told = world.submit(at, "without-plugin", "SELECT 4").await??;
-    let class = told.error.as_ref().map(|it| it.error_class.as_str());
-    ensure!(class == Some(ErrorClass::SessionReset.name()), "{told:?}");
+    for _ in 0..2 {
+        let told = world.submit(at, "without-plugin", "SELECT 4").await??;
+        let class = told.error.as_ref().map(|it| it.error_class.as_str());
+        ensure!(class == Some(ErrorClass::SessionReset.name()), "{told:?}");
+    }
+    world.runs(at, "without-plugin", "USE default").await?;
     world.runs(at, "without-plugin", "SELECT 4").await?;
     world.until_registries_equal(&NODES).await
 }

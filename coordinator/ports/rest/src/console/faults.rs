@@ -39,6 +39,7 @@ pub(super) fn is_fault(record: &StatementRecord) -> bool {
         Some(
             ErrorClass::Timeout
             | ErrorClass::SessionClosed
+            | ErrorClass::SessionOrder
             | ErrorClass::ClientLost
             | ErrorClass::LimitExceeded
             | ErrorClass::ProgramFailed,

@@ -201,6 +201,7 @@ impl Move {
                 Vec::new()
             },
             changes_session: self.luck < 3,
+            session_change: if self.luck < 3 { self.luck.into() } else { 0 },
             only_reads: self.luck > 7,
             create_if_missing: (self.luck.is_multiple_of(2)).then(|| {
                 Box::new(CreateSession {

@@ -33,6 +33,7 @@ fn to_default(value: Sharing, user: &str, code: &str, number: u64) -> Kind {
     Kind::Submit(Submit {
         user: user.to_owned(),
         changes_session: code.starts_with("USE"),
+        session_change: libra_proto::sql::session_change(code).into(),
         other_default: other.to_owned(),
         create_if_missing: Some(Box::new(create)),
         ..submit_to(id, "default", &format!("op-{number}"))
@@ -105,7 +106,7 @@ impl Bench {
 }
 
 #[test]
-fn users_with_session_state_get_one_error_after_the_sharing_level_changes() {
+fn users_with_session_state_are_refused_until_use_after_the_sharing_level_changes() {
     for (before, after) in [(Shared, PerUser), (PerUser, Shared)] {
         for days in [0, 30] {
             let mut bench = bench(before);
@@ -116,6 +117,8 @@ fn users_with_session_state_get_one_error_after_the_sharing_level_changes() {
             bench.reap();
             assert_eq!(bench.in_default("bob", "SELECT 1"), "", "he had no state");
             assert_eq!(bench.in_default("ann", "INSERT OVERWRITE t"), RESET);
+            assert_eq!(bench.in_default("ann", "INSERT OVERWRITE t"), RESET);
+            assert_eq!(bench.in_default("ann", "USE sales"), "");
             assert_eq!(bench.in_default("ann", "INSERT OVERWRITE t"), "");
         }
     }

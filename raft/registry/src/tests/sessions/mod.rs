@@ -4,6 +4,7 @@ mod clients;
 mod closings;
 mod default_sessions;
 mod displacement;
+mod expiry;
 mod handoff;
 mod retention;
 pub(super) mod session_states;

@@ -2,6 +2,7 @@
 
 mod coordinator_cache;
 mod lineage;
+mod order;
 pub(super) mod result_cache;
 mod submits;
 pub(super) mod usage;

@@ -95,6 +95,7 @@ public final class CoordinatorCalls {
               request ->
                   SessionStates.restoreAndTrack(request, () -> ResultCache.environment(context()))),
           call("session-changes", ChangesRequest.class, SessionStates::changes),
+          call("is-analyzed", String.class, it -> AnalyzedOperations.isAnalyzed(it, context())),
           Map.entry("probe", CoordinatorCalls::probe));
 
   private interface Handler<T> {

@@ -341,7 +341,15 @@ public final class OperationTracker extends SparkListener {
   public static Map<String, Integer> runningTasks(SparkContext context) {
     Map<String, Integer> tasks = new HashMap<>();
     countTasks(context.taskScheduler().rootPool(), tasks);
+    tasks.values().removeIf(count -> count == 0);
     return tasks;
+  }
+
+  /** Returns whether a stage of the operation runs, or waits for cores. */
+  public static boolean hasStage(String operation, SparkContext context) {
+    Map<String, Integer> tasks = new HashMap<>();
+    countTasks(context.taskScheduler().rootPool(), tasks);
+    return tasks.containsKey(operation);
   }
 
   /**
@@ -352,7 +360,7 @@ public final class OperationTracker extends SparkListener {
     for (Schedulable entry : pool.schedulableQueue()) {
       if (entry instanceof TaskSetManager stage) {
         String operation = DriverContext.operationIdOfJob(stage.taskSet().properties());
-        if (!operation.isEmpty() && entry.runningTasks() > 0) {
+        if (!operation.isEmpty()) {
           tasks.merge(operation, entry.runningTasks(), Integer::sum);
         }
       } else {
