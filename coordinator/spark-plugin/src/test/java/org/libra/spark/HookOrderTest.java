@@ -74,7 +74,12 @@ class HookOrderTest {
           # The other rules must see a write's source as the user has written it.
           BEFORE_ANALYSIS | EarlyCheck UploadedFiles | GuardSchemaEvolution
           # A refused CALL has changed nothing.
-          BEFORE_ANALYSIS | CheckProcedurePrivileges | RecordVisibleChanges
+          BEFORE_ANALYSIS | CheckProcedurePrivileges RefuseIncompleteImports | RecordVisibleChanges
+          # Only a user with the privilege learns of a mark.
+          BEFORE_ANALYSIS | CheckProcedurePrivileges | RefuseIncompleteImports
+          BEFORE_EXECUTION | PrivilegeCheck | RefuseIncompleteImports
+          # These know a file list by its identity.
+          BEFORE_EXECUTION | WildcardsListed RefreshFileLists RecordTargetReads | PinRepeatedReads
           # The outer parser checks variables before any other substitutes them.
           PARSER | GrantStatements PolicyStatements JdbcMetadata MetricViews | CheckVariables
           # The other parsers see the call that Spark has made, and the plan with its values.

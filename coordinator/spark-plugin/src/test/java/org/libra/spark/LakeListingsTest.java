@@ -100,6 +100,26 @@ class LakeListingsTest {
   }
 
   @ParameterizedTest
+  @ValueSource(
+      strings = {
+        "CONVERT TO DELTA of_parquet",
+        "CONVERT TO DELTA parquet.`%s` PARTITIONED BY (p BIGINT)",
+        "CALL ice.system.migrate('spark_catalog.default.of_parquet')",
+        "CALL ice.system.snapshot(table => 'db.copy', source_table => 'default.of_parquet')",
+        "CALL ice.system.add_files('db.t', 'parquet.`%s`')",
+        "CALL ice.system.add_files('db.t', 'of_' || 'parquet')"
+      })
+  void anIncompleteTableIsNotImported(String sql) {
+    String directory = "webhdfs://store" + root + "/warehouse/of_parquet";
+    KnownWriters.during(
+        registry -> {
+          registry.marked.add(directory + "/p=1/");
+          String answer = warehouse.server.client("admin").sql(sql.formatted(directory));
+          assertTrue(answer.contains("LIBRA_TABLE_INCOMPLETE_COMMIT"), answer);
+        });
+  }
+
+  @ParameterizedTest
   @CsvSource({
     "moved, delta, has another directory",
     "in_hive.default.moved_too, iceberg, TABLE_ID"

@@ -344,6 +344,18 @@ class ListingsTest {
   }
 
   @Test
+  void anotherStatementOfTheSessionChangesNoScanOfAPlannedQuery() {
+    String t = flat(2);
+    var user = warehouse.server.spark.session("admin");
+    var rows = user.as(() -> user.spark().table(t));
+    var both = user.as(() -> rows.union(rows).queryExecution());
+    user.as(both::optimizedPlan);
+    addFile(t + "/new");
+    assertEquals(3, user.as(rows::count));
+    assertEquals(4, user.as(() -> both.executedPlan().executeCollect().length));
+  }
+
+  @Test
   void aViewOfAWildcardHasTheFilesOfTheLastOverwrite() {
     String t = flat(2);
     run(

@@ -437,6 +437,10 @@ class NoEffectsTest {
               "Command write_operation { $ROWS table { table_name: 'lost' save_method: 1 } }")) {
         assertRefusedWithoutChange(request, "spark.catalog.metastore");
       }
+      String events =
+          new Pipeline(test.server, "admin", Path.of("/never"))
+              .run("CREATE MATERIALIZED VIEW lost AS SELECT 1 id", "");
+      assertTrue(events.contains("spark.catalog.metastore"), events);
       test.run(
           "admin",
           "CREATE SCHEMA IF NOT EXISTS default",

@@ -357,6 +357,8 @@ class SmallQueriesTest {
         SELECT count(*), sum(hash(*)) FROM (SELECT /*+ SHUFFLE_HASH(b) */ * FROM a %s)\
         """
             .formatted(streamedRows, join);
+    // This tests the rows. A collated key needs most of the default budget without a JIT compiler.
+    server.context.conf().set(BUDGET_KEY, "1min");
     Run small = server.collect(admin, sql);
     assertTrue(small.isSmall(), small.toString());
     assertEquals(server.collect(plain, sql).rows(), small.rows());

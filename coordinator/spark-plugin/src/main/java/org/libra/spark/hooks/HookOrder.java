@@ -64,6 +64,7 @@ import org.libra.spark.cache.tables.InlineCurrentUser;
 import org.libra.spark.cache.tables.InvalidateCatalogFunctions;
 import org.libra.spark.cache.tables.InvalidateStaleTables;
 import org.libra.spark.cache.tables.ListBeforeScans;
+import org.libra.spark.cache.tables.PinRepeatedReads;
 import org.libra.spark.cache.tables.ProtectCachesFromRefusals;
 import org.libra.spark.cache.tables.ReadsInAnalysis;
 import org.libra.spark.cache.tables.RefreshCachedSnapshots;
@@ -120,6 +121,7 @@ import org.libra.spark.write.rules.RecordTargetReads;
 import org.libra.spark.write.rules.RecordVisibleChanges;
 import org.libra.spark.write.rules.RefuseHiddenWrites;
 import org.libra.spark.write.rules.RefuseIncompleteCommits;
+import org.libra.spark.write.rules.RefuseIncompleteImports;
 import org.libra.spark.write.rules.RefuseRowChangesInFiles;
 import org.libra.spark.write.rules.RefuseShortLivedObjects;
 import org.libra.spark.write.rules.RegisterCancellableWrites;
@@ -296,6 +298,9 @@ public final class HookOrder {
     RefuseChangedTables changedTables = new RefuseChangedTables();
     return List.of(
         beforeAnalysis(
+            "RefuseIncompleteImports",
+            it -> observer(plan -> RefuseIncompleteImports.beforeAnalysis(plan, it))),
+        beforeAnalysis(
             "RecordVisibleChanges", session -> observer(RecordVisibleChanges::beforeAnalysis)),
         beforeAnalysis("InvalidateCatalogFunctions", InvalidateCatalogFunctions::new),
         beforeAnalysis("InvalidateStaleTables", InvalidateStaleTables::new),
@@ -313,6 +318,9 @@ public final class HookOrder {
         beforeExecution("LockIcebergCommits", LockIcebergCommits::beforeExecution),
         beforeExecution(
             "RefuseChangedTables", it -> observer(plan -> changedTables.beforeExecution(plan, it))),
+        beforeExecution(
+            "RefuseIncompleteImports",
+            it -> observer(plan -> RefuseIncompleteImports.beforeExecution(plan, it))),
         beforeExecution("RecordUserInTableFormats", RecordUserInTableFormats::new),
         beforeExecution("KeepOwnerOnReplace", KeepOwnerOnReplace::new),
         beforeExecution(
@@ -362,6 +370,7 @@ public final class HookOrder {
         beforeExecution(
             "ProtectCachesFromRefusals",
             session -> observer(plan -> ProtectCachesFromRefusals.beforeExecution(plan, session))),
+        beforeExecution("PinRepeatedReads", session -> new PinRepeatedReads()),
         beforeExecution("ReadSmallDeltaLogs", ReadSmallDeltaLogs::new),
         beforeExecution("RecordCachedPlans", RecordCachedPlans::new),
         afterOptimization(

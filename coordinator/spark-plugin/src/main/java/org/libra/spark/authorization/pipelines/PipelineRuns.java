@@ -13,15 +13,18 @@ import org.apache.spark.sql.pipelines.graph.FlowExecution;
 import org.apache.spark.sql.pipelines.graph.GraphRegistrationContext;
 import org.apache.spark.sql.pipelines.graph.PipelineUpdateContext;
 import org.apache.spark.sql.pipelines.graph.StreamingFlowExecution;
+import org.apache.spark.sql.pipelines.graph.Table;
 import org.apache.spark.sql.pipelines.graph.TriggeredGraphExecution;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.Pipelines;
 import org.libra.spark.request.ConnectPlans;
 import org.libra.spark.request.RequestContext;
+import org.libra.spark.session.CatalogId;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.pipelines.KeptViews;
 import org.libra.spark.write.pipelines.RefreshedTable;
+import org.libra.spark.write.rules.RefuseShortLivedObjects;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
@@ -87,6 +90,11 @@ public final class PipelineRuns {
       tables.forEach(table -> table.refuseToHideFiles(holder.session()));
       KeptViews views = new KeptViews(tables, graph, holder.session());
       if (!command.getDry()) {
+        // A pipeline creates its tables by calls of the catalog, which no rule sees.
+        var shortLived = new RefuseShortLivedObjects(holder.session(), CatalogId::endsWithServer);
+        for (Table table : CollectionConverters.asJava(graph.tables())) {
+          shortLived.refuseNewObjectIn(table.identifier().catalog().getOrElse(() -> null));
+        }
         context.getOrAttach(KeptViews.class, () -> views);
         graph = NewTableOwners.addTo(graph, holder.session());
         WriteAttempts.current().markScript();

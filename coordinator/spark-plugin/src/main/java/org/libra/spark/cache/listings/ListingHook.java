@@ -1,5 +1,7 @@
 package org.libra.spark.cache.listings;
 
+import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.function.BooleanSupplier;
@@ -11,10 +13,14 @@ import org.apache.spark.SparkConf;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.FileStatusCache;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
+import org.apache.spark.sql.execution.datasources.NoopCache$;
 import org.apache.spark.sql.execution.datasources.SharedInMemoryCache;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.internal.StaticSQLConf;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.PrivateMembers;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
@@ -82,6 +88,35 @@ public final class ListingHook extends FileStatusCache {
             && PrivateMembers.statusCacheOf((InMemoryFileIndex) index) instanceof ListingHook hook
         ? hook
         : null;
+  }
+
+  /** Returns an index with the present files of another one, without a listing. */
+  public static FileIndex copyOf(InMemoryFileIndex index, HadoopFsRelation relation) {
+    Map<Path, List<FileStatus>> byRoot = new HashMap<>();
+    index.rootPaths().foreach(root -> byRoot.put(root, new ArrayList<>()));
+    synchronized (index) {
+      for (FileStatus file : CollectionConverters.asJava(index.leafFiles()).values()) {
+        Path root = file.getPath();
+        while (root != null && !byRoot.containsKey(root)) {
+          root = root.getParent();
+        }
+        // The file system can spell a root differently. The index joins the files of all roots.
+        byRoot.get(root == null ? index.rootPaths().head() : root).add(file);
+      }
+    }
+    Map<Path, FileList> lists = new HashMap<>();
+    long listedAt = DriverContext.operationStartNanos();
+    byRoot.forEach(
+        (root, files) -> lists.put(root, new FileList(files.toArray(FileStatus[]::new), listedAt)));
+    Answer answer = new Answer(lists, Validity.unique());
+    return new InMemoryFileIndex(
+        relation.sparkSession(),
+        index.rootPaths(),
+        Plans.map(CollectionConverters.asJava(PrivateMembers.optionsOf(index))),
+        Option.apply(relation.schema()),
+        new ListingHook(NoopCache$.MODULE$, root -> answer),
+        Option.empty(),
+        Option.empty());
   }
 
   /** Returns the validity of the files of a new index; null if Spark has listed them. */

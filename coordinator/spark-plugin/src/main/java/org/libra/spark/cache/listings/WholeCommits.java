@@ -11,7 +11,6 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
-import org.libra.spark.compat.CallStack;
 import org.libra.spark.protocol.LockMessages.AbandonedCommit;
 import org.libra.spark.registry.LockRegistries;
 import org.libra.spark.registry.LockRegistryClient;
@@ -50,16 +49,9 @@ public final class WholeCommits {
     return new WholeCommits(new ReadScope(directories));
   }
 
-  /**
-   * Returns whether Spark only inspects a plan, which then neither waits nor is refused. For
-   * example, a write rebuilds the cache entries that join its table with others, and must not fail
-   * after its commit. The first use of such an entry plans it again.
-   */
   private static boolean isInspecting() {
-    return DriverContext.isInExplain()
-        || DriverContext.localProperty(DriverContext.PROBE_PROPERTY) != null
-        || CallStack.isInRefreshTable()
-        || (CallStack.isInCacheManager() && !CallStack.isAddingQueryToCache());
+    return DriverContext.localProperty(DriverContext.PROBE_PROPERTY) != null
+        || Inspection.keepsListingsFromWaiting();
   }
 
   /**
@@ -197,13 +189,10 @@ public final class WholeCommits {
     Errors.orThrow(() -> LockWaits.awaitCancellably(wait));
   }
 
-  /**
-   * Throws if a commit will never end. Returns true instead while Spark resolves a path in SQL,
-   * because it would hide the error behind its own. That query fails after its analysis.
-   */
+  /** Throws if a commit will never end. Returns true instead if Spark would hide the error. */
   private boolean isAbandoned(Changes changes) {
     AbandonedCommit commit = abandonedIn(changes);
-    if (commit != null && !CallStack.isResolvingQueryOnFiles()) {
+    if (commit != null && !Inspection.hidesErrors()) {
       throw refusal(commit.explain());
     }
     return commit != null;

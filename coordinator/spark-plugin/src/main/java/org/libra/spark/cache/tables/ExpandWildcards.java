@@ -27,12 +27,12 @@ import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
+import org.libra.spark.cache.listings.Inspection;
 import org.libra.spark.cache.listings.ReadScope;
 import org.libra.spark.cache.listings.Validity;
 import org.libra.spark.cache.listings.WholeCommits;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
-import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.PrivateMembers;
 import scala.Option;
@@ -107,7 +107,7 @@ public final class ExpandWildcards {
   public LogicalPlan beforeExecution(LogicalPlan plan, Runnable authorize) {
     List<LogicalPlan> reads = readsWithWildcards(plan);
     // The key of a cache entry must stay as it is, or else nobody could remove the entry.
-    if (reads.isEmpty() || CallStack.isInCacheManager()) {
+    if (reads.isEmpty() || Inspection.isOfCacheEntry()) {
       return plan;
     }
     Validity statement = TableVersions.ofStatement();

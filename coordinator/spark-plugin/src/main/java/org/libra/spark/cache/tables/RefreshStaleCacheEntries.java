@@ -28,6 +28,7 @@ import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.libra.spark.cache.listings.Inspection;
 import org.libra.spark.cache.listings.Validity;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
@@ -147,7 +148,7 @@ public record RefreshStaleCacheEntries(SparkSession session) implements PlanRule
       // back, smallest plan first, so that each entry is added after those that it reads.
       entries.forEach(entry -> cache.uncacheQuery(session, entry.cached().plan(), false));
       entries.sort(Comparator.comparingInt(entry -> Plans.allNodes(entry.cached().plan()).size()));
-      entries.forEach(entry -> cacheAgain(entry, cache));
+      entries.forEach(entry -> Inspection.addCacheEntry(() -> cacheAgain(entry, cache)));
     }
     return plan;
   }
@@ -190,7 +191,7 @@ public record RefreshStaleCacheEntries(SparkSession session) implements PlanRule
    */
   private static void refuseIfGone(Entry entry) {
     // The cache manager must be able to remove the entry.
-    if (entry.sources().contains(GONE) && !CallStack.isInCacheManager()) {
+    if (entry.sources().contains(GONE) && !Inspection.isOfCacheEntry()) {
       throw Errors.raise(
           "PATH_NOT_FOUND",
           "42K03",

@@ -17,13 +17,13 @@ import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.cache.StatementLookups;
+import org.libra.spark.cache.listings.Inspection;
 import org.libra.spark.cache.listings.Validity;
 import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
-import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.TableFormats;
 
 /**
@@ -54,7 +54,7 @@ public final class RefuseChangedTables {
       Optional<String> change = changeOf(planned, presentRecord(planned, session), isDelta(read));
       if (change.isEmpty()) {
         confirmedFor.put(planned, statement);
-      } else if (!CallStack.isInCacheManager()) {
+      } else if (!Inspection.isOfCacheEntry()) {
         // The cache manager must be able to remove the plan, and to refresh other entries.
         throw Errors.raise(
             "INCOMPATIBLE_TABLE_CHANGE_AFTER_ANALYSIS.TABLE_ID_MISMATCH",

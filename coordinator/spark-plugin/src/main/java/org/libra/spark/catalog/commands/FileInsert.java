@@ -2,6 +2,7 @@ package org.libra.spark.catalog.commands;
 
 import java.util.List;
 import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.mapreduce.lib.output.FileOutputCommitter;
 import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -53,7 +54,13 @@ public record FileInsert(InsertIntoHadoopFsRelationCommand insert) {
         CaseInsensitiveMap$.MODULE$
             .apply(insert.options())
             .updated(DataSourceUtils.PARTITION_OVERWRITE_MODE(), "static");
-    return CaseClass.copy(insert, "options", options);
+    // Spark's dynamic overwrite leaves no marker.
+    return CaseClass.copy(
+        insert,
+        "options",
+        insert.dynamicPartitionOverwrite()
+            ? options.updated(FileOutputCommitter.SUCCESSFUL_JOB_OUTPUT_DIR_MARKER, "false")
+            : options);
   }
 
   /** Returns the command without the index that it would list again after its commit. */

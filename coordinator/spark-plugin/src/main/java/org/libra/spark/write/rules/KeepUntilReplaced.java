@@ -3,6 +3,7 @@ package org.libra.spark.write.rules;
 import java.io.IOException;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.Set;
 import java.util.UUID;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
@@ -33,6 +34,7 @@ import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.cache.tables.RefreshFileLists;
+import org.libra.spark.cache.tables.TableVersions;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.commands.FileInsert;
@@ -102,16 +104,19 @@ public record KeepUntilReplaced(SparkSession session) implements PlanRule {
     CatalogTable old = load(name);
     boolean hasFiles =
         Source.named(table.provider().get(), session).adapter() == SourceAdapter.FILES;
+    Configuration conf =
+        session.sessionState().newHadoopConfWithOptions(table.storage().properties());
     if (old == null) {
-      if (!hasFiles) {
+      if (hasFiles) {
+        save.run(session);
+      } else {
+        // Such a writer first creates an empty table. Readers wait until it is filled.
         LockedCommand.awaitGrant();
+        TableVersions.runAndBumpVersions(Set.of(locationOf(table)), conf, () -> save.run(session));
       }
-      save.run(session);
       return;
     }
     refuseIfRead(old, save.query());
-    Configuration conf =
-        session.sessionState().newHadoopConfWithOptions(table.storage().properties());
     Path directory = directoryOf(table, old, conf);
     if (hasFiles
         && analyze(table, save.query()) instanceof CreateDataSourceTableAsSelectCommand it) {
@@ -139,15 +144,18 @@ public record KeepUntilReplaced(SparkSession session) implements PlanRule {
     }
   }
 
+  private Path locationOf(CatalogTable table) {
+    return new Path(
+        table
+            .storage()
+            .locationUri()
+            .getOrElse(() -> catalog().defaultTablePath(table.identifier())));
+  }
+
   /** Returns the new table's directory. Throws if a managed table would take files of others. */
   private Path directoryOf(CatalogTable table, CatalogTable old, Configuration conf)
       throws IOException {
-    Path given =
-        new Path(
-            table
-                .storage()
-                .locationUri()
-                .getOrElse(() -> catalog().defaultTablePath(table.identifier())));
+    Path given = locationOf(table);
     FileSystem fs = given.getFileSystem(conf);
     Path directory = fs.makeQualified(given);
     boolean isOfOldTable =

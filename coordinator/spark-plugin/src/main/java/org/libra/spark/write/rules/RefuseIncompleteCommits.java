@@ -10,12 +10,12 @@ import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
+import org.libra.spark.cache.listings.Inspection;
 import org.libra.spark.cache.tables.RefreshFileLists;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
-import org.libra.spark.compat.CallStack;
 import org.libra.spark.protocol.LockMessages.AbandonedCommit;
 import org.libra.spark.registry.LockRegistries;
 import org.libra.spark.registry.LockRegistryClient;
@@ -46,8 +46,10 @@ public final class RefuseIncompleteCommits implements PlanRule {
       for (AbandonedCommit commit :
           registry.abandonedCommits(DriverContext.operationStartNanos())) {
         for (LogicalPlan read : reads) {
-          if (isAffected(read, commit) && !isInspecting()) {
-            throw refusal(read, commit);
+          if (isAffected(RefreshFileLists.tableOf(read), pathsOf(read), commit)
+              && !Inspection.isUnderWay()
+              && !Inspection.hidesErrors()) {
+            throw refusal(RefreshFileLists.tableOf(read), pathsOf(read), commit);
           }
         }
       }
@@ -57,33 +59,21 @@ public final class RefuseIncompleteCommits implements PlanRule {
     return plan;
   }
 
-  /**
-   * Returns whether Spark only inspects the plan, which is then not refused. For example, a write
-   * to another table rebuilds the cache entries that join both tables, and must not fail after its
-   * commit. And Spark would hide an error of schema inference behind its own; the query itself
-   * fails afterwards.
-   */
-  private static boolean isInspecting() {
-    return DriverContext.isInExplain()
-        || CallStack.isInRefreshTable()
-        || CallStack.isInCacheManager()
-        || CallStack.isResolvingQueryOnFiles();
-  }
-
   private static boolean listsFiles(LogicalPlan node) {
     FileIndex list = RefreshFileLists.listOf(node);
     return node instanceof HiveTableRelation
         || (list != null && !(list instanceof MetadataLogFileIndex));
   }
 
-  private static boolean isAffected(LogicalPlan read, AbandonedCommit commit) throws IOException {
-    CatalogTable table = RefreshFileLists.tableOf(read);
+  /** The table is null for a read by path. */
+  static boolean isAffected(CatalogTable table, List<Path> paths, AbandonedCommit commit)
+      throws IOException {
     // A statement can add its partitions to the catalog after it has released the directory.
     if (table != null
         && commit.names().contains(("spark_catalog." + nameOf(table)).toLowerCase(Locale.ROOT))) {
       return true;
     }
-    for (Path path : pathsOf(read)) {
+    for (Path path : paths) {
       String directory = Directories.nameInRegistry(path);
       for (String name : commit.names()) {
         if (name.endsWith("/") && (name.startsWith(directory) || directory.startsWith(name))) {
@@ -112,16 +102,13 @@ public final class RefuseIncompleteCommits implements PlanRule {
     return table.database() + "." + table.identifier().table();
   }
 
-  private static RuntimeException refusal(LogicalPlan read, AbandonedCommit commit) {
-    CatalogTable table = RefreshFileLists.tableOf(read);
+  static RuntimeException refusal(CatalogTable table, List<Path> paths, AbandonedCommit commit) {
     return Errors.raise(
         ERROR_CLASS,
         SQL_STATE,
         "%s may be incomplete: %s"
             .formatted(
-                table == null
-                    ? "The data at " + pathsOf(read).get(0)
-                    : "The table " + nameOf(table),
+                table == null ? "The data at " + paths.get(0) : "The table " + nameOf(table),
                 commit.explain()));
   }
 }

@@ -38,20 +38,24 @@ public record RefuseShortLivedObjects(
   public LogicalPlan apply(LogicalPlan plan) {
     for (LogicalPlan command : Plans.commands(plan)) {
       if (isLaunched() && createsPermanentObject(command) && !DriverContext.isInExplain()) {
-        String catalog = catalogOf(command);
-        if (catalog != null && endsWithServer.test(catalog, session)) {
-          throw Errors.raise(
-              "UNSUPPORTED_FEATURE",
-              "0A000",
-              "The catalog "
-                  + catalog
-                  + " ends with this Spark server, which Libra stops when it is idle. The new"
-                  + " object would be lost. Use a temporary view, write to a path, or ask the"
-                  + " operator to set spark.catalog.metastore.");
-        }
+        refuseNewObjectIn(catalogOf(command));
       }
     }
     return plan;
+  }
+
+  /** Throws if a new object in this catalog would be lost. Null means no catalog. */
+  public void refuseNewObjectIn(String catalog) {
+    if (catalog != null && isLaunched() && endsWithServer.test(catalog, session)) {
+      throw Errors.raise(
+          "UNSUPPORTED_FEATURE",
+          "0A000",
+          "The catalog "
+              + catalog
+              + " ends with this Spark server, which Libra stops when it is idle. The new object"
+              + " would be lost. Use a temporary view, write to a path, or ask the operator to set"
+              + " spark.catalog.metastore.");
+    }
   }
 
   private boolean isLaunched() {

@@ -3,11 +3,11 @@ package org.libra.spark.write.streams;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
+import org.libra.spark.cache.listings.Inspection;
 import org.libra.spark.cache.tables.RefreshFileLists;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
-import org.libra.spark.compat.CallStack;
 
 /**
  * Refuses to read a directory whose files are hidden by an empty {@link StreamLog}. In a batch
@@ -22,7 +22,7 @@ public record RefuseHiddenReads(SparkSession session) implements PlanRule {
           && RefreshFileLists.listOf(node) instanceof MetadataLogFileIndex list
           && list.leafFiles().isEmpty()) {
         StreamLog log = new StreamLog(list.rootPaths().head(), list.hadoopConf());
-        if (Errors.orThrow(log::isEmptyBesideFiles) && !CallStack.isInCacheManager()) {
+        if (Errors.orThrow(log::isEmptyBesideFiles) && !Inspection.isOfCacheEntry()) {
           throw Errors.raise(
               "UNSUPPORTED_FEATURE",
               "0A000",
