@@ -35,7 +35,7 @@ async fn after_a_session_reset_the_inserts_of_each_user_fail_until_a_use() {
         repeated.assert_contains("refused until you send USE");
         run_as(&node, user, "USE sa").await;
         let repeated = run_as(&node, user, "INSERT INTO t SELECT 2").await;
-        assert_eq!(repeated.json["waitingFor"]["reason"], "earlier-statement");
+        repeated.assert_has(json!({ "state": "queued" }));
     }
 }
 

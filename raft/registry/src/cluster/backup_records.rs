@@ -23,9 +23,8 @@ use crate::error::reject;
 use crate::nodes::placement::{Load, place};
 use crate::sessions::expiry::forget_resumption;
 use crate::state::lost_state;
-use crate::state::records::{MAX_RESETS, Records, has_ended};
+use crate::state::records::{MAX_RESETS, Records, has_ended, leave_order};
 use crate::statements::lineage_reads;
-use crate::statements::order::leave_order;
 
 /// Sessions restored from a backup give this as the reason for their reset.
 const RESTORE_REASON: &str = "restored from a backup";
@@ -439,7 +438,7 @@ impl SessionRestorer<'_> {
         if let Some(server) = self.moved.get(&session.server) {
             session.server.clone_from(server);
         }
-        if self.present.feature_level >= libra_proto::types::FOURTH_LEVEL {
+        if self.present.feature_level >= FOURTH_LEVEL {
             // A backup has no state of sessions.
             forget_resumption(&mut session);
         }

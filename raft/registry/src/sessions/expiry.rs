@@ -7,7 +7,6 @@ use libra_proto::registry::{CreateSession, SessionRecord, SessionStateRecord};
 use libra_proto::types::{FOURTH_LEVEL, lost_views};
 
 use crate::apply::Step;
-use crate::state::records::has_ended;
 use crate::state::{Registry, lost_state};
 
 /// How long an expired session keeps its state.
@@ -38,11 +37,6 @@ impl Registry {
             && self.may_be_relied_on(session)
             && self.past_retention(0, self.clock_ms())(0, session.closed_at_ms)
     }
-}
-
-/// Whether the session has ended, and the time for which it keeps its state is over.
-pub(crate) fn has_outdated_state(session: &SessionRecord, now_ms: u64) -> bool {
-    has_ended(session) && (1..=now_ms).contains(&session.state_kept_until_ms)
 }
 
 impl Step<'_> {

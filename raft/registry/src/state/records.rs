@@ -175,6 +175,18 @@ pub(crate) fn has_ended(session: &SessionRecord) -> bool {
     }
 }
 
+/// Whether the session has ended, and the time for which it keeps its state is over.
+pub(crate) fn has_outdated_state(session: &SessionRecord, now_ms: u64) -> bool {
+    has_ended(session) && (1..=now_ms).contains(&session.state_kept_until_ms)
+}
+
+/// Clears what a statement has only while it waits for an earlier one.
+pub(crate) fn leave_order(statement: &mut StatementRecord) {
+    statement.waits_for_earlier = false;
+    statement.waits_only_for_changes = false;
+    statement.held_since_ms = 0;
+}
+
 /// When the statement times out, in milliseconds since the Unix epoch; `None` = never.
 pub(crate) fn deadline_ms(statement: &StatementRecord) -> Option<u64> {
     let timeout_ms = (statement.timeout_ms != 0).then(|| {

@@ -7,10 +7,9 @@ use libra_proto::registry::{
 };
 use libra_proto::types::{BatchId, ErrorClass, JobId};
 
-use super::order::leave_order;
 use crate::apply::{Outcome, Step, done, malformed};
 use crate::error::reject;
-use crate::sessions::expiry::has_outdated_state;
+use crate::state::records::{has_outdated_state, leave_order};
 
 /// Takes the place of the epoch if a statement was not ended by its session's owner. Real epochs start at 1.
 const NO_EPOCH: u64 = 0;

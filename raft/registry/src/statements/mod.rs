@@ -8,7 +8,7 @@ mod cache;
 pub(crate) mod ends;
 mod lineage;
 pub(crate) mod lineage_reads;
-pub(crate) mod order;
+mod order;
 mod starts;
 pub(crate) mod streams;
 mod submit;

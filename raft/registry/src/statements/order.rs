@@ -11,7 +11,7 @@ use libra_proto::types::{ErrorClass, FOURTH_LEVEL, JobId, SessionId};
 
 use super::ends::End;
 use crate::apply::{Outcome, Step, done};
-use crate::state::records::is_open;
+use crate::state::records::{is_open, leave_order};
 use crate::state::{Registry, lost_state};
 
 /// How long a change waits for the analysis of earlier statements. All later statements of its user wait with it.
@@ -332,13 +332,6 @@ impl Step<'_> {
         }
         is_passed
     }
-}
-
-/// Clears what a statement has only while it waits for an earlier one.
-pub(crate) fn leave_order(statement: &mut StatementRecord) {
-    statement.waits_for_earlier = false;
-    statement.waits_only_for_changes = false;
-    statement.held_since_ms = 0;
 }
 
 /// Whether a change of the session could still alter the statement's meaning. A streaming query has a copy of the

@@ -54,12 +54,12 @@ const WITHOUT_FIXES: [Edit; 5] = [
     ],
     [
         "write/locks/AddTableLocks.java",
-        "addReplacement(command, effects.lock(), locked);",
+        "addDefinition(command, effects.lock(), locked);",
         "",
     ],
     [
         "write/conflicts/ReplacedTable.java",
-        "!Objects.equals(definitionOf(present), definition)",
+        "!present.mayBeReplacedLike(start)",
         "false",
     ],
     [

@@ -120,5 +120,6 @@ async fn a_node_joins_only_after_an_operator_has_named_it() -> Result<()> {
         Ok(channel_to(alone).await.is_ok())
     })
     .await?;
-    refuses_strangers(alone).await
+    let refused = refuses_strangers(alone).await;
+    refused.with_context(|| alone.log().unwrap_or_default())
 }

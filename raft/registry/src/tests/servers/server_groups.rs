@@ -401,7 +401,7 @@ fn a_session_stays_in_the_group_of_its_first_pool() {
 }
 
 #[test]
-fn a_user_with_session_state_gets_one_error_after_the_pool_changes_groups() {
+fn a_user_with_session_state_is_refused_until_a_use_after_the_pool_changes_groups() {
     let mut bench = bench_in(Mode::Shared);
     bench.open("default", "spark");
     bench.done(Kind::Submit(Submit {
@@ -414,8 +414,14 @@ fn a_user_with_session_state_gets_one_error_after_the_pool_changes_groups() {
     bench.done(put_pool_in("narrow", 0, "bi"));
     let jobs =
         ["first", "second"].map(|it| bench.accept(submit_to("default.bi", "narrow", it)).job);
-    assert_eq!(bench.error_class(jobs[0]), "LIBRA_SESSION_RESET");
-    assert_eq!(bench.state(jobs[1]), StatementState::Queued);
+    for job in jobs {
+        assert_eq!(bench.error_class(job), "LIBRA_SESSION_RESET");
+    }
+    let chooses = bench.accept(Submit {
+        session_change: SessionChange::Schema.into(),
+        ..submit_to("default.bi", "narrow", "third")
+    });
+    assert_eq!(chooses.state(), StatementState::Queued);
 }
 
 #[test]

@@ -122,7 +122,8 @@ fn storing_of_session_state_resumes_when_it_fits_the_size_limit() {
     large.objects[0].value = "x".repeat(5 << 20);
     bench.done(report_state(large));
     assert!(is_too_large(&bench, "a"));
-    assert!(numbers(&bench).is_empty());
+    assert_eq!(numbers(&bench), [1], "the view's name stays");
+    assert!(bench.registry.session_state_bytes() < 1_000);
     bench.done(report_state(change(0, &[], &[2])));
     assert!(!is_too_large(&bench, "a"));
     assert_eq!(numbers(&bench), [2]);
@@ -200,7 +201,7 @@ fn a_session_keeps_its_state_after_its_server_is_lost() {
 }
 
 #[test]
-fn each_user_gets_one_error_after_session_state_is_partly_lost() {
+fn each_user_is_refused_after_session_state_was_too_large_to_keep() {
     let mut bench = bench();
     let of = |user: &str, operation| {
         Kind::Submit(Submit {
@@ -223,11 +224,11 @@ fn each_user_gets_one_error_after_session_state_is_partly_lost() {
     assert!(!is_too_large(&bench, "a"), "nothing more can be lost");
     bench.done(of("ann", "is told"));
     assert_eq!(bench.error_class(3), "LIBRA_SESSION_RESET");
-    bench.done(of("ann", "goes on"));
-    bench.done(of("bob", "knows it"));
+    bench.done(of("ann", "repeats"));
+    bench.done(of("bob", "repeats too"));
     assert_eq!(
-        [bench.state(4), bench.state(5)],
-        [StatementState::Running; 2]
+        [bench.error_class(4), bench.error_class(5)],
+        ["LIBRA_SESSION_RESET"; 2]
     );
 }
 

@@ -25,6 +25,7 @@ fn of(user: &str, session: &str, operation: &str) -> Submit {
 fn uses(user: &str, session: &str, operation: &str) -> Kind {
     Kind::Submit(Submit {
         code: "USE sa".to_owned(),
+        session_change: SessionChange::Schema.into(),
         changes_session: true,
         ..of(user, session, operation)
     })
@@ -52,7 +53,7 @@ fn refused() -> (StatementState, String) {
 }
 
 #[test]
-fn each_existing_user_gets_one_error_after_session_state_is_lost() {
+fn only_the_earlier_users_are_refused_after_session_state_is_lost() {
     let mut bench = shared();
     bench.done(uses("ana", "default", "1"));
     bench.done(Kind::Submit(of("ben", "default", "2")));
@@ -72,8 +73,8 @@ fn each_existing_user_gets_one_error_after_session_state_is_lost() {
     );
     assert_eq!(bench.outcome(of("ana", "default", "4")), refused());
     let waits = (StatementState::Queued, String::new());
-    assert_eq!(bench.outcome(of("ben", "default", "5")), waits);
-    assert_eq!(bench.outcome(of("ana", "default", "6")), waits);
+    assert_eq!(bench.outcome(of("ben", "default", "5")), refused());
+    assert_eq!(bench.outcome(of("ana", "default", "6")), refused());
     assert_eq!(
         bench.outcome(of("cleo", "default", "7")),
         waits,
@@ -95,7 +96,7 @@ fn a_stateless_session_accepts_statements_after_a_spark_restart() {
 }
 
 #[test]
-fn a_reopened_session_fails_its_first_statement_unless_its_user_closed_it() {
+fn a_reopened_session_fails_its_statements_unless_its_user_closed_it() {
     for (by_its_user, expected) in [
         (false, StatementState::Failed),
         (true, StatementState::Queued),
@@ -109,8 +110,9 @@ fn a_reopened_session_fails_its_first_statement_unless_its_user_closed_it() {
             create_if_missing: Some(create_session("a", operation).into()),
             ..of("alice", "a", operation)
         };
-        assert_eq!(bench.outcome(anew("2")).0, expected, "{by_its_user}");
-        assert_eq!(bench.outcome(anew("3")).0, StatementState::Queued);
+        for operation in ["2", "3"] {
+            assert_eq!(bench.outcome(anew(operation)).0, expected, "{by_its_user}");
+        }
     }
 }
 
