@@ -76,6 +76,14 @@ pub(crate) const FIXED: Setup = Setup {
     ..LAUNCHED
 };
 
+/// The default timings, with which a failover is shorter than the 10 s that a `USE` may wait.
+pub(crate) const QUICK_FAILOVER: Setup = Setup {
+    tick: Duration::from_millis(10),
+    max_latency: Duration::from_millis(10),
+    settings: &[],
+    ..FIXED
+};
+
 #[derive(Debug, Clone, Copy)]
 enum Fault {
     /// A fixed server is back after the time of the fault.
@@ -103,7 +111,7 @@ pub(crate) async fn writes_keep_the_schema_of_their_use_if_nodes_crash(world: Wo
         let sql = world.lake().sql_of(Write {
             format: Format::Iceberg,
             table: format!("t{round}"),
-            delays: vec![(Phase::Computing, 4 * A_WHILE)],
+            delays: vec![(Phase::Computing, A_WHILE)],
         });
         script.submit(session, &format!("USE {schema}")).await?;
         writes.push(script.submit(session, &sql).await?);

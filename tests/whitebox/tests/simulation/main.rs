@@ -71,8 +71,12 @@ scripts! {
 scripts! {
     guarded_writes::FIXED;
     guarded_writes::writes_survive_a_killed_server,
-    guarded_writes::writes_keep_the_schema_of_their_use_if_nodes_crash,
     guarded_writes::long_writes_survive_random_faults_of_fixed_servers,
+}
+
+scripts! {
+    guarded_writes::QUICK_FAILOVER;
+    guarded_writes::writes_keep_the_schema_of_their_use_if_nodes_crash,
 }
 
 scripts! {
