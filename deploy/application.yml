@@ -67,9 +67,10 @@ libra:
     # Default pool of each user, such as {alice: reports}; `libra admin pools set` takes precedence.
     default-pools: {}
   results:
-    # Maximum number of rows in a result; a longer result is truncated and has "truncated": true.
-    max-rows: 1000000
-    # Maximum size of a result in bytes; a larger result is truncated after the last complete Arrow batch.
+    # Maximum number of rows in a stored result; 0 = no limit. Beyond it, the rules of max-bytes apply.
+    max-rows: 0
+    # Maximum size of a stored result; a larger one goes once to a client that follows it, or its statement
+    # fails.
     max-bytes: 1GiB
     # Results up to this size are kept in the memory of all nodes (128MiB in total); 0B = only in files.
     inline-bytes: 1KiB

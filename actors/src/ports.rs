@@ -366,9 +366,8 @@ pub struct ReplicationOptions {
     /// Whether the statement was certainly not sent to Spark yet. If so, no node can have a part of its result
     /// yet.
     pub fresh: bool,
-    /// Whether a client reads the result while it is written. If so, rows beyond the size limit go only to this
-    /// client.
-    pub passes_rest: bool,
+    /// How long the rows beyond the size limit wait for a client, who alone gets them. `None` = they are dropped.
+    pub reader_timeout: Option<Duration>,
     /// A row limit for this result, in addition to the cluster's limit.
     pub max_rows: Option<u64>,
     /// Trace context of the statement, if it is traced.

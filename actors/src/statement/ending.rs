@@ -6,7 +6,8 @@
 use std::time::Duration;
 
 use libra_proto::registry::{
-    Finish, RejectionCode, SessionStateChange, StatementState, Written, command,
+    Finish, RejectionCode, ResultManifest, SessionStateChange, StatementError, StatementState,
+    Written, command,
 };
 use libra_proto::sql::classify;
 use libra_proto::types::ErrorClass;
@@ -75,6 +76,9 @@ impl Runner {
         let mut written = Written::Yes;
         let (state, result, error) = match (end, &mut writer) {
             (End::Succeeded, Some(writer)) => match writer.seal().await {
+                Ok(manifest) if self.lacks_wanted_rows(&manifest) => {
+                    (StatementState::Failed, None, Some(too_large(manifest.rows)))
+                }
                 Ok(manifest) => (StatementState::Succeeded, Some(manifest), None),
                 Err(StoreError::Superseded { .. }) => {
                     // Another writer stores the result. If this node turns out to be still the owner, the
@@ -131,6 +135,11 @@ impl Runner {
             ..Finish::default()
         };
         self.commit(command::Kind::Finish(finish), sealed).await
+    }
+
+    /// Whether rows are neither stored nor delivered, although the client wants all (invariant I39).
+    fn lacks_wanted_rows(&self, result: &ResultManifest) -> bool {
+        result.truncated && result.streamed_rows == 0 && self.statement.max_rows == 0
     }
 
     /// What the statement has changed in its session. `None` if the statement cannot change the session, or if no
@@ -199,4 +208,12 @@ impl Runner {
                 "cannot release the operation; Spark removes it by itself");
         }
     }
+}
+
+fn too_large(stored_rows: u64) -> StatementError {
+    ErrorClass::LimitExceeded.error(format!(
+        "the result exceeds libra.results.max-bytes or max-rows after {stored_rows} rows, and no client has read it to \
+         its end. Read it while it runs: with libra sql, Flight SQL, Thrift, or follow=true over REST. Or ask for fewer \
+         rows, with LIMIT or maxRows"
+    ))
 }

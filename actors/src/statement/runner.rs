@@ -148,11 +148,8 @@ impl Runner {
         let replication = ReplicationOptions {
             nodes: replicas.copied().map(NodeId).collect(),
             fresh: self.fresh,
-            passes_rest: matches!(
-                self.statement.source(),
-                StatementSource::Flight | StatementSource::Thrift
-            ),
-            max_rows: self.statement.source().max_rows(),
+            reader_timeout: self.reader_timeout(),
+            max_rows: Some(self.statement.max_rows).filter(|it| *it != 0),
             trace: spans::trace_context(&self.statement),
         };
         let results = Arc::clone(&self.ports.results);
@@ -204,6 +201,16 @@ impl Runner {
                 self.finish(end, None, true).await
             }
         })
+    }
+
+    /// How long the rows beyond the size limit wait for a client. The statement keeps its slot meanwhile.
+    fn reader_timeout(&self) -> Option<Duration> {
+        match self.statement.source() {
+            _ if self.statement.max_rows != 0 => None,
+            // These clients begin to read only when they hear that the rows wait.
+            StatementSource::Flight | StatementSource::Thrift => Some(Duration::from_secs(60)),
+            _ => Some(Duration::from_secs(5)),
+        }
     }
 
     /// Reads the session's owner linearizably, with retries until there is an answer.

@@ -50,6 +50,10 @@ pub struct SubmitRequest {
     #[schema(exclusive_minimum = 0, maximum = 31536000)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout_seconds: Option<f64>,
+    /// Cuts the result after this many rows, or at the cluster's limits. Only such a result can be `truncated`.
+    #[schema(minimum = 1, maximum = 1_000_000_000_000_u64)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_rows: Option<u64>,
     /// `false`: Spark runs the query, even if Libra has its result. The header `X-Libra-Cache` has the same meaning.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cache: Option<bool>,

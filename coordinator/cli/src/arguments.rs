@@ -48,12 +48,12 @@ pub enum ClientCommand {
 
 const SQL_EXIT_CODES: &str = "\
 Exit codes:
-  0    all statements succeeded. If the last result is incomplete, a warning goes to standard error
+  0    all statements succeeded, and all rows of queries were output
   1    a statement failed or was refused, and wrote no data; or the result of a query cannot be output
   2    wrong arguments
   4    a statement may have written data (`written: unknown`, or its outcome is unknown). Check before you repeat it
-  5    a statement took effect, so do not repeat it. Either it failed with `written: yes`, or its result is
-       incomplete. An incomplete result gives this code only with --require-complete or if more statements follow
+  5    a statement took effect, so do not repeat it. Either it failed with `written: yes`, or its rows cannot be
+       output. After the last statement, that is only a warning, unless --require-complete or --output-file is given
   130  interrupted with Ctrl-C; the running statement is cancelled, unless it is too late
 After an error, the remaining statements are not run. The earlier ones keep their effects.
 
@@ -92,10 +92,14 @@ pub(crate) enum Format {
     Table,
     /// One JSON object: schema, rows, truncated.
     Json,
+    /// One JSON object for each row, on a line of its own.
+    Jsonl,
     /// RFC 4180, with a header line.
     Csv,
     /// One Arrow IPC stream.
     Arrow,
+    /// An Excel workbook.
+    Xlsx,
 }
 
 #[derive(Debug, Args)]
@@ -127,10 +131,16 @@ pub struct SqlArguments {
     /// Cancels a statement after this many seconds, or a time such as 5m, queue time included.
     #[arg(long, value_name = "SECONDS", visible_alias = "timeout", value_parser = length)]
     pub(super) timeout_seconds: Option<Duration>,
-    /// The output format of results.
-    #[arg(long, value_enum, default_value = "table")]
-    pub(super) format: Format,
-    /// Exits with 5 if a result was cut at libra.results.max-rows or max-bytes, or the rows of a write are lost.
+    /// The output format of results [default: the extension of --output-file, or else table].
+    #[arg(long, value_enum)]
+    pub(super) format: Option<Format>,
+    /// Writes the results to this file, and only if all statements succeed and all rows arrive.
+    #[arg(long, value_name = "FILE")]
+    pub(super) output_file: Option<PathBuf>,
+    /// Cuts each result after this many rows [default: all rows].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(super) max_rows: Option<u64>,
+    /// Exits with 5 also if the last statement is a write that has succeeded, but whose rows cannot be output.
     #[arg(long)]
     pub(super) require_complete: bool,
     /// Writes tables with one column a line, for rows that are too wide.

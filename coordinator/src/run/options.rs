@@ -65,7 +65,7 @@ pub(super) fn results(config: &Config, store_uuid: String) -> StoreOptions {
         node_id: config.node.id,
         store_uuid,
         limits: Limits {
-            max_rows: config.results.max_rows,
+            max_rows: config.results.row_limit(),
             max_bytes: config.results.max_bytes,
         },
         inline_bytes: usize::try_from(config.results.inline_bytes).unwrap_or(0),

@@ -312,6 +312,8 @@ fn unreadable(error: ReadError) -> Status {
     match error {
         ReadError::NotHere { .. } | ReadError::Gone { .. } => Status::not_found(message),
         ReadError::Damaged { .. } => Status::data_loss(message),
-        ReadError::Io { .. } | ReadError::Unreadable { .. } => Status::unavailable(message),
+        ReadError::Io { .. } | ReadError::Unreadable { .. } | ReadError::ExceedsFormat { .. } => {
+            Status::unavailable(message)
+        }
     }
 }

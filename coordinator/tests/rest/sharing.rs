@@ -33,10 +33,12 @@ async fn after_a_session_reset_the_inserts_of_each_user_fail_until_a_use() {
         assert!(refused.header("libra-session-reset").ends_with('Z'));
         let repeated = run_as(&node, user, "INSERT INTO t SELECT 2").await;
         repeated.assert_contains("refused until you send USE");
-        run_as(&node, user, "USE sa").await;
-        let repeated = run_as(&node, user, "INSERT INTO t SELECT 2").await;
-        repeated.assert_has(json!({ "state": "queued" }));
     }
+    run_as(&node, "ana", "USE sa").await;
+    let behind_use = run_as(&node, "ana", "INSERT INTO t SELECT 2").await;
+    assert_eq!(behind_use.json["waitingFor"]["reason"], "earlier-statement");
+    let of_other_user = run_as(&node, "ben", "INSERT INTO t SELECT 2").await;
+    of_other_user.assert_contains("refused until you send USE");
 }
 
 #[tokio::test]

@@ -150,12 +150,6 @@ impl StatementSource {
             Self::Mcp => "mcp",
         }
     }
-
-    /// Maximum number of result rows for this interface, unless `results.max-rows` is lower. Only MCP has such a limit,
-    /// because a language model cannot read many rows.
-    pub fn max_rows(self) -> Option<u64> {
-        (self == Self::Mcp).then_some(10_000)
-    }
 }
 
 #[cfg(test)]

@@ -25,6 +25,7 @@ mod sql;
 mod support;
 mod telemetry;
 mod tls;
+mod whole_results;
 
 use anyhow::Result;
 use libra_tests::harness::{State, Statement};

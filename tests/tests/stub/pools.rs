@@ -181,12 +181,11 @@ async fn a_deleted_pool_leaves_no_metrics() -> Result<()> {
 
 #[tokio::test]
 async fn a_truncated_result_frees_its_slot() -> Result<()> {
-    let (_spark, libra) = one_node(&[
-        ("libra.scheduler.slots", "1"),
-        ("libra.results.max-rows", "10"),
-    ])
-    .await?;
-    let submit = Submit::sql("/* stub: rows=100 batch_rows=50 */ SELECT 1");
+    let (_spark, libra) = one_node(&[("libra.scheduler.slots", "1")]).await?;
+    let submit = Submit {
+        max_rows: Some(10),
+        ..Submit::sql("/* stub: rows=100 batch_rows=50 */ SELECT 1")
+    };
     for _ in 0..2 {
         run_ok(&libra.api, "default", &submit).await?;
     }

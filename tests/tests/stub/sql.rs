@@ -13,7 +13,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::support::{Admin, assert_contains, one_node};
+use crate::support::{Admin, one_node};
 
 const MANY_ROWS: &str = "/* stub: rows=400000 row_bytes=20 batch_rows=5000 */ SELECT 1;";
 
@@ -22,34 +22,6 @@ fn sql_command(url: &str, format: &str, code: &str) -> Result<Command> {
     let mut command = Command::new(libra_binary()?);
     command.args(["sql", "--url", url, "--format", format, "-e", code]);
     Ok(command)
-}
-
-#[tokio::test]
-async fn a_script_stops_if_a_result_is_truncated() -> Result<()> {
-    let (_spark, coordinator) = one_node(&[("libra.results.max-rows", "10")]).await?;
-    let url = coordinator.api.base();
-    let cut = "/* stub: rows=100 batch_rows=5 */ SELECT 1";
-    let code = &format!("{cut}; SELECT 'later'");
-    for format in ["csv", "json", "arrow", "table"] {
-        let alone = ["sql", "--url", url, "--format", format, "-e", cut];
-        for (options, exit_code) in [(&[][..], 0), (&["--require-complete"], 5)] {
-            let ended = libra(&[&alone, options].concat())
-                .await?
-                .expect(exit_code)?;
-            assert!(ended.err.contains("cut after 10 rows"), "{}", ended.err);
-        }
-        let ended = libra(&["sql", "--url", url, "--format", format, "-e", code]).await?;
-        let ended = ended.expect(5).context(format)?;
-        assert_contains(
-            &ended.err,
-            &["cut after 10 rows", "the remaining ones were not run"],
-        );
-        assert!(!ended.out.contains("later"), "{}", ended.out);
-        libra(&["sql", "--url", url, "--format", format, "-e", "SELECT 1"])
-            .await?
-            .expect(0)?;
-    }
-    Ok(())
 }
 
 #[tokio::test]

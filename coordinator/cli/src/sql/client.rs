@@ -155,7 +155,8 @@ impl Client {
     /// Streams the whole result for an output format, also while the statement still writes it.
     pub(super) async fn download(&self, job: &str, format: Format) -> Result<Response, CallError> {
         let accept = match format {
-            Format::Table | Format::Json => "application/x-ndjson",
+            Format::Table | Format::Json | Format::Jsonl => "application/x-ndjson",
+            Format::Xlsx => "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet",
             Format::Csv => "text/csv",
             Format::Arrow => "application/vnd.apache.arrow.stream",
         };
@@ -174,7 +175,7 @@ impl Client {
         let request = self.calls.request(Method::GET, path);
         match format {
             Format::Table => request.header("Prefer", "timezone=session"),
-            Format::Json | Format::Csv | Format::Arrow => request,
+            Format::Json | Format::Jsonl | Format::Csv | Format::Arrow | Format::Xlsx => request,
         }
     }
 }

@@ -53,14 +53,23 @@ pub(super) enum SqlError {
     UploadInterrupted,
     #[error(transparent)]
     Token(#[from] TokenError),
-    #[error("--format arrow writes binary data: redirect standard output to a file or a program")]
-    ArrowOnTerminal,
-    /// The result was cut at a limit of the cluster.
+    #[error("this format is binary data: add --output-file, or redirect standard output")]
+    BinaryOnTerminal,
+    /// The result was cut at a limit of the cluster, before the rows that `--max-rows` has asked for.
     #[error(
         "the result of {job} is incomplete: it was cut after {rows} rows (libra.results.max-rows, \
-         libra.results.max-bytes)"
+         libra.results.max-bytes). Without --max-rows, you get all rows"
     )]
     Truncated { job: String, rows: u64 },
+    #[error(
+        "two columns have the name `{name}`, and a JSON object can hold only one: rename one with AS"
+    )]
+    RepeatedColumn { name: String },
+    #[error("a workbook holds one result, but {job} has a second one")]
+    SecondWorkbook { job: String },
+    /// The user has closed the pager.
+    #[error("the output was closed")]
+    ReaderLeft,
     /// The user pressed Ctrl-C twice while the statement was being submitted or cancelled.
     #[error("interrupted; the statement may still run")]
     Abandoned,

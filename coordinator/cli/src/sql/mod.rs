@@ -1,4 +1,4 @@
-//! `libra sql`: sends statements to a coordinator and writes their results to standard output.
+//! `libra sql`: sends statements to a coordinator and writes their results to standard output or a file.
 //!
 //! `SQL_EXIT_CODES` in `arguments.rs` lists the exit codes. After an error, the remaining statements are not run.
 //!
@@ -7,6 +7,7 @@
 
 mod cell;
 mod client;
+mod destination;
 mod download;
 mod error;
 mod expanded;
@@ -24,7 +25,7 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle};
 use libra_api::{Statement, SubmitRequest, Written};
 use libra_proto::admin::StatementState;
-use libra_proto::sql::split;
+use libra_proto::sql::{classify, split};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::arguments::{Format, SqlArguments};
@@ -32,6 +33,7 @@ use super::output::{json_name, waits_for};
 use super::report::{Failure, chain};
 use super::{EXIT_FAILED, EXIT_USAGE, tell};
 use client::{Client, POLL_SECONDS, Session};
+use destination::Destination;
 use error::SqlError;
 pub(super) use load::load;
 use output::ResultStream;
@@ -45,12 +47,11 @@ const EXIT_INTERRUPTED: u8 = 130;
 
 /// Runs the statements from the arguments, a file, standard input, or the interactive prompt.
 pub(super) async fn sql(arguments: SqlArguments) -> Result<(), Failure> {
-    if arguments.format == Format::Arrow && io::stdout().is_terminal() {
-        let e = SqlError::ArrowOnTerminal;
-        return Err(Failure::new(exit_code(&e), &e));
-    }
     let result = match statements(&arguments) {
         Ok(Some(statements)) => run_all(&arguments, &statements).await,
+        Ok(None) if arguments.output_file.is_some() => Err(SqlError::Argument(
+            "--output-file needs statements, as an argument or in a file".to_owned(),
+        )),
         Ok(None) => Box::pin(prompt::prompt(arguments)).await,
         Err(e) => Err(e),
     };
@@ -70,7 +71,7 @@ fn exit_code(error: &SqlError) -> u8 {
             Some(Written::Unknown) => EXIT_OUTCOME_UNKNOWN,
             Some(Written::Yes) => EXIT_INCOMPLETE,
         },
-        SqlError::ArrowOnTerminal
+        SqlError::BinaryOnTerminal
         | SqlError::Unquoted { .. }
         | SqlError::Argument(_)
         | SqlError::FileAsText { .. }
@@ -155,24 +156,26 @@ fn client(arguments: &SqlArguments) -> Result<Client, SqlError> {
 }
 
 async fn run_all(arguments: &SqlArguments, statements: &[String]) -> Result<(), SqlError> {
-    let client = client(arguments)?;
-    let result = run_each(&client, arguments, statements).await;
+    let (client, to) = (client(arguments)?, Destination::of(arguments)?);
+    let result = run_each(&client, arguments, &to, statements).await;
     client.close().await;
-    result
+    result.and_then(|()| to.finish())
 }
 
 async fn run_each(
     client: &Client,
     arguments: &SqlArguments,
+    to: &Destination,
     statements: &[String],
 ) -> Result<(), SqlError> {
     for (n, code) in statements.iter().enumerate() {
-        let result = run_one(client, arguments, code).await;
+        let result = run_one(client, arguments, to, code).await;
         let is_last = n + 1 == statements.len();
-        // An incomplete result still stops a script, because the next statement may delete what this one exports.
-        if let Err(error @ (SqlError::Truncated { .. } | SqlError::OutputOfWrite { .. })) = &result
+        // A scheduler would repeat the write after any other exit code than 0.
+        if let Err(error @ SqlError::OutputOfWrite { .. }) = &result
             && is_last
             && !arguments.require_complete
+            && to.file().is_none()
         {
             tell(&format!("libra: warning: {}", chain(error)));
             return Ok(());
@@ -200,35 +203,59 @@ async fn run_each(
 }
 
 /// Runs one statement to its end and writes its result.
-async fn run_one(client: &Client, arguments: &SqlArguments, code: &str) -> Result<(), SqlError> {
+async fn run_one(
+    client: &Client,
+    arguments: &SqlArguments,
+    to: &Destination,
+    code: &str,
+) -> Result<(), SqlError> {
     let mut interrupts = Interrupts::listen();
-    let ended = run(
-        client,
-        arguments,
-        code,
-        &mut interrupts,
-        async |submitted| {
-            let job = submitted.job_id.clone();
-            if arguments.format == Format::Json || submitted.state.has_ended() {
-                let ended = wait_for_end(client, &job, submitted).await?;
-                return Ok((ended, None));
-            }
-            // Rows are written while the statement runs.
-            let output = match arguments.format {
-                Format::Table => write_table(client, submitted, arguments.expanded).await,
-                format => output::write(client, format, &job, false).await,
-            };
-            if let Err(error @ SqlError::EndUnknown { .. }) = output {
+    let body = SubmitRequest {
+        parameters: arguments.parameters.clone(),
+        pool: arguments.pool.clone(),
+        timeout_seconds: arguments.timeout_seconds.map(|it| it.as_secs_f64()),
+        max_rows: arguments.max_rows,
+        ..SubmitRequest::sql(code)
+    };
+    let wait = match to.format {
+        Format::Csv | Format::Arrow | Format::Json | Format::Jsonl => 0,
+        Format::Table | Format::Xlsx => POLL_SECONDS,
+    };
+    let follow = async |submitted: Statement| {
+        let job = submitted.job_id.clone();
+        if to.format == Format::Xlsx || submitted.state.has_ended() {
+            let ended = wait_for_end(client, &job, submitted).await?;
+            return Ok((ended, None));
+        }
+        // Rows are written while the statement runs.
+        let output = match to.format {
+            Format::Table => write_table(client, to, submitted).await,
+            _ => output::write(client, to, &submitted).await,
+        };
+        match output {
+            Err(error @ SqlError::EndUnknown { .. }) => return Err(error),
+            // Nobody wants the other rows, which may be gigabytes.
+            Err(
+                error @ (SqlError::Output(_)
+                | SqlError::ReaderLeft
+                | SqlError::RepeatedColumn { .. }),
+            ) if classify(code).only_reads() => {
+                let _ = client.cancel(&job).await;
                 return Err(error);
             }
-            let latest = client
-                .poll(&job)
-                .await
-                .map_err(SqlError::end_unknown(&job))?;
-            Ok((wait_for_end(client, &job, latest).await?, Some(output)))
-        },
-    );
-    let (statement, output) = ended.await?;
+            _ => {}
+        }
+        let latest = client
+            .poll(&job)
+            .await
+            .map_err(SqlError::end_unknown(&job))?;
+        Ok((wait_for_end(client, &job, latest).await?, Some(output)))
+    };
+    let (statement, output) = match run_request(client, &body, wait, &mut interrupts, follow).await
+    {
+        Err(SqlError::ReaderLeft) => return Ok(()),
+        ended => ended?,
+    };
     if statement.state != StatementState::Succeeded {
         let statement = Box::new(statement);
         return Err(SqlError::Failed { statement });
@@ -239,15 +266,15 @@ async fn run_one(client: &Client, arguments: &SqlArguments, code: &str) -> Resul
     let output = match output {
         Some(output) => output,
         None => tokio::select! {
-            output = output::write(client, arguments.format, &job, arguments.expanded) => output,
+            output = output::write(client, to, &statement) => output,
             () = interrupts.next() => return Err(SqlError::OutputInterrupted { job }),
         },
     };
     match output {
-        Ok(()) => {}
+        Ok(()) | Err(SqlError::ReaderLeft) => {}
         Err(error) if statement.written.is_none() => return Err(error),
         // No row is missing, so a script can go on.
-        Err(error) if rows == 0 => tell(&format!(
+        Err(error) if rows == 0 && to.file().is_none() => tell(&format!(
             "libra: {job} has succeeded, and has no rows. Ignored: {error}"
         )),
         Err(error) => {
@@ -257,11 +284,16 @@ async fn run_one(client: &Client, arguments: &SqlArguments, code: &str) -> Resul
             });
         }
     }
-    if arguments.format == Format::Table {
+    if to.format == Format::Table {
         tell(&table::footer(&statement));
     }
-    if truncated {
+    if truncated && arguments.max_rows != Some(rows) {
         return Err(SqlError::Truncated { job, rows });
+    }
+    if truncated {
+        tell(&format!(
+            "libra: {job} has more than the {rows} rows of --max-rows"
+        ));
     }
     Ok(())
 }
@@ -269,11 +301,11 @@ async fn run_one(client: &Client, arguments: &SqlArguments, code: &str) -> Resul
 /// Writes the rows of a running statement. Shows its progress until the first rows arrive.
 async fn write_table(
     client: &Client,
+    to: &Destination,
     submitted: Statement,
-    expanded: bool,
 ) -> Result<(), SqlError> {
     let job = submitted.job_id.clone();
-    let mut first_rows = std::pin::pin!(ResultStream::begin(client, &job));
+    let mut first_rows = std::pin::pin!(ResultStream::begin(client, &job, Format::Table));
     let rows = tokio::select! {
         rows = &mut first_rows => rows,
         ended = wait_for_end(client, &job, submitted) => {
@@ -281,31 +313,11 @@ async fn write_table(
             first_rows.await
         }
     };
-    rows?.write_table(expanded).await
+    rows?.write_table(to).await
 }
 
 /// Submits a statement, passes it to `follow`, and returns the result of `follow`. Ctrl-C cancels the statement.
-async fn run<T>(
-    client: &Client,
-    arguments: &SqlArguments,
-    code: &str,
-    interrupts: &mut Interrupts,
-    follow: impl AsyncFnOnce(Statement) -> Result<T, SqlError>,
-) -> Result<T, SqlError> {
-    let body = SubmitRequest {
-        parameters: arguments.parameters.clone(),
-        pool: arguments.pool.clone(),
-        timeout_seconds: arguments.timeout_seconds.map(|it| it.as_secs_f64()),
-        ..SubmitRequest::sql(code)
-    };
-    let wait = match arguments.format {
-        Format::Csv | Format::Arrow => 0,
-        Format::Table | Format::Json => POLL_SECONDS,
-    };
-    run_request(client, &body, wait, interrupts, follow).await
-}
-
-/// Like [`run`]. The submission waits up to `wait` seconds for the statement's end.
+/// The submission waits up to `wait` seconds for the statement's end.
 async fn run_request<T>(
     client: &Client,
     body: &SubmitRequest,

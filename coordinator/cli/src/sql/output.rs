@@ -1,18 +1,19 @@
-//! Writes results to standard output.
+//! Writes a result in the format of its destination.
 
-use std::io::{self, IsTerminal as _};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use libra_api::{Column, ResultPage, Rows};
-use serde::de::DeserializeOwned;
+use libra_api::{Column, Rows, Statement};
+use serde::Deserialize;
 use serde_json::value::RawValue;
 use tokio::time::timeout;
 
 use super::client::Client;
+use super::destination::Destination;
 use super::download::{Download, READING};
 use super::error::SqlError;
 use super::layout::{Layout, View, is_single_text};
-use super::sink::{Sink, Written};
+use super::sink::Sink;
 use crate::arguments::Format;
 use crate::calls::CallError;
 
@@ -26,24 +27,37 @@ const WIDTH_ROWS: usize = 1_000;
 /// If no row arrives for this long, the rows received so far determine the widths of the columns.
 const WIDTH_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// Writes the result of a statement.
+/// Writes the result of a statement. A table or a workbook needs a statement that has succeeded.
 pub(super) async fn write(
     client: &Client,
-    format: Format,
-    job: &str,
-    expanded: bool,
+    to: &Destination,
+    statement: &Statement,
 ) -> Result<(), SqlError> {
-    match format {
-        Format::Table => write_table(client, job, expanded).await,
-        Format::Json => write_json(client, job).await,
-        Format::Csv | Format::Arrow => download(client, job, format).await,
+    let job = &statement.job_id;
+    match to.format {
+        Format::Table => write_table(client, to, job).await,
+        Format::Json => write_json(client, to, job).await,
+        Format::Jsonl => write_objects(client, to, job).await,
+        Format::Csv | Format::Arrow => download(client, to, job).await,
+        Format::Xlsx
+            if statement
+                .result
+                .as_ref()
+                .is_none_or(|it| it.schema.is_empty()) =>
+        {
+            Ok(())
+        }
+        Format::Xlsx => {
+            to.begin_workbook(job)?;
+            download(client, to, job).await
+        }
     }
 }
 
-fn view(expanded: bool) -> View {
+fn view(to: &Destination) -> View {
     View {
-        expanded,
-        on_terminal: io::stdout().is_terminal(),
+        expanded: to.expanded,
+        on_terminal: to.is_terminal(),
     }
 }
 
@@ -57,19 +71,17 @@ fn height(text: &str, is_complete: bool) -> usize {
     }
 }
 
-async fn write_table(client: &Client, job: &str, expanded: bool) -> Result<(), SqlError> {
+async fn write_table(client: &Client, to: &Destination, job: &str) -> Result<(), SqlError> {
     let mut page = client.page(job, 0, PAGE_ROWS, Format::Table).await?;
     if page.schema.is_empty() {
         return Ok(());
     }
     let is_complete = page.next.is_none();
-    let mut layout = Layout::new(&page.schema, &page.rows, is_complete, view(expanded));
+    let mut layout = Layout::new(&page.schema, &page.rows, is_complete, view(to));
     let mut text = layout.head(&page.schema) + &layout.rows(&page.rows);
-    let mut sink = Sink::for_table(height(&text, is_complete));
+    let mut sink = Sink::for_table(to, height(&text, is_complete));
     loop {
-        if sink.write(text.as_bytes()).await? == Written::ReaderLeft {
-            return Ok(());
-        }
+        sink.write(text.as_bytes()).await?;
         let Some(next) = page.next else { break };
         page = client.page(job, next, PAGE_ROWS, Format::Table).await?;
         text = layout.rows(&page.rows);
@@ -90,9 +102,13 @@ pub(super) struct ResultStream<'a> {
 
 impl<'a> ResultStream<'a> {
     /// Requests the result of a statement, and waits for the first rows.
-    pub(super) async fn begin(client: &'a Client, job: &'a str) -> Result<Self, SqlError> {
+    pub(super) async fn begin(
+        client: &'a Client,
+        job: &'a str,
+        format: Format,
+    ) -> Result<Self, SqlError> {
         let mut stream = Self {
-            download: Download::new(client, job, Format::Table),
+            download: Download::new(client, job, format),
             rest: Vec::new(),
             first: String::new(),
         };
@@ -102,26 +118,32 @@ impl<'a> ResultStream<'a> {
 
     /// The next complete lines; `None` at the end.
     async fn next(&mut self) -> Result<Option<String>, SqlError> {
-        loop {
-            if let Some(end) = self.rest.iter().rposition(|byte| *byte == b'\n') {
-                let lines = self.rest.drain(..=end).collect::<Vec<_>>();
-                return Ok(Some(String::from_utf8_lossy(&lines).into_owned()));
-            }
-            match self.download.chunk().await? {
-                Some(chunk) => self.rest.extend_from_slice(&chunk),
-                None => return Ok(None),
-            }
+        while let Some(chunk) = self.download.chunk().await? {
+            let Some(end) = chunk.iter().rposition(|byte| *byte == b'\n') else {
+                self.rest.extend_from_slice(&chunk);
+                continue;
+            };
+            self.rest.extend_from_slice(&chunk[..=end]);
+            let lines = std::mem::replace(&mut self.rest, chunk[end + 1..].to_vec());
+            return Ok(Some(String::from_utf8_lossy(&lines).into_owned()));
         }
+        Ok(None)
+    }
+
+    /// The line of the columns, and the first rows. Call this once.
+    fn take_first(&mut self) -> (String, String) {
+        let first = std::mem::take(&mut self.first);
+        let (columns, rows) = first.split_once('\n').unwrap_or(("[]", ""));
+        (columns.to_owned(), rows.to_owned())
     }
 
     /// Writes rows as soon as they arrive. The first rows determine the widths of the columns.
-    pub(super) async fn write_table(mut self, expanded: bool) -> Result<(), SqlError> {
-        let first = std::mem::take(&mut self.first);
-        let Some((columns, rows)) = first.split_once('\n') else {
+    pub(super) async fn write_table(mut self, to: &Destination) -> Result<(), SqlError> {
+        let (columns, mut lines) = self.take_first();
+        let schema: Vec<Column> = parse(&columns)?;
+        if schema.is_empty() {
             return Ok(());
-        };
-        let schema: Vec<Column> = parse(columns)?;
-        let mut lines = rows.to_owned();
+        }
         let mut has_ended = false;
         while !has_ended && lines.lines().count() < WIDTH_ROWS {
             let more = if is_single_text(&schema, &rows_of(&lines)?) {
@@ -139,13 +161,11 @@ impl<'a> ResultStream<'a> {
             lines.push_str(&more.unwrap_or_default());
         }
         let rows = rows_of(&lines)?;
-        let mut layout = Layout::new(&schema, &rows, has_ended, view(expanded));
+        let mut layout = Layout::new(&schema, &rows, has_ended, view(to));
         let mut text = layout.head(&schema) + &layout.rows(&rows);
-        let mut sink = Sink::for_table(height(&text, has_ended));
+        let mut sink = Sink::for_table(to, height(&text, has_ended));
         loop {
-            if sink.write(text.as_bytes()).await? == Written::ReaderLeft {
-                return Ok(());
-            }
+            sink.write(text.as_bytes()).await?;
             sink.flush()?;
             let Some(lines) = self.next().await? else {
                 break;
@@ -162,49 +182,83 @@ fn rows_of(lines: &str) -> Result<Rows, SqlError> {
     parse(&format!("[{}]", rows.join(",")))
 }
 
-fn parse<T: DeserializeOwned>(text: &str) -> Result<T, SqlError> {
+fn parse<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, SqlError> {
     let action = READING;
     let parsed = serde_json::from_str(text);
     Ok(parsed.map_err(|source| CallError::InvalidResponse { action, source })?)
 }
 
-async fn write_json(client: &Client, job: &str) -> Result<(), SqlError> {
-    let mut page = client.page(job, 0, PAGE_ROWS, Format::Json).await?;
-    let schema =
-        serde_json::to_string(&page.schema).map_err(|source| CallError::InvalidResponse {
-            action: "writing the schema",
-            source,
-        })?;
-    let mut sink = Sink::stdout();
-    let truncated = page.truncated;
-    let mut text = format!("{{\"schema\":{schema},\"truncated\":{truncated},\"rows\":[");
-    let mut separator = "\n";
-    loop {
-        text.push_str(&json_rows(&page, &mut separator));
+/// Writes one object, with a line for each row. The values are copied unchanged from the response.
+async fn write_json(client: &Client, to: &Destination, job: &str) -> Result<(), SqlError> {
+    let mut stream = ResultStream::begin(client, job, Format::Json).await?;
+    let (schema, first) = stream.take_first();
+    let mut sink = Sink::of(to);
+    let mut text = format!("{{\"schema\":{schema},\"rows\":[");
+    let (mut next, mut separator) = (Some(first), "\n");
+    while let Some(lines) = next {
+        for line in lines.lines() {
+            text.extend([std::mem::replace(&mut separator, ",\n"), line]);
+        }
         sink.write(text.as_bytes()).await?;
         text.clear();
-        let Some(next) = page.next else { break };
-        page = client.page(job, next, PAGE_ROWS, Format::Json).await?;
+        next = stream.next().await?;
     }
-    sink.write(b"\n]}\n").await?;
+    let truncated = loop {
+        let statement = client.poll(job).await.map_err(SqlError::end_unknown(job))?;
+        if statement.state.has_ended() {
+            break statement.result.is_some_and(|it| it.truncated);
+        }
+    };
+    sink.write(format!("\n],\"truncated\":{truncated}}}\n").as_bytes())
+        .await?;
     sink.flush()
 }
 
-/// Formats the rows of a page as JSON, one row per line. The values are copied unchanged from the response.
-fn json_rows(page: &ResultPage, separator: &mut &str) -> String {
-    let mut text = String::new();
-    for row in page.rows.cells() {
-        let cells: Vec<_> = row.into_iter().map(RawValue::get).collect();
-        text.push_str(separator);
-        text.push_str(&format!("[{}]", cells.join(",")));
-        *separator = ",\n";
+/// Writes each row as an object whose keys are the names of the columns.
+async fn write_objects(client: &Client, to: &Destination, job: &str) -> Result<(), SqlError> {
+    let mut stream = ResultStream::begin(client, job, Format::Jsonl).await?;
+    let (schema, first) = stream.take_first();
+    let keys = keys_of(&parse::<Vec<Column>>(&schema)?)?;
+    let mut sink = Sink::of(to);
+    let mut next = Some(first);
+    while let Some(lines) = next {
+        sink.write(objects(&keys, &lines)?.as_bytes()).await?;
+        next = stream.next().await?;
     }
-    text
+    sink.flush()
 }
 
-async fn download(client: &Client, job: &str, format: Format) -> Result<(), SqlError> {
-    let mut sink = Sink::stdout();
-    let mut download = Download::new(client, job, format);
+/// The text before each value of an object.
+fn keys_of(schema: &[Column]) -> Result<Vec<String>, SqlError> {
+    let mut names = BTreeSet::new();
+    let keys = schema.iter().map(|Column { name, .. }| {
+        let before = if names.is_empty() { '{' } else { ',' };
+        if !names.insert(name) {
+            return Err(SqlError::RepeatedColumn { name: name.clone() });
+        }
+        Ok(format!(
+            "{before}{}:",
+            serde_json::Value::from(name.as_str())
+        ))
+    });
+    keys.collect()
+}
+
+fn objects(keys: &[String], lines: &str) -> Result<String, SqlError> {
+    let mut text = String::with_capacity(2 * lines.len());
+    for line in lines.lines() {
+        let values: Vec<&RawValue> = parse(line)?;
+        for (key, value) in keys.iter().zip(values) {
+            text.extend([key, value.get()]);
+        }
+        text.push_str("}\n");
+    }
+    Ok(text)
+}
+
+async fn download(client: &Client, to: &Destination, job: &str) -> Result<(), SqlError> {
+    let mut sink = Sink::of(to);
+    let mut download = Download::new(client, job, to.format);
     while let Some(chunk) = download.chunk().await? {
         sink.write(&chunk).await?;
     }
@@ -216,15 +270,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_cells_keep_all_their_digits() {
-        let text = r#"{"jobId": "job-1", "schema": [], "offset": 0, "rowCount": 2, "truncated": false,
-            "rows": [[12345678901234567890, 0.1], [null, "x"]]}"#;
-        let page: ResultPage = serde_json::from_str(text).unwrap();
-        let mut separator = "";
-        assert_eq!(
-            json_rows(&page, &mut separator),
-            "[12345678901234567890,0.1],\n[null,\"x\"]"
+    fn an_object_has_the_exact_values_and_needs_distinct_names() {
+        let keys = |names: [&str; 2]| {
+            let columns =
+                names.map(|it| serde_json::json!({"name": it, "type": "string", "nullable": true}));
+            keys_of(&serde_json::from_value::<Vec<Column>>(columns.into()).unwrap())
+        };
+        let text = objects(
+            &keys(["a\"", "b"]).unwrap(),
+            "[12345678901234567890.10,{\"x\":null}]\n",
         );
-        assert_eq!(separator, ",\n");
+        assert_eq!(
+            text.unwrap(),
+            "{\"a\\\"\":12345678901234567890.10,\"b\":{\"x\":null}}\n"
+        );
+        assert!(matches!(
+            keys(["a", "a"]),
+            Err(SqlError::RepeatedColumn { .. })
+        ));
     }
 }

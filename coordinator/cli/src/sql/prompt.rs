@@ -13,6 +13,7 @@ use rustyline::validate::Validator;
 use rustyline::{Config, Context, Editor, Helper};
 
 use super::client::Client;
+use super::destination::Destination;
 use super::error::SqlError;
 use super::{client, run_one};
 use crate::arguments::SqlArguments;
@@ -39,12 +40,12 @@ Long tables open in $PAGER (or less); press q to close them. Start with PAGER= t
 type Prompt = Editor<Sql, FileHistory>;
 
 /// Reads and runs statements until the user exits.
-pub(super) async fn prompt(mut arguments: SqlArguments) -> Result<(), SqlError> {
+pub(super) async fn prompt(arguments: SqlArguments) -> Result<(), SqlError> {
     let failed = |source: std::io::Error| SqlError::Input {
         from: "the terminal".to_owned(),
         source,
     };
-    let client = client(&arguments)?;
+    let (client, mut to) = (client(&arguments)?, Destination::of(&arguments)?);
     let mut editor = editor().map_err(|e| failed(std::io::Error::other(e)))?;
     let history = history_file();
     if let Some(file) = &history {
@@ -92,15 +93,15 @@ pub(super) async fn prompt(mut arguments: SqlArguments) -> Result<(), SqlError> 
             Command::Exit => break,
             Command::Help => tell(HELP),
             Command::Expand(expanded) => {
-                arguments.expanded = expanded.unwrap_or(!arguments.expanded);
-                let how = if arguments.expanded {
+                to.expanded = expanded.unwrap_or(!to.expanded);
+                let how = if to.expanded {
                     "one column a line"
                 } else {
                     "tables"
                 };
                 tell(&format!("rows are shown as {how}"));
             }
-            Command::Run(statements) => run(&client, &arguments, &statements).await,
+            Command::Run(statements) => run(&client, &arguments, &to, &statements).await,
             Command::Incomplete => {}
         }
         input.clear();
@@ -110,9 +111,9 @@ pub(super) async fn prompt(mut arguments: SqlArguments) -> Result<(), SqlError> 
     Ok(())
 }
 
-async fn run(client: &Client, arguments: &SqlArguments, statements: &[String]) {
+async fn run(client: &Client, arguments: &SqlArguments, to: &Destination, statements: &[String]) {
     for code in statements {
-        if let Err(e) = run_one(client, arguments, code).await {
+        if let Err(e) = run_one(client, arguments, to, code).await {
             Failure::new(super::EXIT_FAILED, &e).report();
             break;
         }

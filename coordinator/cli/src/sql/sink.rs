@@ -1,57 +1,68 @@
-//! The destination of results: standard output or a pager.
+//! Writes the bytes of one result to standard output, a pager or a file.
 
-use std::io::{self, IsTerminal as _, Write as _};
+use std::io::{self, Write as _};
 use std::process::{Child, Command, Stdio};
 
 use console::Term;
+use indicatif::{ProgressBar, ProgressStyle};
 
+use super::destination::Destination;
 use super::error::SqlError;
 
 /// Options of `less`, unless `LESS` is set: do not fold long lines (S), and do not clear the screen at the end (X).
 const LESS_OPTIONS: &str = "SX";
 
-/// Writes the bytes of one result.
-pub(super) struct Sink {
+pub(super) struct Sink<'a> {
+    destination: &'a Destination,
     pager: Option<Child>,
+    /// Counts the bytes on standard error, if that is a terminal and the rows go elsewhere.
+    progress: ProgressBar,
 }
 
-/// Result of a write.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Written {
-    All,
-    /// The user has closed the pager, so that nothing more can be written.
-    ReaderLeft,
-}
-
-impl Sink {
-    pub(super) fn stdout() -> Self {
-        Self { pager: None }
+impl<'a> Sink<'a> {
+    pub(super) fn of(destination: &'a Destination) -> Self {
+        // In a pipe, the next program may write to the same terminal.
+        let is_shown = destination.file().is_some() || is_redirected_to_file();
+        let progress = if is_shown {
+            ProgressBar::no_length()
+        } else {
+            ProgressBar::hidden()
+        };
+        let style =
+            ProgressStyle::with_template("{spinner} {bytes} written, {bytes_per_sec} ({elapsed})");
+        Self {
+            destination,
+            pager: None,
+            progress: progress
+                .with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner())),
+        }
     }
 
-    /// Returns the destination for a table of `lines` lines: a pager if the table does not fit on the terminal, else
-    /// standard output.
-    pub(super) fn for_table(lines: usize) -> Self {
-        let height = Term::stdout().size().0;
-        let is_long = io::stdout().is_terminal() && lines > usize::from(height);
-        Self {
-            pager: is_long.then(pager).flatten(),
+    /// Like [`Self::of`], but opens a pager if `lines` lines do not fit on the terminal.
+    pub(super) fn for_table(destination: &'a Destination, lines: usize) -> Self {
+        let mut sink = Self::of(destination);
+        if destination.is_terminal() && lines > usize::from(Term::stdout().size().0) {
+            sink.pager = pager();
         }
+        sink
     }
 
     /// Writes `bytes`. Yields to other tasks first, so that Ctrl-C is handled.
-    pub(super) async fn write(&mut self, bytes: &[u8]) -> Result<Written, SqlError> {
+    pub(super) async fn write(&mut self, bytes: &[u8]) -> Result<(), SqlError> {
         tokio::task::yield_now().await;
+        self.progress.inc(bytes.len() as u64);
         let pager = self.pager.as_mut().and_then(|pager| pager.stdin.as_mut());
-        match pager {
-            Some(pager) => match pager.write_all(bytes) {
-                Err(e) if e.kind() == io::ErrorKind::BrokenPipe => Ok(Written::ReaderLeft),
-                written => written.map(|()| Written::All).map_err(SqlError::Output),
+        let written = match (pager, self.destination.file()) {
+            (Some(pager), _) => match pager.write_all(bytes) {
+                Err(e) if e.kind() == io::ErrorKind::BrokenPipe => {
+                    return Err(SqlError::ReaderLeft);
+                }
+                written => written,
             },
-            None => {
-                let written = io::stdout().write_all(bytes);
-                written.map(|()| Written::All).map_err(SqlError::Output)
-            }
-        }
+            (None, Some(mut file)) => file.write_all(bytes),
+            (None, None) => io::stdout().write_all(bytes),
+        };
+        written.map_err(SqlError::Output)
     }
 
     /// Flushes standard output, so that the text so far is visible.
@@ -63,14 +74,20 @@ impl Sink {
     }
 }
 
-impl Drop for Sink {
+impl Drop for Sink<'_> {
     /// Waits until the user closes the pager.
     fn drop(&mut self) {
+        self.progress.finish_and_clear();
         if let Some(pager) = &mut self.pager {
             drop(pager.stdin.take());
             let _ = pager.wait();
         }
     }
+}
+
+fn is_redirected_to_file() -> bool {
+    let status = rustix::fs::fstat(io::stdout());
+    status.is_ok_and(|it| rustix::fs::FileType::from_raw_mode(it.st_mode).is_file())
 }
 
 /// Starts `$PAGER`, or `less` by default. `None` if `PAGER` is empty or the program is missing.

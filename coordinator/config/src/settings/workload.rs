@@ -54,10 +54,10 @@ pub struct Scheduler {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.results")]
 pub struct Results {
-    /// Maximum number of rows in a result; a longer result is truncated and has "truncated": true.
-    #[key(default = "1000000", one = |v| whole(v, 1, 1_000_000_000_000))]
+    /// Maximum number of rows in a stored result; 0 = no limit. Beyond it, the rules of max-bytes apply.
+    #[key(default = "0", one = |v| whole(v, 0, 1_000_000_000_000))]
     pub max_rows: u64,
-    /// Maximum size of a result in bytes; a larger result is truncated after the last complete Arrow batch.
+    /// Maximum size of a stored result; a larger one goes once to a client that follows it, or its statement fails.
     ///
     /// Measured in Arrow format.
     #[key(default = "1GiB", one = |v| bytes(v, 1 << 10, 1 << 50))]
@@ -80,6 +80,17 @@ pub struct Results {
     /// Enables the result cache: equal queries share a result until their tables change.
     #[key(default = "true", one = flag)]
     pub cache: bool,
+}
+
+impl Results {
+    /// The most rows that a stored result can have.
+    pub fn row_limit(&self) -> u64 {
+        if self.max_rows == 0 {
+            u64::MAX
+        } else {
+            self.max_rows
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]

@@ -115,10 +115,7 @@ fn the_defaults_are_those_of_the_api_contract() {
     assert_eq!((c.session.mode, c.session.max_sessions), (Mode::Shared, 10));
     assert_eq!(c.session.idle_timeout, Some(Duration::from_secs(1800)));
     assert_eq!((c.scheduler.slots, c.scheduler.max_queued), (10, 10_000));
-    assert_eq!(
-        (c.results.max_rows, c.results.max_bytes),
-        (1_000_000, 1 << 30)
-    );
+    assert_eq!((c.results.max_rows, c.results.max_bytes), (0, 1 << 30));
     assert_eq!(c.results.retention, Duration::from_secs(86_400));
     assert_eq!(
         (c.results.retention_statements, c.results.replicas),

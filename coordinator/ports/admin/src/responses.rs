@@ -73,9 +73,9 @@ pub(super) fn statement_in_list(services: &Services, snapshot: &StatementSnapsho
 pub(super) fn statement(services: &Services, snapshot: &StatementSnapshot) -> Statement {
     let record = &*secrets::redact_statement(&snapshot.record);
     let result = |manifest: &ResultManifest| StatementResult {
-        rows: manifest.rows,
+        rows: manifest.rows.max(manifest.streamed_rows),
         bytes: manifest.bytes,
-        truncated: manifest.truncated,
+        truncated: manifest.truncated && manifest.streamed_rows == 0,
         replicas: services.results.replicas(manifest),
     };
     Statement {

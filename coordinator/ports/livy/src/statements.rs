@@ -252,13 +252,13 @@ async fn find(
 async fn view(call: &Call, statement: &StatementSnapshot) -> Result<View, ServiceError> {
     let record = &statement.record;
     let output = match record.state() {
-        StatementState::Succeeded => {
-            let table = rows::read(call, statement).await?;
-            Output::Ok {
+        StatementState::Succeeded => match rows::read(call, statement).await? {
+            Some(table) => Output::Ok {
                 execution_count: record.job,
                 data: Data { table },
-            }
-        }
+            },
+            None => Output::error(statement, rows::too_large(statement.job())),
+        },
         // Some clients wait only for the state `available`, so a cancelled statement is reported as failed.
         StatementState::Failed | StatementState::Cancelled => error_of(statement),
         _ if record.cancel_requested_at_ms != 0 => return Ok(View::new(statement, "cancelling")),

@@ -10,7 +10,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use libra_proto::spark::data_type::StructField;
 use libra_proto::types::JobId;
 use libra_service::{
-    Caller, ErrorCode, Held, Limit, OneTimeResult, ServiceError, StatementSnapshot, unreadable,
+    Caller, Held, Limit, OneTimeResult, ServiceError, StatementSnapshot, already_read, unreadable,
 };
 use libra_storage::decode_message;
 use parking_lot::Mutex;
@@ -100,7 +100,7 @@ impl Reader {
                 .await?
                 .reader
             {
-                Some(reader) if reader.is_truncated() => return Err(not_stored(job)),
+                Some(reader) if reader.is_truncated() => return Err(already_read(job)),
                 Some(reader) => {
                     let batches = reader
                         .batches_from(start)
@@ -113,7 +113,7 @@ impl Reader {
             let result = services.results.read_once(caller, statement).await?;
             (result.fields().to_vec(), Some(batches_of(job, result)))
         } else {
-            return Err(not_stored(job));
+            return Err(already_read(job));
         };
         Ok(Self {
             fields,
@@ -215,12 +215,4 @@ fn batches_of(job: JobId, result: OneTimeResult) -> Batches {
         },
     );
     batches.try_flatten().boxed()
-}
-
-fn not_stored(job: JobId) -> ServiceError {
-    let message = format!(
-        "the result of {job} is larger than libra.results.max-rows or max-bytes, so it is not stored and can be read \
-         only once. Run the query again, and fetch all rows from one coordinator without long pauses"
-    );
-    ServiceError::new(ErrorCode::ResultNotKept, message)
 }

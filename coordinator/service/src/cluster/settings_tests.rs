@@ -108,7 +108,7 @@ fn a_new_cluster_takes_its_settings_from_the_first_node() {
     cluster.start(&first);
     let effective_config = cluster.effective_config(&first);
     assert_eq!(effective_config.session.max_sessions, 60);
-    assert_eq!(effective_config.results.max_rows, 1_000_000);
+    assert_eq!(effective_config.results.max_rows, 0);
     assert_eq!(cluster.0.settings().unwrap().max_sessions, 60);
 }
 

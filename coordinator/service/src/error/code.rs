@@ -155,7 +155,7 @@ table! {
     SessionStarting: "session-starting", 503, "The session is starting",
         "retry in a moment; if the session does not open, check its Spark server with `libra admin servers list`";
     ResultNotKept: "result-not-kept", 409, "The result was streamed to its client and not stored",
-        "run the query again. Libra stores a result if you use REST and it fits libra.results.max-rows and max-bytes";
+        "run the query again without maxRows, and read it with follow=true";
     NoIdentityProvider: "no-identity-provider", 503, "The identity provider is unavailable",
         "the log of that node has the cause; tokens that Libra has issued keep working";
     NoServer: "no-server", 503, "No Spark server accepts new sessions",

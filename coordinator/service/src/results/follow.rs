@@ -1,7 +1,7 @@
 //! Reads results while their statements still run.
 //!
 //! Clients can read such a result from any node. The rows come from the node that runs the statement. If that node
-//! dies, the remaining rows come from the session's next owner.
+//! dies, the remaining rows come from the session's next owner. Rows beyond the size limit go to only one client.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,6 +47,10 @@ struct Follower {
     source: Source,
     /// What the client has received while the statement ran. `None` once the complete result is read.
     download: Option<GrowingDownload>,
+    /// Whether the statement has ended after it has sent its last rows to some client, perhaps to this one.
+    is_streamed: bool,
+    /// Whether the present source has sent rows.
+    has_received: bool,
 }
 
 impl ResultService {
@@ -74,6 +78,8 @@ impl ResultService {
             waiter: self.core.waiters.waiter(job, owned_by.as_ref()),
             source: Source::Pending,
             download: Some(GrowingDownload::new(self.core.results.clone(), job, format)),
+            is_streamed: false,
+            has_received: false,
         };
         follower.update_source(&statement).await?;
         let parts = stream::try_unfold(follower, |mut follower| async {
@@ -97,6 +103,7 @@ impl Follower {
                 }
                 Source::Pending => None,
                 Source::Growing(_, segments) => tokio::select! {
+                    biased;
                     segment = segments.next() => {
                         if segment.is_none() {
                             self.source = Source::Pending;
@@ -113,14 +120,22 @@ impl Follower {
                 },
             };
             if let (Some(segment), Some(download)) = (segment, &mut self.download) {
+                self.has_received = true;
+                let is_last = segment.is_last;
                 let chunks = download.take(segment);
                 let chunks = chunks.map_err(|error| unreadable(self.job, error))?;
+                if is_last {
+                    self.source =
+                        Source::Sealed(stream::iter(download.end_marker().map(Ok)).boxed());
+                }
                 if !chunks.is_empty() {
                     return Ok(Some(chunks));
                 }
                 continue;
             }
-            self.waiter.changed().await?;
+            if !self.is_streamed {
+                self.waiter.changed().await?;
+            }
             if let Err(error) = self.refresh_source().await {
                 return Ok(Some(self.fail(error)));
             }
@@ -134,6 +149,11 @@ impl Follower {
 
     /// Chooses where the next rows come from, according to the state of the statement.
     async fn update_source(&mut self, statement: &StatementSnapshot) -> Result<(), ServiceError> {
+        self.is_streamed = statement.streamed_rows().is_some();
+        // The last rows can arrive after the statement's end. A node that has sent nothing may never answer.
+        if self.is_streamed && self.has_received && matches!(self.source, Source::Growing(..)) {
+            return Ok(());
+        }
         if statement.has_ended() {
             return self.read_complete(statement).await;
         }
@@ -143,8 +163,13 @@ impl Follower {
             && let Some(download) = &self.download
         {
             let results = self.service.core.results.clone();
-            let segments = segments(results, statement.owner, self.job, download.position());
+            let position = ReadPosition {
+                passes_rest: statement.record.max_rows == 0,
+                ..download.position()
+            };
+            let segments = segments(results, statement.owner, self.job, position);
             self.source = Source::Growing(statement.owner, segments);
+            self.has_received = false;
         }
         Ok(())
     }
@@ -152,6 +177,7 @@ impl Follower {
     /// Continues with the complete result, because the statement has ended.
     async fn read_complete(&mut self, statement: &StatementSnapshot) -> Result<(), ServiceError> {
         let opened = self.service.open(statement).await?;
+        opened.require_rows(statement.record.max_rows != 0)?;
         let epoch = statement
             .record
             .result

@@ -31,7 +31,7 @@ pub struct OpenResult {
 pub struct ResultSummary {
     pub schema: Vec<Column>,
     pub row_count: u64,
-    /// True if only the first rows are stored, because a limit was reached.
+    /// True if the query has more rows, which its client has not asked for.
     pub truncated: bool,
 }
 
@@ -39,6 +39,12 @@ impl StatementSnapshot {
     /// Returns the columns and the size of the result; `None` unless the statement has succeeded.
     pub fn result_summary(&self) -> Result<Option<ResultSummary>, ServiceError> {
         self.summary_of(self.record.result.as_ref())
+    }
+
+    /// The number of rows, if they were too many to store, and one client has received them all.
+    pub fn streamed_rows(&self) -> Option<u64> {
+        let rows = self.record.result.as_ref().map(|it| it.streamed_rows);
+        rows.filter(|rows| *rows > 0)
     }
 
     /// Like [`Self::result_summary`], for those who do not get the rows: names of columns that may show a secret are hidden.
@@ -69,8 +75,8 @@ impl StatementSnapshot {
         })?;
         Ok(Some(ResultSummary {
             schema: render::columns(&render::fields(schema)),
-            row_count: manifest.rows,
-            truncated: manifest.truncated,
+            row_count: self.streamed_rows().unwrap_or(manifest.rows),
+            truncated: manifest.truncated && self.streamed_rows().is_none(),
         }))
     }
 }
@@ -174,6 +180,9 @@ impl ResultService {
             let message = found.record.written().appended_to(&message);
             return Err(ServiceError::new(ErrorCode::StatementFailed, message));
         }
+        if found.streamed_rows().is_some() {
+            return Err(already_read(job));
+        }
         let reader = match found.stored_result() {
             None => None,
             Some(_) if found.is_past => {
@@ -196,6 +205,28 @@ impl ResultService {
 }
 
 impl OpenResult {
+    /// Checks a download, whose format has no place to say that rows are missing.
+    ///
+    /// # Errors
+    /// When the result is truncated, unless the client `accepts_cut`.
+    pub fn require_rows(&self, accepts_cut: bool) -> Result<(), ServiceError> {
+        match self
+            .reader
+            .as_ref()
+            .filter(|it| it.is_truncated() && !accepts_cut)
+        {
+            None => Ok(()),
+            Some(reader) => {
+                let (job, rows) = (self.job, reader.row_count());
+                let message = format!(
+                    "only the first {rows} rows of `{job}` are stored. Run the query again without maxRows, or ask for \
+                     these rows with limit={rows}"
+                );
+                Err(ServiceError::new(ErrorCode::ResultNotKept, message))
+            }
+        }
+    }
+
     /// An Arrow stream without columns and rows.
     pub fn empty_arrow() -> Result<Bytes, ServiceError> {
         let failed = |error: arrow_schema::ArrowError| ServiceError::internal(error);
@@ -229,8 +260,21 @@ pub fn unreadable(job: JobId, error: ReadError) -> ServiceError {
             }
         }
         ReadError::Gone { .. } => lost(job),
+        ReadError::ExceedsFormat { .. } => {
+            ServiceError::new(ErrorCode::NotAcceptable, error.to_string())
+        }
         ReadError::Unreadable { .. } => {
             ServiceError::new(ErrorCode::ResultLost, format!("LIBRA_RESULT_LOST: {error}"))
         }
     }
+}
+
+/// The error for a client that cannot read all rows of a large result, because a client has already read them, or
+/// because the coordinator that received them from Spark has died.
+pub fn already_read(job: JobId) -> ServiceError {
+    let message = format!(
+        "the result of {job} exceeds libra.results.max-rows or max-bytes, so it can be read only once and cannot be \
+         resumed. Run the query again, and read all rows from one coordinator without long pauses"
+    );
+    ServiceError::new(ErrorCode::ResultNotKept, message)
 }

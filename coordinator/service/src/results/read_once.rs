@@ -13,7 +13,7 @@ use prost::Message as _;
 use tokio::time::Instant;
 
 use crate::results::follow::segments;
-use crate::{Caller, ErrorCode, ResultService, ServiceError, StatementSnapshot, unreadable};
+use crate::{Caller, ResultService, ServiceError, StatementSnapshot, already_read, unreadable};
 
 /// A timeout of one year, which is longer than any statement runs.
 const FOR_EVER: Duration = Duration::from_secs(31_536_000);
@@ -129,14 +129,4 @@ impl OneTimeResult {
         let messages = self.download.take(segment);
         Ok(Some(messages.map_err(|error| unreadable(self.job, error))?))
     }
-}
-
-/// The error for a client that cannot read all rows of a large result, because a client has already read them, or
-/// because the coordinator that received them from Spark has died.
-pub fn already_read(job: JobId) -> ServiceError {
-    let message = format!(
-        "the result of {job} exceeds libra.results.max-rows or max-bytes, so it can be read only once and cannot be \
-         resumed: run the query again. The first rows are still available over REST"
-    );
-    ServiceError::new(ErrorCode::ResultNotKept, message)
 }

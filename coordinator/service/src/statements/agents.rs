@@ -24,6 +24,8 @@ use crate::{
 
 /// Timeout of each read, because agents abandon statements without cancelling them.
 const READ_TIMEOUT_SECONDS: f64 = 600.0;
+/// A language model cannot read more rows. Its answer says if the query has more.
+const MAX_ROWS: u64 = 10_000;
 /// How long the record of an answer waits for a leader.
 const RECEIPT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -185,6 +187,7 @@ impl StatementService {
             pool: agent.pool,
             tags: agent.tags,
             cache: agent.cache,
+            max_rows: Some(MAX_ROWS),
             timeout_seconds: caller.only_reads.then_some(READ_TIMEOUT_SECONDS),
             ..SubmitRequest::sql(sql)
         };

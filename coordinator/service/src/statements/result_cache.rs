@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 
 use libra_actors::ports::ResultStorePort as _;
 use libra_api::SubmitRequest;
-use libra_proto::registry::{
-    CacheLookup, StatementRecord, StatementSource, StatementState, Submit,
-};
+use libra_proto::registry::{CacheLookup, StatementRecord, StatementState, Submit};
 use libra_proto::sql::{classify, may_name_table, query_hash};
 use libra_proto::types::JobId;
 use serde_json::json;
@@ -41,7 +39,6 @@ impl StatementService {
         &self,
         caller: &Caller,
         request: &SubmitRequest,
-        source: StatementSource,
     ) -> Option<Box<CacheLookup>> {
         if !classify(&request.code).is_query() {
             return None;
@@ -51,7 +48,7 @@ impl StatementService {
             cache.refusal = "the request has switched the result cache off".to_owned();
         } else if may_name_table(&request.code) {
             let limits = &self.core.config().results;
-            let max_rows = limits.max_rows.min(source.max_rows().unwrap_or(u64::MAX));
+            let max_rows = limits.row_limit().min(request.max_rows.unwrap_or(u64::MAX));
             // With `run-as: user`, a user's code controls the driver, and can make it report any result key.
             // The same holds for users' own servers while a catalog has `identity: user`.
             let is_per_user =

@@ -87,6 +87,8 @@ pub struct Submitted {
 }
 
 pub(crate) const MAX_TIMEOUT_SECONDS: f64 = 31_536_000.0;
+/// Maximum of `maxRows`.
+const MAX_ROWS: u64 = 1_000_000_000_000;
 const MAX_DESCRIPTION_BYTES: usize = 4096;
 
 impl StatementService {
@@ -314,6 +316,10 @@ impl StatementService {
             errors.push(FieldError::new("description", description, allowed));
         }
         errors.extend(check_tags(&request.tags).err());
+        if let Some(rows) = request.max_rows.filter(|it| !(1..=MAX_ROWS).contains(it)) {
+            let allowed = format!("a whole number from 1 to {MAX_ROWS}");
+            errors.push(FieldError::new("maxRows", rows.to_string(), allowed));
+        }
         if let Some(seconds) = request.timeout_seconds
             && !(seconds > 0.0 && seconds <= MAX_TIMEOUT_SECONDS)
         {
@@ -340,7 +346,7 @@ impl StatementService {
         submission: Submission,
     ) -> Result<Submit, ServiceError> {
         let request = submission.request;
-        let cache = self.wanted_lookup(caller, &request, submission.source);
+        let cache = self.wanted_lookup(caller, &request);
         let pool = request
             .pool
             .unwrap_or_else(|| self.pools.default_pool(caller));
@@ -433,6 +439,7 @@ impl StatementService {
             tags: request.tags,
             kind: "sql".to_owned(),
             operation_id: Uuid::new_v4().to_string(),
+            max_rows: request.max_rows.unwrap_or(0),
             timeout_ms: request.timeout_seconds.map_or(0, milliseconds),
             idempotency_key: caller.idempotency_key(submission.idempotency_key),
             idempotency_body_hash: submission.body_hash,

@@ -56,18 +56,25 @@ impl Following {
     }
 
     /// Like [`Self::next_stored`], but also returns the rows beyond the size limit. Only one client can read these
-    /// rows. For any other client, returns `None`.
+    /// rows. Any other client gets `None` as soon as the limit is reached.
     async fn next_for_client(&mut self) -> Result<Option<Segment>, ReadError> {
         let at = self.position.at;
-        if self.claim.is_none() {
-            let claim = |growth: &Growth| growth.tail.as_ref()?.claim();
-            let Some(claim) = claim(&self.growth.borrow()) else {
-                return Ok(None);
-            };
-            self.claim = Some(claim);
-        }
         if let Some(claim) = &self.claim {
             claim.received_up_to(at);
+            if at >= self.growth.borrow().end {
+                self.growth.borrow().newest.drop_before(at);
+            }
+        }
+        let has_more =
+            |it: &Growth| it.end > at || it.tail.as_ref().is_some_and(|tail| tail.end > at);
+        // This fails if the writer is gone.
+        let _ = self.growth.wait_for(has_more).await;
+        let tail = self.growth.borrow().tail.clone();
+        if let Some(tail) = tail.filter(|_| self.claim.is_none()) {
+            self.claim = tail.claim();
+            if self.claim.is_none() {
+                return Ok(None);
+            }
         }
         if at < self.growth.borrow().end {
             let segment = self.next_stored().await?;
@@ -78,11 +85,14 @@ impl Following {
                 ..segment
             }));
         }
-        self.growth.borrow().newest.drop_before(at);
-        let reaches = |growth: &Growth| growth.tail.as_ref().is_some_and(|tail| tail.end > at);
-        let _ = self.growth.wait_for(reaches).await;
         let segment = self.growth.borrow().tail_piece(at);
         self.position.at += segment.as_ref().map_or(0, Segment::byte_len);
+        // The client asks for nothing after the last records.
+        if let Some(claim) = &self.claim
+            && segment.as_ref().is_some_and(|it| it.is_last)
+        {
+            claim.received_up_to(self.position.at);
+        }
         Ok(segment)
     }
 

@@ -19,6 +19,7 @@ use super::remote_stream::RemoteStream;
 use super::rows::Rows;
 use super::{LineFormat, ReadError, ResultReader, Sealed, Source, arrow, lines};
 
+use crate::ipc;
 use crate::render;
 use crate::store::ResultStore;
 use crate::store::format::HEADER_LEN;
@@ -99,6 +100,11 @@ impl GrowingDownload {
             Progress::Arrow(progress) => progress.rest(),
             Progress::Lines(progress) => progress.rest(),
         }
+    }
+
+    /// The bytes that end a download whose last records were rendered by [`Self::take`].
+    pub fn end_marker(&self) -> Option<Bytes> {
+        (self.format == DownloadFormat::Arrow).then(|| Bytes::from_static(ipc::END_OF_STREAM))
     }
 
     /// Returns the rest of the download, which is read from the sealed result.

@@ -16,6 +16,8 @@ const CHUNK_BYTES: usize = 64 << 10;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LineFormat {
     Csv,
+    /// CSV for a spreadsheet, which must not evaluate any text.
+    GuardedCsv,
     /// Each line is a JSON array. The first line has the names and types of the columns.
     Json(RenderOptions),
 }
@@ -24,6 +26,7 @@ impl LineFormat {
     fn write_header(self, text: &mut Vec<u8>, columns: &[Column]) {
         match self {
             Self::Csv => render::write_header(text, columns),
+            Self::GuardedCsv => render::guarded_csv::write_header(text, columns),
             Self::Json(_) => {
                 text.extend(serde_json::to_vec(columns).unwrap_or_default());
                 text.push(b'\n');
@@ -35,6 +38,7 @@ impl LineFormat {
     fn write_row(self, text: &mut Vec<u8>, cells: &[Cells<'_>], row: usize, field: &mut Vec<u8>) {
         match self {
             Self::Csv => render::write_csv_row(text, cells, row, field),
+            Self::GuardedCsv => render::guarded_csv::write_row(text, cells, row, field),
             Self::Json(options) => {
                 render::write_json_row(text, cells, row, options);
                 text.push(b'\n');

@@ -80,6 +80,9 @@ pub enum ReadError {
     Damaged { job: JobId, cause: String },
     #[error("result file of {job}: {cause}")]
     Io { job: JobId, cause: String },
+    /// The format of the download cannot hold the result.
+    #[error("{cause}: download the result of {job} as CSV")]
+    ExceedsFormat { job: JobId, cause: String },
     /// Spark sent invalid data, which all replicas of the result contain.
     #[error("the result of {job} cannot be read: {cause}")]
     Unreadable { job: JobId, cause: String },

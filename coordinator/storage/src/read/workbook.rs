@@ -15,10 +15,11 @@ use crate::render;
 pub const MAX_SHEET_ROWS: u64 = 1_048_575;
 /// Maximum total size of the values, in bytes. Limits the time and the disk space that one workbook takes.
 const MAX_SHEET_BYTES: usize = 256 << 20;
+/// The narrowest and the widest column, in characters.
+const WIDTHS: (usize, usize) = (8, 60);
 
 impl ResultReader {
-    /// Writes the result to an unnamed file in `directory`. Returns the open file, positioned at its start. Rows after
-    /// [`MAX_SHEET_ROWS`] are left out.
+    /// Writes the result to an unnamed file in `directory`. Returns the open file, positioned at its start.
     ///
     /// # Errors
     /// If the result cannot be read or is too large, or the file cannot be written.
@@ -30,6 +31,21 @@ impl ResultReader {
 
 fn write(sealed: &Arc<Sealed>, directory: &Path) -> Result<File, ReadError> {
     let failed = |error: XlsxError| sealed.io(error);
+    let refused = |cause: String| ReadError::ExceedsFormat {
+        job: sealed.job,
+        cause,
+    };
+    if sealed.rows > MAX_SHEET_ROWS {
+        let rows = sealed.rows;
+        return Err(refused(format!(
+            "the result has {rows} rows, but an Excel sheet holds at most {MAX_SHEET_ROWS}"
+        )));
+    }
+    let mut widths: Vec<_> = sealed
+        .columns
+        .iter()
+        .map(|it| it.name.chars().count())
+        .collect();
     let mut workbook = Workbook::new();
     workbook.set_tempdir(directory).map_err(failed)?;
     let sheet = workbook
@@ -44,22 +60,34 @@ fn write(sealed: &Arc<Sealed>, directory: &Path) -> Result<File, ReadError> {
     let mut cursor = Cursor::start(sealed);
     let mut bytes = 0;
     while let Some(stored) = cursor.next()? {
-        let end = (stored.first + stored.valid_rows).min(MAX_SHEET_ROWS);
+        let end = stored.first + stored.valid_rows;
         for (first, batch) in rows::decode(sealed, &stored)? {
             let columns = batch.columns().iter();
             let sizes = columns.filter_map(|it| it.to_data().get_slice_memory_size().ok());
             bytes += sizes.sum::<usize>();
             if bytes > MAX_SHEET_BYTES {
-                return Err(sealed.unreadable("it is too large for Excel: download it as CSV"));
+                return Err(refused("the result is too large for Excel".to_owned()));
             }
             let cells = sealed.cells(&batch)?;
             for (at, row) in (first..end).enumerate().take(batch.num_rows()) {
                 let row = u32::try_from(row + 1).unwrap_or(u32::MAX);
                 for (column, cells) in (0..).zip(&cells) {
-                    render::write_cell(sheet, (row, column), cells, at).map_err(failed)?;
+                    let width = render::write_cell(sheet, (row, column), cells, at).map_err(|error| match error {
+                        XlsxError::MaxStringLengthExceeded => refused(format!(
+                            "`{}` in row {row} is longer than the 32,767 characters that an Excel cell holds",
+                            sealed.columns[usize::from(column)].name
+                        )),
+                        error => failed(error),
+                    })?;
+                    let widest = &mut widths[usize::from(column)];
+                    *widest = width.max(*widest);
                 }
             }
         }
+    }
+    for (column, width) in (0..).zip(widths) {
+        let width = u8::try_from(width.clamp(WIDTHS.0, WIDTHS.1) + 2).unwrap_or(u8::MAX);
+        sheet.set_column_width(column, width).map_err(failed)?;
     }
     let mut file = tempfile::tempfile_in(directory).map_err(|error| sealed.io(error))?;
     workbook.save_to_writer(&mut file).map_err(failed)?;

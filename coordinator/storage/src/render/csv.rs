@@ -49,7 +49,7 @@ pub(crate) fn write_text(out: &mut Vec<u8>, cells: &Cells<'_>, row: usize, optio
     }
 }
 
-fn write_field(out: &mut Vec<u8>, field: &[u8]) {
+pub(super) fn write_field(out: &mut Vec<u8>, field: &[u8]) {
     let special = |byte: &u8| matches!(byte, b',' | b'"' | b'\r' | b'\n');
     if !field.is_empty() && !field.iter().any(special) {
         out.extend_from_slice(field);

@@ -8,6 +8,7 @@ mod cells;
 mod csv;
 mod ddl;
 mod decimal;
+pub(crate) mod guarded_csv;
 mod hive;
 mod interval;
 mod json;

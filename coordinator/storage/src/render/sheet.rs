@@ -1,7 +1,7 @@
 //! Writes values into the cells of an Excel sheet.
 //!
 //! **Invariant:** a value that Excel would change is written as text. Excel keeps 15 digits of a number, and knows dates
-//! from 1900 to 9999.
+//! from 1900 to 9999. The exception is a long fraction, such as a quotient, which a sum must not skip.
 
 use rust_xlsxwriter::{Format, Worksheet, XlsxError};
 
@@ -11,7 +11,9 @@ use super::{RenderOptions, write_text};
 
 /// Number of digits that Excel keeps.
 const MAX_DIGITS: usize = 15;
-/// Maximum number of characters in a cell.
+/// A longer fraction is rounded only if Excel keeps this many of its decimals.
+const MIN_DECIMALS: usize = 6;
+/// Maximum length of a cell's text, in units of UTF-16.
 const MAX_TEXT: usize = 32_767;
 /// Excel's day number for 1970-01-01.
 const UNIX_EPOCH: f64 = 25_569.0;
@@ -19,16 +21,15 @@ const UNIX_EPOCH: f64 = 25_569.0;
 const DAYS: std::ops::Range<f64> = 61.0..2_958_466.0;
 const MICROS_PER_DAY: f64 = 86_400_000_000.0;
 
-/// Writes a value. Timestamps are in the session's time zone. Null is an empty cell. A text that is too long for a cell
-/// ends with `…`.
+/// Writes a value, and returns its width in characters. Timestamps are in the session's time zone. Null is an empty cell.
 pub(crate) fn write_cell(
     sheet: &mut Worksheet,
     (row, column): (u32, u16),
     cells: &Cells<'_>,
     at: usize,
-) -> Result<(), XlsxError> {
+) -> Result<usize, XlsxError> {
     if cells.is_null(at) {
-        return Ok(());
+        return Ok(0);
     }
     let day = match cells {
         Cells::Date(days) => Some((f64::from(days.value(at)), "yyyy-mm-dd")),
@@ -44,27 +45,26 @@ pub(crate) fn write_cell(
     if let Some((day, format)) = day
         && DAYS.contains(&(day + UNIX_EPOCH))
     {
-        let format = Format::new().set_num_format(format);
-        sheet.write_number_with_format(row, column, day + UNIX_EPOCH, &format)?;
-        return Ok(());
+        let shown = Format::new().set_num_format(format);
+        sheet.write_number_with_format(row, column, day + UNIX_EPOCH, &shown)?;
+        return Ok(format.len());
     }
     if let Cells::Boolean(values) = cells {
         sheet.write_boolean(row, column, values.value(at))?;
-        return Ok(());
+        return Ok("FALSE".len());
     }
     let mut text = Vec::new();
     write_text(&mut text, cells, at, RenderOptions::FOR_PEOPLE);
-    let mut text = String::from_utf8_lossy(&text).into_owned();
+    let text = String::from_utf8_lossy(&text);
     if let Some(number) = number(cells, &text) {
         sheet.write_number(row, column, number)?;
-        return Ok(());
+        return Ok(text.len().min(MAX_DIGITS + 2));
     }
     if text.encode_utf16().count() > MAX_TEXT {
-        // A character has one or two units of UTF-16.
-        text = text.chars().take(MAX_TEXT / 2).chain(['…']).collect();
+        return Err(XlsxError::MaxStringLengthExceeded);
     }
-    sheet.write_string(row, column, text)?;
-    Ok(())
+    sheet.write_string(row, column, text.as_ref())?;
+    Ok(text.chars().count())
 }
 
 /// The number to write; `None` if the value is no number, or Excel would round it.
@@ -72,7 +72,14 @@ fn number(cells: &Cells<'_>, text: &str) -> Option<f64> {
     let fits = match cells {
         Cells::Float(_) | Cells::Double(_) => true,
         Cells::Byte(_) | Cells::Short(_) | Cells::Int(_) | Cells::Long(_) | Cells::Decimal(..) => {
-            text.bytes().filter(u8::is_ascii_digit).count() <= MAX_DIGITS
+            let digits = text.trim_matches(['-', '0', '.']);
+            let whole = text
+                .trim_start_matches('-')
+                .split('.')
+                .next()
+                .unwrap_or_default();
+            digits.bytes().filter(u8::is_ascii_digit).count() <= MAX_DIGITS
+                || whole.len() + MIN_DECIMALS <= MAX_DIGITS
         }
         _ => false,
     };
@@ -132,6 +139,10 @@ mod tests {
         let values = Decimal128Array::from(vec![150, 12_345_678_901_234_567]);
         let values = values.with_precision_and_scale(20, 2).unwrap();
         assert_eq!(written(&values), ["1.5", "s:0"]);
+        let values =
+            Decimal128Array::from(vec![1_500_000_000_000_000_000, 333_333_333_333_333_333]);
+        let values = values.with_precision_and_scale(38, 18).unwrap();
+        assert_eq!(written(&values), ["1.5", "0.3333333333333333"]);
         let values = Float64Array::from(vec![0.25, f64::NAN]);
         assert_eq!(written(&values), ["0.25", "s:0"]);
     }
@@ -151,8 +162,21 @@ mod tests {
         let values = StringArray::from(vec![Some("=1+1"), None, Some("007")]);
         assert_eq!(written(&values), ["s:0", "s:1"]);
         assert_eq!(written(&BooleanArray::from(vec![true])), ["b:1"]);
-        let long = "x".repeat(MAX_TEXT + 1);
-        assert_eq!(written(&StringArray::from(vec![long])), ["s:0"]);
+    }
+
+    #[test]
+    fn a_text_is_written_whole_or_refused() {
+        let texts = [
+            "ä".repeat(MAX_TEXT),
+            "x".repeat(MAX_TEXT + 1),
+            "😀".repeat(MAX_TEXT / 2 + 1),
+        ];
+        let values = StringArray::from(texts.to_vec());
+        let field = Field::new("c", values.data_type().clone(), true);
+        let cells = Cells::new(&DataType::default(), &field, &values);
+        let mut sheet = Worksheet::new();
+        let widths = [0, 1, 2].map(|at| write_cell(&mut sheet, (0, 0), &cells, at).ok());
+        assert_eq!(widths, [Some(MAX_TEXT), None, None]);
     }
 
     #[test]

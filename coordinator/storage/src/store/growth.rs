@@ -116,10 +116,11 @@ impl Growth {
     pub(crate) fn tail_piece(&self, from: u64) -> Option<Segment> {
         let tail = self.tail.as_ref()?;
         let parts = self.newest.parts(from, tail.end);
-        (!parts.is_empty()).then(|| Segment {
-            is_last: tail.is_whole,
+        let piece = (!parts.is_empty()).then(|| self.piece_of(parts))?;
+        Some(Segment {
+            is_last: tail.is_whole && from + piece.byte_len() >= tail.end,
             rows: u64::MAX,
-            ..self.piece_of(parts)
+            ..piece
         })
     }
 

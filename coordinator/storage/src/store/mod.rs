@@ -190,7 +190,7 @@ impl ResultStore {
         };
         let results = &settings.config().results;
         let limits = Limits {
-            max_rows: results.max_rows,
+            max_rows: results.row_limit(),
             max_bytes: results.max_bytes,
         };
         (limits, usize::try_from(results.inline_bytes).unwrap_or(0))

@@ -12,8 +12,8 @@ pub(crate) enum Reader {
     Awaited,
     /// The client has received all bytes before this position.
     At(u64),
-    /// The client has stopped reading.
-    Gone,
+    /// The client has stopped reading at this position.
+    Left(u64),
 }
 
 /// The state of the tail: the rows beyond the size limit.
@@ -63,6 +63,10 @@ impl Claim {
 
 impl Drop for Claim {
     fn drop(&mut self) {
-        self.0.send_replace(Reader::Gone);
+        self.0.send_modify(|reader| {
+            if let Reader::At(at) = *reader {
+                *reader = Reader::Left(at);
+            }
+        });
     }
 }

@@ -89,7 +89,7 @@ fn target(
         epoch,
         limits,
         max_inline_bytes,
-        passes_rest: replication.passes_rest,
+        passes_rest: replication.reader_timeout.is_some(),
         pages: Arc::clone(store.pages()),
     }
 }

@@ -16,8 +16,6 @@ use crate::store::reader::{Reader, TailGrowth};
 
 /// Maximum number of bytes that wait for the client.
 const MAX_WAITING_BYTES: u64 = 8 << 20;
-/// How long to wait until the client starts to read.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for a client that has stopped reading. Meanwhile the statement occupies a slot.
 const STALL_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -34,10 +32,16 @@ pub(crate) struct Tail {
     reader: watch::Receiver<Reader>,
     /// When the client last received something.
     last_progress: Instant,
+    /// How long to wait for a client if none follows the result.
+    start_timeout: Duration,
 }
 
 impl Tail {
-    pub(crate) fn begin(rest: Box<ResultFile>, growth: &Arc<watch::Sender<Growth>>) -> Self {
+    pub(crate) fn begin(
+        rest: Box<ResultFile>,
+        growth: &Arc<watch::Sender<Growth>>,
+        start_timeout: Duration,
+    ) -> Self {
         let sender: Arc<watch::Sender<Reader>> = Arc::default();
         Self {
             rest,
@@ -45,7 +49,16 @@ impl Tail {
             reader: sender.subscribe(),
             sender,
             last_progress: Instant::now(),
+            start_timeout,
         }
+    }
+
+    /// The number of rows in the whole result, if the client has received its end.
+    pub(crate) fn delivered_rows(&self) -> Option<u64> {
+        let (Reader::At(at) | Reader::Left(at)) = *self.reader.borrow() else {
+            return None;
+        };
+        (self.rest.is_complete() && at >= self.rest.len()).then(|| self.rest.progress().rows)
     }
 
     /// Id of the last response that was added. After a reattach, Spark continues with the response after it.
@@ -89,8 +102,10 @@ impl Tail {
         let (begin, end) = (self.rest.written(), self.rest.len());
         loop {
             let (taken, limit) = match *self.reader.borrow_and_update() {
-                Reader::Gone => return Wait::NoReader,
-                Reader::Awaited => (begin, START_TIMEOUT),
+                Reader::Left(_) => return Wait::NoReader,
+                // A client may still be busy with stored rows, and claims the rest only with its next request.
+                Reader::Awaited if self.growth.receiver_count() > 0 => (begin, STALL_TIMEOUT),
+                Reader::Awaited => (begin, self.start_timeout),
                 Reader::At(at) => (at.max(begin), STALL_TIMEOUT),
             };
             if end.saturating_sub(taken) <= max {
@@ -147,7 +162,10 @@ mod tests {
         assert_eq!(cut, AppendOutcome::Truncated);
         let (growth, growing) = watch::channel(file.growth());
         let rest = file.take_rest().unwrap();
-        (Tail::begin(rest, &Arc::new(growth)), growing)
+        (
+            Tail::begin(rest, &Arc::new(growth), Duration::from_secs(5)),
+            growing,
+        )
     }
 
     /// A response with one row of 1 MiB.
@@ -188,7 +206,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_result_is_truncated_if_no_reader_connects_in_time() {
-        let (mut tail, _growing) = tail();
+        let (mut tail, growing) = tail();
+        drop(growing);
+        let begun = Instant::now();
         let mut taken = 0;
         loop {
             match tail.append(&taken.to_string(), &batch(taken)).await {
@@ -197,6 +217,7 @@ mod tests {
                 ended => break assert_eq!(ended.unwrap(), AppendOutcome::Truncated),
             }
         }
-        assert_eq!(taken, 8);
+        assert_eq!((taken, begun.elapsed().as_secs()), (8, 5));
+        assert_eq!(tail.delivered_rows(), None);
     }
 }

@@ -314,13 +314,13 @@ impl ResultWriter for Writer {
             self.stored.last_response_id = tail.last_response_id();
             return Ok(appended);
         }
-        let same_part = self.replication.passes_rest.then(|| part.clone());
+        let same_part = self.replication.reader_timeout.map(|it| (part.clone(), it));
         let appended = self.store(response_id, part).await?;
         let rest = self.file.as_mut().and_then(|file| file.take_rest());
-        if let (Some(rest), Some(part)) = (rest, same_part) {
+        if let (Some(rest), Some((part, reader_timeout))) = (rest, same_part) {
             // The result has reached its limit, so the stored part is final.
             self.keep().await?;
-            let mut tail = Tail::begin(rest, &self.growth);
+            let mut tail = Tail::begin(rest, &self.growth, reader_timeout);
             // The end of this response may be beyond the limit, so the client gets the response too.
             tail.push(response_id, &part)?;
             self.stored.last_response_id = tail.last_response_id();
@@ -365,6 +365,11 @@ impl ResultWriter for Writer {
             Some(file) if file.is_synced() => sealed(file)?,
             _ => self.with(sealed).await?,
         };
+        manifest.streamed_rows = self
+            .tail
+            .as_ref()
+            .and_then(Tail::delivered_rows)
+            .unwrap_or(0);
         if let Some(replicas) = &self.replicas {
             let (length, hash) = (manifest.file_length, manifest.file_hash);
             manifest.replicas.extend(replicas.complete(length, hash));

@@ -431,6 +431,7 @@ impl Step<'_> {
             },
             timeout_ms: command.timeout_ms,
             limiting_pool: command.limiting_pool.clone(),
+            max_rows: command.max_rows,
             idempotency_key: command.idempotency_key.clone(),
             idempotency_body_hash: command.idempotency_body_hash.clone(),
             kind: command.kind.clone(),

@@ -114,7 +114,7 @@ def a_file_is_previewed_and_loaded(page, given):
     wait_until("the end of DROP", lambda: any("DROP" in it["code"] and it["state"] == "succeeded" for it in statements(page, node)))
 
 
-def sql_runs_and_is_downloaded_without_running_again(page, given):
+def sql_runs_again_for_a_download_only_if_it_was_cut(page, given):
     node = given["nodes"][0]
     editor = Editor(page, node)
     editor.run("SELECT 7; SELECT 8")
@@ -133,6 +133,17 @@ def sql_runs_and_is_downloaded_without_running_again(page, given):
     assert len(statements(page, node)) == 2
     page.goto(f"{node}/statements/job-1")
     expect(page.locator(".sender")).to_contain_text("SQL editor")
+
+    editor = Editor(page, node)
+    editor.run("SELECT '=1+2' AS text FROM range(100001)")
+    expect(editor.result).to_contain_text("The query has more than these 100,000 rows.")
+    expect(editor.result.get_by_role("link", name="csv")).to_have_count(0)
+    page.once("dialog", lambda dialog: dialog.accept())
+    editor.button("Download all rows…").click()
+    with page.expect_download() as download:
+        editor.result.get_by_role("link", name="csv").click()
+    with open(download.value.path(), encoding="utf-8-sig") as csv:
+        assert csv.read().splitlines() == ["text", *["'=1+2"] * 100_001]
 
 
 def suggestion(editor, before, name):

@@ -13,7 +13,7 @@ const ALL_FEATURES_TIMEOUT: Duration = Duration::from_secs(600);
 
 #[tokio::test]
 async fn real_downloading_a_result_does_not_rerun_its_query() -> Result<()> {
-    browse_with_one_slot("editor", "sql_runs_and_is_downloaded_without_running_again").await
+    browse_with_one_slot("editor", "sql_runs_again_for_a_download_only_if_it_was_cut").await
 }
 
 #[tokio::test]

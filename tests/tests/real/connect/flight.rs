@@ -86,9 +86,7 @@ async fn long_real_flight_streams_five_million_rows_with_bounded_coordinator_mem
     // A client that disconnects early frees the slot.
     run_script("some", &libra, &[&long_query(LONG_ROWS, begun)]).await?;
     let statement = statement_with(&libra.api, begun, |it| it.state.has_ended()).await?;
-    assert_eq!(statement.state, State::Succeeded);
-    let result = statement.result.context("no result")?;
-    assert!(result.truncated, "its first rows are kept");
+    assert_eq!(statement.error_class(), Some("LIBRA_LIMIT_EXCEEDED"));
     Ok(())
 }
 

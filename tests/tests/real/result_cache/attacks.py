@@ -271,7 +271,7 @@ def a_result_is_not_cached_if_its_inputs_change_during_execution():
             waiting("core", "TABLE growing")
 
 
-def flight_sql_gets_cache_hits_except_for_truncated_results():
+def flight_sql_gets_cache_hits_except_for_results_beyond_the_limit():
     sql = "SELECT r.id FROM one, range(3000) r"
 
     def by_flight(**headers):
@@ -285,7 +285,7 @@ def flight_sql_gets_cache_hits_except_for_truncated_results():
     assert by_flight()["cache"]["hit"]
     assert "switched" in by_flight(cache="false")["cache"]["missReason"]
     call("admin", "PATCH", "settings", {"results.max-rows": "100"})
-    is_refused(sql, "results.max-rows")
+    is_refused(sql, "results.max-rows", maxRows=1000)
     assert "results.max-rows" in by_flight()["cache"]["missReason"]
     call("admin", "PATCH", "settings", {"results.max-rows": None})
 
@@ -353,7 +353,7 @@ def cases():
     for user in ("admin", "alice", "bob"):
         run("RESET spark.libra.smallQueries.enabled", user)
     yield from [
-        flight_sql_gets_cache_hits_except_for_truncated_results,
+        flight_sql_gets_cache_hits_except_for_results_beyond_the_limit,
         caching_can_be_switched_off,
         cache_hits_appear_in_usage_reports_and_metrics,
     ]

@@ -8,6 +8,7 @@ mod assets;
 mod banner;
 mod batches;
 mod chart;
+mod downloads;
 mod edited;
 mod editor;
 mod faults;
@@ -66,10 +67,10 @@ pub(crate) fn routes() -> Router<Api> {
         .route("/statements/{jobId}/cancel", post(statement::cancel))
         .route("/statements/{jobId}/profile", get(profile::show))
         .route("/statements/{jobId}/log", get(statement_log::show))
-        .route("/statements/{jobId}/result.csv", get(statement::csv))
-        .route("/statements/{jobId}/result.xlsx", get(statement::xlsx))
-        .route("/statements/{jobId}/result.arrow", get(statement::arrow))
-        .route("/statements/{jobId}/result.json", get(statement::json))
+        .route("/statements/{jobId}/result.csv", get(downloads::csv))
+        .route("/statements/{jobId}/result.xlsx", get(downloads::xlsx))
+        .route("/statements/{jobId}/result.arrow", get(downloads::arrow))
+        .route("/statements/{jobId}/result.json", get(downloads::json))
         .route("/sessions", get(sessions::list))
         .route("/sessions/{sessionId}", get(sessions::show))
         .route("/sessions/{sessionId}/close", post(sessions::close))

@@ -1,13 +1,6 @@
 //! `/statements/{jobId}`: one statement with its result.
 
-use std::time::Duration;
-
-use axum::body::Body;
-use axum::extract::State;
-use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
-use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use http::header;
+use axum::response::Response;
 use libra_api::{Rows, StatementResult};
 use libra_proto::admin::WaitReason;
 use libra_proto::registry::{
@@ -16,13 +9,10 @@ use libra_proto::registry::{
 use libra_proto::secrets;
 use libra_proto::sql::KEYWORDS;
 use libra_proto::types::{JobId, SessionId};
-use libra_service::{
-    ErrorCode, Role, ServiceError, StatementSnapshot, client_of_statement, unreadable,
-};
-use libra_storage::{MAX_SHEET_ROWS, ReadError, RenderOptions, ResultReader};
+use libra_service::{Role, StatementSnapshot, client_of_statement};
+use libra_storage::{MAX_SHEET_ROWS, RenderOptions};
 use maud::{Markup, html};
 use serde_json::value::RawValue;
-use tokio_util::io::ReaderStream;
 
 use super::page::{Visit, redirect_to};
 use super::parts::{
@@ -37,19 +27,13 @@ use super::sessions::spark_page;
 use super::statement_log;
 use super::streams;
 use super::usage::consumed;
-use crate::Api;
 use crate::extract::StatementPath;
-use crate::extract::accept::{ARROW, CSV, JSON};
 use crate::problem::Problem;
-use crate::routes::present::{RowOptions, columns, statement_with_rows};
-use crate::routes::{AnyHead, result, unbuffered};
+use crate::routes::present::{RowOptions, statement_with_rows};
 
 /// Number of rows on the page.
 const DEFAULT_ROWS: u64 = 100;
 const MAX_ROWS: u64 = 10_000;
-/// Number of rows that are rendered at once for a download.
-const DOWNLOAD_PAGE_ROWS: u64 = 10_000;
-const XLSX_TYPE: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet";
 
 pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, Problem> {
     let mut query = visit.head.query(&["rows"]);
@@ -105,6 +89,7 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
             section #result {
                 h2 { "Result " span.muted { (result.row_count) @if result.row_count == 1 { " row" } @else { " rows" } } }
                 @if statement.is_past { p.muted { "The rows are no longer kept." } }
+                @else if statement.streamed_rows().is_some() { p.muted { "The rows were too many to store. Their client has received them." } }
                 @else if may_change { (table(statement.job(), result)) } @else { p.muted { "Only its user can read the result." } }
             }
         }
@@ -340,7 +325,7 @@ fn table(job: JobId, result: &StatementResult) -> Markup {
     let cells = result.rows.as_ref().map(Rows::cells).unwrap_or_default();
     let shown = cells.len() as u64;
     html! {
-        @if result.truncated { p.muted { "The result was truncated at a limit: the query has more rows." } }
+        @if result.truncated { p.muted { "The query has more rows than its client has asked for. To download all, open it in the editor." } }
         @if let Some(text) = single_text(result, &cells) {
             pre.alone tabindex="0" { (text) }
         } @else if !result.schema.is_empty() {
@@ -359,14 +344,14 @@ fn table(job: JobId, result: &StatementResult) -> Markup {
             @if shown == 0 && result.row_count > 0 { p.muted { "The stored result cannot be read now." } }
             @if shown > 0 && shown < result.row_count {
                 p.muted {
-                    "The first " (shown) " rows. Downloads have all. "
+                    "The first " (shown) " rows. " @if !result.truncated { "Downloads have all. " }
                     @if shown < MAX_ROWS {
                         a.more href={ "/statements/" (job) "?rows=" ((shown * 10).min(MAX_ROWS)) "#result" } { "More rows" }
                     }
                 }
             }
         }
-        p.actions {
+        @if !result.truncated { p.actions {
             "Download "
             @let formats = ["xlsx", "csv", "arrow", "json"];
             // Excel cannot show more rows.
@@ -374,7 +359,7 @@ fn table(job: JobId, result: &StatementResult) -> Markup {
             @for form in &formats[skipped..] {
                 a.button download={ (job) "." (form) } href={ "/statements/" (job) "/result." (form) } { (form) }
             }
-        }
+        } }
     }
 }
 
@@ -459,120 +444,6 @@ pub(super) async fn cancel(path: StatementPath, visit: Visit) -> Result<Response
         .cancel(&visit.caller, path.job, None)
         .await?;
     Ok(redirect_to(&format!("/statements/{}", path.job)))
-}
-
-pub(super) async fn csv(
-    State(api): State<Api>,
-    path: StatementPath,
-    AnyHead(head): AnyHead,
-) -> Result<Response, Problem> {
-    let result = result::in_format(&api, &head, &path, CSV).await?;
-    // Excel reads UTF-8 only after a byte order mark.
-    let with_mark = result.map(|body| {
-        let mark = stream::iter([Ok(Bytes::from_static("\u{feff}".as_bytes()))]);
-        Body::from_stream(mark.chain(body.into_data_stream()))
-    });
-    Ok(attached(with_mark, path.job, "csv"))
-}
-
-/// The whole result as an Excel workbook.
-pub(super) async fn xlsx(
-    State(api): State<Api>,
-    path: StatementPath,
-    AnyHead(head): AnyHead,
-) -> Result<Response, Problem> {
-    head.query(&[]).finish()?;
-    let caller = head.caller(&api);
-    let opened = result::open(&api, &head, &path).await?;
-    let job = opened.job;
-    let Some(reader) = opened.reader else {
-        let message = format!("{job} has no columns");
-        return Err(ServiceError::new(ErrorCode::NotAcceptable, message).into());
-    };
-    let rows = reader.row_count();
-    if rows > MAX_SHEET_ROWS {
-        let message = format!(
-            "the result has {rows} rows, but an Excel sheet holds at most {MAX_SHEET_ROWS}: download it as CSV"
-        );
-        return Err(ServiceError::new(ErrorCode::NotAcceptable, message).into());
-    }
-    let directory = api.services().core.options().config.node.data_dir.clone();
-    // The file is written only after the download has been admitted as one of the caller's streams.
-    let file = async move { reader.workbook(directory).await };
-    let bytes = stream::once(file)
-        .map_err(move |error| unreadable(job, error))
-        .map_ok(|file| {
-            ReaderStream::new(tokio::fs::File::from_std(file)).map_err(ServiceError::internal)
-        })
-        .try_flatten();
-    let body = result::download(&api, &caller, job, bytes, Duration::MAX).await?;
-    let response = ([(header::CONTENT_TYPE, XLSX_TYPE)], body);
-    Ok(attached(unbuffered(response), job, "xlsx"))
-}
-
-pub(super) async fn arrow(
-    State(api): State<Api>,
-    path: StatementPath,
-    AnyHead(head): AnyHead,
-) -> Result<Response, Problem> {
-    let result = result::in_format(&api, &head, &path, ARROW).await?;
-    Ok(attached(result, path.job, "arrow"))
-}
-
-/// The whole result as one JSON document. Rows have the same format as in the API.
-pub(super) async fn json(
-    State(api): State<Api>,
-    path: StatementPath,
-    AnyHead(head): AnyHead,
-) -> Result<Response, Problem> {
-    head.query(&[]).finish()?;
-    let caller = head.caller(&api);
-    let opened = result::open(&api, &head, &path).await?;
-    let job = opened.job;
-    let body = match &opened.reader {
-        None => Body::from(r#"{"schema":[],"rows":[]}"#),
-        Some(reader) => {
-            let parts = document(reader).map_err(move |error| unreadable(job, error));
-            result::download(&api, &caller, job, parts, Duration::MAX).await?
-        }
-    };
-    let response = ([(header::CONTENT_TYPE, JSON)], body);
-    Ok(attached(unbuffered(response), job, "json"))
-}
-
-fn document(
-    reader: &ResultReader,
-) -> impl Stream<Item = Result<Bytes, ReadError>> + Send + 'static {
-    let schema = serde_json::to_string(&columns(reader.schema())).unwrap_or_default();
-    let pages = stream::try_unfold((reader.clone(), Some(0)), move |(reader, offset)| {
-        let begin = match offset {
-            Some(0) => format!(r#"{{"schema":{schema},"rows":["#),
-            _ => ",".to_owned(),
-        };
-        async move {
-            let Some(offset) = offset else {
-                return Ok(None);
-            };
-            let page = reader
-                .page(offset, DOWNLOAD_PAGE_ROWS, RenderOptions::default())
-                .await?;
-            // Remove the brackets of the page, to join the rows of all pages to one list.
-            let rows = page.rows.get().strip_prefix('[');
-            let rows = rows.and_then(|rows| rows.strip_suffix(']'));
-            let text = begin + rows.unwrap_or_default();
-            Ok(Some((Bytes::from(text), (reader, page.next))))
-        }
-    });
-    pages.chain(stream::iter([Ok(Bytes::from_static(b"]}"))]))
-}
-
-fn attached(response: Response, job: JobId, extension: &str) -> Response {
-    let disposition = format!("attachment; filename=\"{job}.{extension}\"");
-    let headers = [
-        (header::CONTENT_DISPOSITION, disposition.as_str()),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    ];
-    (headers, response).into_response()
 }
 
 #[cfg(test)]

@@ -13,6 +13,8 @@ pub(crate) const TEXT: &str = "text/plain";
 pub(crate) const CSV: &str = "text/csv";
 /// One Arrow IPC stream.
 pub const ARROW: &str = "application/vnd.apache.arrow.stream";
+/// An Excel workbook.
+pub(crate) const XLSX: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet";
 /// Server-sent events.
 pub const EVENTS: &str = "text/event-stream";
 

@@ -212,7 +212,7 @@ mod tests {
         let bodies = bodies(&document);
         assert!(bodies.len() > 150, "{}", bodies.len());
         for (place, schema, example) in bodies {
-            let binary = place.ends_with("arrow.stream");
+            let binary = place.ends_with("arrow.stream") || place.ends_with(".sheet");
             assert!(binary || !example.is_null(), "no example: {place}");
             if !binary && !place.ends_with("text/event-stream") {
                 assert_eq!(wrong(&document, &schema, &example, &place), [""; 0]);

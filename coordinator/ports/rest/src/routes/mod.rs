@@ -5,6 +5,7 @@
 
 pub(crate) mod batches;
 pub(crate) mod cluster;
+pub(crate) mod download;
 pub(crate) mod events;
 pub(crate) mod groups;
 pub(crate) mod log;
@@ -101,6 +102,8 @@ pub(crate) fn routes() -> OpenApiRouter<Api> {
 #[derive(Debug)]
 pub(crate) struct Head {
     is_read: bool,
+    /// HTTP/1.0 has no chunks, so a body that breaks off looks complete unless its length is known.
+    needs_length: bool,
     uri: Uri,
     headers: HeaderMap,
     arrival: Instant,
@@ -135,6 +138,7 @@ impl<S: Send + Sync> FromRequestParts<S> for AnyHead {
             .ok_or_else(|| ServiceError::internal("this API path has no authenticated caller"))?;
         Ok(Self(Head {
             is_read: parts.method.is_safe(),
+            needs_length: parts.version < http::Version::HTTP_11,
             uri: parts.uri.clone(),
             headers: parts.headers.clone(),
             arrival,

@@ -2,7 +2,9 @@
 
 use libra_api::{Column, Rows, Statement, StatementResult, Usage, WaitingFor};
 use libra_proto::registry::StatementState;
-use libra_service::{Caller, ResultSummary, ServiceError, StatementSnapshot, unreadable};
+use libra_service::{
+    Caller, ErrorCode, ResultSummary, ServiceError, StatementSnapshot, unreadable,
+};
 use libra_storage::RenderOptions;
 
 use crate::extract::Query;
@@ -16,11 +18,19 @@ pub(crate) struct RowOptions {
     pub options: RenderOptions,
 }
 
+/// The number of rows that `all-rows` asks for.
+const ALL_ROWS: u64 = u64::MAX;
+
 impl RowOptions {
-    /// Parses the query parameters `rows` and `bigint`.
+    /// Parses the query parameters `rows`, `all-rows` and `bigint`.
     pub(crate) fn read(query: &mut Query) -> Self {
+        let rows = query.number("rows", &(0..=1000), 1000);
         Self {
-            rows: query.number("rows", &(0..=1000), 1000),
+            rows: if query.flag("all-rows") {
+                ALL_ROWS
+            } else {
+                rows
+            },
             options: render_options(query),
         }
     }
@@ -92,6 +102,15 @@ pub(crate) async fn statement_with_rows(
     let mut view = with_summary(caller, snapshot, snapshot.result_summary()?);
     if let Some(result) = &mut view.result {
         let (rows, next) = first_rows(api.services(), caller, snapshot, row_options).await?;
+        if row_options.rows == ALL_ROWS
+            && (next.is_some() || snapshot.is_past && result.row_count > 0)
+        {
+            let job = snapshot.job();
+            let message = format!(
+                "`{job}` has succeeded, but its rows exceed 32 MiB or cannot be read now: get them from its `/result`"
+            );
+            return Err(ServiceError::new(ErrorCode::NotAcceptable, message).into());
+        }
         result.rows = Some(rows);
         result.next = next;
     }

@@ -1,33 +1,20 @@
-//! `…/{jobId}/result`: a page as JSON, or rows as CSV, JSON lines or Arrow.
-
-use std::time::Duration;
+//! `…/{jobId}/result`: a page as JSON, or all rows as a [`download`].
 
 use axum::Json;
-use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
-use futures::{Stream, StreamExt, TryStreamExt};
 use http::{HeaderValue, header};
 use libra_api::{ResultPage, Rows};
-use libra_proto::types::JobId;
-use libra_service::{Caller, OpenResult, ServiceError, unreadable};
-use libra_storage::{DownloadFormat, LineFormat, RenderOptions, ResultReader};
-use tokio::time::timeout;
+use libra_service::unreadable;
+use libra_storage::{DownloadFormat, LineFormat, RenderOptions};
 
+use super::download::{self, MAX_ROWS};
 use super::present::{self, columns, render_options};
-use super::{AnyHead, Head, unbuffered};
+use super::{AnyHead, Head};
 use crate::Api;
 use crate::extract::StatementPath;
-use crate::extract::accept::{ARROW, CSV, JSON, JSON_LINES, negotiate};
+use crate::extract::accept::{ARROW, CSV, JSON, JSON_LINES, XLSX, negotiate};
 use crate::problem::Problem;
-
-/// The response starts after this time at the latest, even without rows, because common proxies would time out soon.
-const FIRST_ROWS_TIMEOUT: Duration = Duration::from_secs(45);
-pub(super) const CSV_TYPE: &str = "text/csv; charset=utf-8; header=present";
-
-/// Maximum of `offset` and `limit`, which have the type int64 in the OpenAPI document.
-const MAX_ROWS: u64 = i64::MAX.unsigned_abs();
 
 /// Returns the result of a statement, in the format that `Accept` asks for.
 ///
@@ -35,6 +22,8 @@ const MAX_ROWS: u64 = i64::MAX.unsigned_abs();
 /// `x_0`, `x_1`. pyarrow cannot read year-month intervals: `CAST` them to `STRING`.
 ///
 /// `application/x-ndjson` is an array of the columns, then an array for each row, each on a line of its own.
+///
+/// All formats but JSON have every row, or fail. They refuse a `truncated` result, unless `limit` or `follow` is given.
 #[utoipa::path(get, path = "/api/v1/sessions/{sessionId}/statements/{jobId}/result",
     operation_id = "getResult", tag = "statements",
     params(
@@ -44,7 +33,8 @@ const MAX_ROWS: u64 = i64::MAX.unsigned_abs();
                 "Maximum number of rows to return. JSON: up to 10000, by default 1000. CSV: any number, by \
                  default all"),
         ("follow" = Option<bool>, Query, description =
-            "Stream the rows as they arrive, even if the statement is still running (not for JSON)"),
+            "Stream the rows as they arrive, even if the statement is still running. The first such reader also gets \
+             the rows that are too many to store (not for JSON)"),
         ("bigint" = Option<String>, Query, description = "`string`: bigints as strings (JSON)"),
         ("Prefer" = Option<String>, Header, description =
             "`timezone=session`: timestamps in the session's time zone, with their offsets (JSON and JSON lines)"),
@@ -55,9 +45,10 @@ const MAX_ROWS: u64 = i64::MAX.unsigned_abs();
             (String = "text/csv"),
             (String = "application/x-ndjson"),
             (Vec<u8> = "application/vnd.apache.arrow.stream"),
+            (Vec<u8> = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"),
         )),
         (status = 404, description = "No such statement"),
-        (status = 409, description = "The statement has not ended, or has no result"),
+        (status = 409, description = "The statement has not ended, has no result, or not all its rows are stored"),
         (status = 410, description = "The result is no longer kept"),
     ))]
 pub(crate) async fn get(
@@ -65,8 +56,21 @@ pub(crate) async fn get(
     path: StatementPath,
     AnyHead(head): AnyHead,
 ) -> Result<Response, Problem> {
-    let format = negotiate(head.headers(), &[JSON, CSV, ARROW, JSON_LINES])?;
-    let mut response = in_format(&api, &head, &path, format).await?;
+    let in_session_zone = prefers_session_zone(&head);
+    let rows = |format| download::rows(&api, &head, &path, format);
+    let mut response = match negotiate(head.headers(), &[JSON, CSV, ARROW, JSON_LINES, XLSX])? {
+        CSV => rows(DownloadFormat::Lines(LineFormat::Csv)).await,
+        JSON_LINES => {
+            let options = RenderOptions {
+                in_session_zone,
+                ..RenderOptions::default()
+            };
+            rows(DownloadFormat::Lines(LineFormat::Json(options))).await
+        }
+        ARROW => rows(DownloadFormat::Arrow).await,
+        XLSX => download::workbook(&api, &head, &path).await,
+        _ => json(&api, &head, &path).await,
+    }?;
     let varies = HeaderValue::from_static("accept, prefer");
     response.headers_mut().append(header::VARY, varies);
     Ok(response)
@@ -80,56 +84,6 @@ fn prefers_session_zone(head: &Head) -> bool {
         .any(|it| it.trim().eq_ignore_ascii_case("timezone=session"))
 }
 
-/// The result in one of the formats that [`get`] supports.
-pub(crate) async fn in_format(
-    api: &Api,
-    head: &Head,
-    path: &StatementPath,
-    format: &str,
-) -> Result<Response, Problem> {
-    match format {
-        CSV => {
-            rows(
-                api,
-                head,
-                path,
-                DownloadFormat::Lines(LineFormat::Csv),
-                CSV_TYPE,
-            )
-            .await
-        }
-        JSON_LINES => {
-            let options = RenderOptions {
-                in_session_zone: prefers_session_zone(head),
-                ..RenderOptions::default()
-            };
-            rows(
-                api,
-                head,
-                path,
-                DownloadFormat::Lines(LineFormat::Json(options)),
-                JSON_LINES,
-            )
-            .await
-        }
-        ARROW => rows(api, head, path, DownloadFormat::Arrow, ARROW).await,
-        _ => json(api, head, path).await,
-    }
-}
-
-pub(crate) async fn open(
-    api: &Api,
-    head: &Head,
-    path: &StatementPath,
-) -> Result<OpenResult, ServiceError> {
-    let caller = head.caller(api);
-    let session = path.session.as_ref();
-    api.services()
-        .results
-        .result(&caller, path.job, session)
-        .await
-}
-
 async fn json(api: &Api, head: &Head, path: &StatementPath) -> Result<Response, Problem> {
     let mut query = head.query(&["offset", "limit", "bigint"]);
     let offset = query.number("offset", &(0..=MAX_ROWS), 0);
@@ -139,7 +93,7 @@ async fn json(api: &Api, head: &Head, path: &StatementPath) -> Result<Response, 
         ..render_options(&mut query)
     };
     query.finish()?;
-    let opened = open(api, head, path).await?;
+    let opened = download::open(api, head, path).await?;
     let job_id = opened.job.to_string();
     let page = match opened.reader {
         None => ResultPage {
@@ -166,83 +120,4 @@ async fn json(api: &Api, head: &Head, path: &StatementPath) -> Result<Response, 
         }
     };
     Ok(Json(page).into_response())
-}
-
-/// Streams the rows. With `follow`, those of a running statement are sent as they arrive.
-async fn rows(
-    api: &Api,
-    head: &Head,
-    path: &StatementPath,
-    format: DownloadFormat,
-    content_type: &str,
-) -> Result<Response, Problem> {
-    let mut query = match format {
-        DownloadFormat::Lines(_) => head.query(&["offset", "limit", "follow"]),
-        DownloadFormat::Arrow => head.query(&["follow"]),
-    };
-    let follows = query.flag("follow");
-    let offset = query.number("offset", &(0..=MAX_ROWS), 0);
-    let limit = query.number_opt("limit", &(1..=MAX_ROWS));
-    if follows && (offset > 0 || limit.is_some()) {
-        query.refuse("follow", "only without `offset` and `limit`");
-    }
-    query.finish()?;
-    let (caller, job) = (head.caller(api), path.job);
-    let content_type = [(header::CONTENT_TYPE, content_type)];
-    if follows {
-        let rows = api
-            .services()
-            .results
-            .follow(&caller, job, path.session.as_ref(), format)
-            .await?;
-        let body = download(api, &caller, job, rows, FIRST_ROWS_TIMEOUT).await?;
-        return Ok(unbuffered((content_type, body)));
-    }
-    let opened = open(api, head, path).await?;
-    let reader = opened.reader.as_ref();
-    let body = match (reader, format) {
-        (None, DownloadFormat::Lines(_)) => Body::empty(),
-        (None, DownloadFormat::Arrow) => Body::from(OpenResult::empty_arrow()?),
-        (Some(reader), _) => {
-            let rows = match format {
-                DownloadFormat::Lines(format) => reader.lines(format, offset, limit).boxed(),
-                DownloadFormat::Arrow => reader.arrow_stream().boxed(),
-            };
-            let rows = rows.map_err(move |error| unreadable(job, error));
-            download(api, &caller, job, rows, Duration::MAX).await?
-        }
-    };
-    // These formats have no place for the size of the result.
-    let size = [
-        (
-            "libra-row-count",
-            reader.map_or(0, ResultReader::row_count).to_string(),
-        ),
-        (
-            "libra-truncated",
-            reader.is_some_and(ResultReader::is_truncated).to_string(),
-        ),
-    ];
-    Ok(unbuffered((content_type, size, body)))
-}
-
-/// Creates a response body from a stream. First waits up to `max_wait` for the first chunk. Most errors occur before
-/// that chunk, while the response can still get an error status.
-pub(crate) async fn download(
-    api: &Api,
-    caller: &Caller,
-    job: JobId,
-    stream: impl Stream<Item = Result<Bytes, ServiceError>> + Send + 'static,
-    max_wait: Duration,
-) -> Result<Body, Problem> {
-    let open = api.open_stream(caller)?;
-    let mut stream = Box::pin(stream.peekable());
-    if let Ok(Some(Err(error))) = timeout(max_wait, stream.as_mut().peek()).await {
-        return Err(error.clone().into());
-    }
-    let guarded = stream.inspect_err(move |error| {
-        let _held = &open;
-        tracing::warn!(job_id = %job, ?error, "a download was interrupted");
-    });
-    Ok(Body::from_stream(guarded))
 }

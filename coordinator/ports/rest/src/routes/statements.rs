@@ -40,6 +40,8 @@ const DEFAULT_WAIT: Duration = Duration::from_secs(10);
                  comes after 45 s at the latest, before common proxies time out"),
         ("rows" = Option<u64>, Query, minimum = 0, maximum = 1000,
             description = "How many rows to return; 1000 by default"),
+        ("all-rows" = Option<bool>, Query,
+            description = "Return all rows, whatever `rows` says. If they exceed 32 MiB, the status is 406"),
         ("bigint" = Option<String>, Query, description = "`string`: bigints as strings"),
         ("Idempotency-Key" = Option<String>, Header, description =
             super::IDEMPOTENCY_KEY_HELP),
@@ -69,7 +71,7 @@ pub(crate) async fn submit(
     head: Head,
     body: JsonBody<SubmitRequest>,
 ) -> Result<Response, Problem> {
-    let mut query = head.query(&["wait", "rows", "bigint"]);
+    let mut query = head.query(&["wait", "rows", "all-rows", "bigint"]);
     let wait = query.seconds("wait", MAX_WAIT_SECONDS, DEFAULT_WAIT);
     let row_options = RowOptions::read(&mut query);
     query.finish()?;
@@ -277,6 +279,8 @@ fn lines(
                  after 45 s at the latest, before common proxies time out"),
         ("rows" = Option<u64>, Query, minimum = 0, maximum = 1000,
             description = "How many rows to return; 1000 by default"),
+        ("all-rows" = Option<bool>, Query,
+            description = "Return all rows, whatever `rows` says. If they exceed 32 MiB, the status is 406"),
         ("bigint" = Option<String>, Query, description = "`string`: bigints as strings"),
     ),
     responses(
@@ -288,7 +292,7 @@ pub(crate) async fn get(
     path: StatementPath,
     head: Head,
 ) -> Result<Response, Problem> {
-    let mut query = head.query(&["wait", "rows", "bigint"]);
+    let mut query = head.query(&["wait", "rows", "all-rows", "bigint"]);
     let wait = query.seconds("wait", MAX_WAIT_SECONDS, Duration::ZERO);
     let row_options = RowOptions::read(&mut query);
     query.finish()?;

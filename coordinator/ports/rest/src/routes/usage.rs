@@ -11,7 +11,7 @@ use libra_api::{UsageList, UsageSum};
 use libra_service::{Grouping, ServiceError, StatementFilter};
 use libra_storage::history::{NamedUsage, UsageBy};
 
-use super::result::CSV_TYPE;
+use super::download::CSV_TYPE;
 use super::{AnyHead, Head};
 use crate::Api;
 use crate::extract::Query;

@@ -34,11 +34,11 @@ export const split = (script) => ask('/sql/split', { method: 'POST', headers: { 
 export const redact = (query) => ask('/sql/redact', { method: 'POST', headers: JSON_BODY, body: JSON.stringify(query) });
 
 /** Sends a statement. The key makes a retry idempotent. Without a session, the statement runs in the user's own. */
-export function submit({ session, key, code, pool, parameters }) {
+export function submit({ session, key, code, pool, parameters, maxRows }) {
   const headers = { ...JSON_BODY, 'Idempotency-Key': key };
   if (!session) headers['X-Libra-Client-Session'] = find('#editor').dataset.client;
   // Lists of statements recognize the editor as the client by this tag.
-  const body = JSON.stringify({ code, pool, parameters, tags: ['editor'] });
+  const body = JSON.stringify({ code, pool, parameters, maxRows, tags: ['editor'] });
   return ask(`/api/v1/sessions/${encodeURIComponent(session || 'default')}/statements?wait=1&rows=0`, { method: 'POST', headers, body });
 }
 export const statementOf = (job, waitSeconds) => ask(`/api/v1/statements/${job}?wait=${waitSeconds}&rows=0`);

@@ -98,7 +98,7 @@ export async function resultOf(job, { schema, rowCount, truncated }) {
     summary.textContent = [
       tests.length && `${visible.length.toLocaleString('en')} of ${counted(loaded.length, 'row')} match.`,
       missing && `Sort, filter and chart cover only the first ${loaded.length.toLocaleString('en')} of ${counted(rowCount, 'row')}.`,
-      truncated && 'The result was truncated at a limit: the query has more rows.',
+      truncated && `The query has more than these ${counted(rowCount, 'row')}.`,
     ].filter(Boolean).join(' ');
     more.textContent = missing > MORE_ROWS ? `Load ${MORE_ROWS.toLocaleString('en')} more` : 'Load all';
     if (!missing && document.activeElement === more) search.focus();

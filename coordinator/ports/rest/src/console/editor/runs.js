@@ -3,7 +3,7 @@
 // `tab.runs` is stored with the tab, so that the runs continue after a reload. A run has `code`, its offset `start` in the
 // text, and what `submit` needs. It has `job` once the coordinator has accepted it.
 
-import { cancel, statementOf, submit } from './api.js';
+import { cancel, newId, statementOf, submit } from './api.js';
 import { button, counted, element, say } from './dom.js';
 import { resultOf } from './result.js';
 import { isOpen, keepInWindow } from './store.js';
@@ -13,11 +13,14 @@ export const ENDED = ['succeeded', 'failed', 'cancelled'];
 const POLL_SECONDS = 2;
 /** Excel cannot show more rows below the header. */
 const MAX_SHEET_ROWS = 1_048_575;
+/** A careless `SELECT *` stops after this many rows. */
+const MAX_ROWS = 100_000;
 
 const stateOf = (state, label = state) => element('span', { class: 'state', 'data-state': state }, label);
 const duration = (ms) => (ms < 1_000 ? `${ms} ms` : `${(ms / 1_000).toFixed(1)} s`);
 
-function headOf({ jobId, state, result, executionTimeMs, cache }) {
+/** `runWhole` runs the query again for all its rows. */
+function headOf({ jobId, state, result, executionTimeMs, cache, written }, runWhole) {
   const page = `/statements/${jobId}`;
   const hasRows = result?.schema.length > 0;
   const formats = ['xlsx', 'csv', 'arrow', 'json'].slice(result?.rowCount > MAX_SHEET_ROWS ? 1 : 0);
@@ -28,7 +31,9 @@ function headOf({ jobId, state, result, executionTimeMs, cache }) {
     cache.hit && element('span', {}, 'from the result cache'),
     element('a', { href: page }, jobId),
     state === 'succeeded' && !cache.hit && element('a', { href: `${page}/profile` }, 'Why is it slow?'),
-    hasRows && element('span', { class: 'downloads' }, 'Download',
+    // A statement that can write has the field `written`, and must not run twice.
+    result?.truncated && !written && button('Download all rows…', runWhole, { class: 'flat downloads' }),
+    hasRows && !result.truncated && element('span', { class: 'downloads' }, 'Download',
       formats.map((format) => element('a', { href: `${page}/result.${format}`, download: `${jobId}.${format}` }, format))),
   ].filter(Boolean);
 }
@@ -147,12 +152,12 @@ export class Runner {
     // The statement's own page explains a wait and missing privileges. The style sheet hides the rest of that page.
     const details = element('div', { class: 'details' });
     panel.replaceChildren(head, details);
-    let statement = await (run.job ? statementOf(run.job, 0) : submit(run));
+    let statement = await (run.job ? statementOf(run.job, 0) : submit({ ...run, maxRows: run.isWhole ? undefined : MAX_ROWS }));
     run.job = statement.jobId;
     keepInWindow(this.#tab);
     details.dataset.page = `/statements/${run.job}`;
     for (let shownState; ; statement = await statementOf(run.job, POLL_SECONDS)) {
-      if (statement.state !== shownState) head.replaceChildren(...headOf(statement));
+      if (statement.state !== shownState) head.replaceChildren(...headOf(statement, () => this.#runWhole(run)));
       shownState = statement.state;
       showState(shownState);
       if (shownState !== 'succeeded') await fill(details).catch(lost);
@@ -170,6 +175,15 @@ export class Runner {
       panel.append(...hasRows ? await resultOf(run.job, statement.result).catch(unreadable) : []);
     }
     return statement.state;
+  }
+
+  /** Runs a query again without a limit, because a download has all rows or none. */
+  #runWhole(run) {
+    if (this.isBusy) return say('Wait until the statements of this tab have ended.');
+    if (!confirm(`Only the first ${MAX_ROWS.toLocaleString('en')} rows were kept. Run the query again for all rows?`)) return undefined;
+    this.#tab.runs = [{ ...run, key: newId(), job: undefined, isCancelled: undefined, isWhole: true }];
+    keepInWindow(this.#tab);
+    return this.run();
   }
 
   /** Returns a button that selects the cause of the error in the text. */
