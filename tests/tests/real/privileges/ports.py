@@ -350,12 +350,14 @@ def a_users_session_state_does_not_affect_other_users():
         findings = shell("libra admin doctor || true")
         assert ("the sharing level is shared" in findings) == (value == "shared"), findings
         fails(lambda: bob("SELECT * FROM mydata"), "the sharing level was changed")
-        assert bob("SELECT current_schema()") == [("default",)]
+        fails(lambda: bob("SELECT current_schema()"), "until you send USE")
+        bob("USE default")
         bob("CREATE OR REPLACE TEMP VIEW mydata AS SELECT 'made up'")
     call("bob", "DELETE", "sessions/default")
     # The administrator's session has ended too, so this statement may be refused.
     first = api("admin").run("SELECT 1")
     assert first["state"] == "succeeded" or "the sharing level was changed" in first["error"]["message"], first
+    admin("USE default")
     admin("DROP TABLE mydata")
     admin("REVOKE SELECT ON SCHEMA elsewhere FROM bob")
 

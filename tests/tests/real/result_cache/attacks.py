@@ -219,11 +219,15 @@ def privileges_are_checked_for_each_hit():
 
 
 def a_crafted_column_name_cannot_fake_a_cache_hit():
+    run("CREATE VIEW crafted AS SELECT id + 1 AS id FROM one")
+    is_new("TABLE crafted", [[2]])
     call("admin", "PATCH", "pools/low-priority", {"maxRunning": 1})
     with CoresTaken():
         waiting("core", "TABLE one", pool="low-priority", cache=False)
-        statement = waiting("pool-limit", "TABLE secret", "bob", pool="low-priority")
-        run(f"CREATE TEMP VIEW secret AS SELECT id AS `libra-skipped-{statement['operationId']}` FROM one", "bob")
+        # Without this change, the next query would be a hit before it waits.
+        run("CREATE OR REPLACE VIEW crafted AS SELECT id + 2 AS id FROM one")
+        statement = waiting("pool-limit", "TABLE crafted", pool="low-priority")
+        run(f"CREATE OR REPLACE VIEW crafted AS SELECT id AS `libra-skipped-{statement['operationId']}` FROM one")
     assert rows(ended(statement)) == [[1]]
     call("admin", "PATCH", "pools/low-priority", {"maxRunning": None})
 
