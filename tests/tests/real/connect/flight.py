@@ -221,7 +221,7 @@ def long(address, query, count):
             assert ids[0].as_py() == total and ids[-1].as_py() == total + len(ids) - 1
             total += len(ids)
         assert total == int(count), total
-        refused(adbc_driver_manager.Error, "run the query again", lambda: cursor.adbc_read_partition(partition))
+        refused(adbc_driver_manager.Error, "Run the query again", lambda: cursor.adbc_read_partition(partition))
 
 
 def some(address, query):

@@ -62,7 +62,9 @@ fn resident_mb(libra: &Libra) -> Result<f64> {
 #[tokio::test]
 async fn long_real_flight_streams_five_million_rows_with_bounded_coordinator_memory() -> Result<()>
 {
-    let (_, libra) = coordinator().await?;
+    let spark = SharedSpark::find()?;
+    let limited = Libra::on(&spark.address).set("libra.results.max-rows", 1_000_000);
+    let libra = limited.start().await?;
     let (whole, begun) = (Marker::new(), Marker::new());
     let query = long_query(LONG_ROWS, whole);
     let reads = script("long", &libra, &[&query, &LONG_ROWS.to_string()])?;

@@ -42,7 +42,7 @@ public class FlightCommands {
 
     // A command that may return rows runs exactly once, with each method.
     statement.execute("DECLARE runs INT DEFAULT 0");
-    String count = "BEGIN SET VAR session.runs = runs + 1; END";
+    String count = "BEGIN SET session.runs = runs + 1; END";
     statement.execute(count);
     statement.executeUpdate(count);
     connection.prepareStatement(count).execute();
@@ -53,7 +53,7 @@ public class FlightCommands {
   private static void checkFormats(Statement statement) throws SQLException {
     statement.execute("CREATE TABLE counts USING delta AS SELECT id FROM range(0, 3, 1, 1)");
     String merge =
-        "MERGE INTO counts t USING range(1, 5, 1, 1) s ON t.id = s.id"
+        "MERGE INTO counts t USING (SELECT id FROM range(1, 5, 1, 1)) s ON t.id = s.id"
             + " WHEN MATCHED THEN DELETE WHEN NOT MATCHED THEN INSERT *";
     expect("MERGE", statement.executeUpdate(merge), 4);
     String optimize = "OPTIMIZE counts";
