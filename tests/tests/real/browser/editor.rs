@@ -12,7 +12,7 @@ use super::{browse, browse_with_one_slot, browse_within, node_urls};
 const ALL_FEATURES_TIMEOUT: Duration = Duration::from_secs(600);
 
 #[tokio::test]
-async fn real_downloading_a_result_does_not_rerun_its_query() -> Result<()> {
+async fn real_a_download_reruns_its_query_only_if_the_result_was_cut() -> Result<()> {
     browse_with_one_slot("editor", "sql_runs_again_for_a_download_only_if_it_was_cut").await
 }
 

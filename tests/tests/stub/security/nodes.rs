@@ -114,6 +114,11 @@ async fn a_node_joins_only_after_an_operator_has_named_it() -> Result<()> {
     for id in cluster.running() {
         cluster.kill9(id)?;
     }
+    // A kill waits only for the watchdog. Its dying child can still accept a connection, and then resets it.
+    until("the port to close", TIME_LIMIT, || async {
+        Ok(channel_to(cluster.node(3)?).await.is_err())
+    })
+    .await?;
     cluster.spawn(3)?;
     let alone = cluster.node(3)?;
     until("the port", TIME_LIMIT, || async {
