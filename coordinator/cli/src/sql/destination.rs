@@ -67,7 +67,7 @@ impl Destination {
     }
 }
 
-/// Creates a hidden file beside the wanted one. It has the permissions of the file that it will replace.
+/// Creates a temporary file in the output file's directory, with the permissions of the file that it will replace.
 fn begin(wanted: &Path) -> Result<(NamedTempFile, PathBuf), SqlError> {
     let refused = |reason: String| {
         SqlError::Argument(format!("--output-file {}: {reason}", wanted.display()))

@@ -31,7 +31,7 @@ pub struct OpenResult {
 pub struct ResultSummary {
     pub schema: Vec<Column>,
     pub row_count: u64,
-    /// True if the query has more rows, which its client has not asked for.
+    /// True if the result was cut, and the query has more rows.
     pub truncated: bool,
 }
 
@@ -41,7 +41,7 @@ impl StatementSnapshot {
         self.summary_of(self.record.result.as_ref())
     }
 
-    /// The number of rows, if they were too many to store, and one client has received them all.
+    /// Returns the row count of a result that was streamed to one client because it was too large to store.
     pub fn streamed_rows(&self) -> Option<u64> {
         let rows = self.record.result.as_ref().map(|it| it.streamed_rows);
         rows.filter(|rows| *rows > 0)
@@ -208,7 +208,7 @@ impl OpenResult {
     /// Checks a download, whose format has no place to say that rows are missing.
     ///
     /// # Errors
-    /// When the result is truncated, unless the client `accepts_cut`.
+    /// Fails if the result is truncated and `accepts_cut` is false.
     pub fn require_rows(&self, accepts_cut: bool) -> Result<(), ServiceError> {
         match self
             .reader

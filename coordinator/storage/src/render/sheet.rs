@@ -1,7 +1,7 @@
 //! Writes values into the cells of an Excel sheet.
 //!
 //! **Invariant:** a value that Excel would change is written as text. Excel keeps 15 digits of a number, and knows dates
-//! from 1900 to 9999. The exception is a long fraction, such as a quotient, which a sum must not skip.
+//! from 1900 to 9999. Only a decimal with many decimal places is rounded instead, because Excel's `SUM` skips text.
 
 use rust_xlsxwriter::{Format, Worksheet, XlsxError};
 
@@ -11,7 +11,7 @@ use super::{RenderOptions, write_text};
 
 /// Number of digits that Excel keeps.
 const MAX_DIGITS: usize = 15;
-/// A longer fraction is rounded only if Excel keeps this many of its decimals.
+/// A decimal with more digits than Excel keeps is still written as a number if this many decimal places remain.
 const MIN_DECIMALS: usize = 6;
 /// Maximum length of a cell's text, in units of UTF-16.
 const MAX_TEXT: usize = 32_767;

@@ -88,7 +88,7 @@ impl Step<'_> {
         }
     }
 
-    /// Gives the user's new session `to` the names of the views that the user had in the session `from`.
+    /// Copies the names of the temporary views of the session `from` to the user's new session `to`, as lost views.
     pub(crate) fn inherit_lost_views(&mut self, from: &str, to: &str, user: &str) {
         let is_new = |it: &SessionRecord| it.user == user && it.incarnation.is_none();
         if self.registry.feature_level() >= FOURTH_LEVEL

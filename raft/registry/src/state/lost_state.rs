@@ -17,8 +17,9 @@ pub(crate) fn hash_of(user: &str) -> u64 {
 
 /// Records that the user knows of the loss. `needs_use` = a loss of the schema counts until the user's `USE`.
 pub(crate) fn record_refusal(session: &mut SessionRecord, user: &str, needs_use: bool) {
-    let told = unreported_loss(session, user).filter(|it| needs_use && !it.is_only_of_objects);
-    if let Some((at_ms, reason)) = told.map(|it| (it.at_ms, it.reason.clone())) {
+    let schema_loss =
+        unreported_loss(session, user).filter(|it| needs_use && !it.is_only_of_objects);
+    if let Some((at_ms, reason)) = schema_loss.map(|it| (it.at_ms, it.reason.clone())) {
         add_users(
             &mut session.lost_schema,
             vec![hash_of(user)],
@@ -139,7 +140,7 @@ pub(crate) fn concerns(session: &SessionRecord, user: &str) -> bool {
     is_refused(session, user) || session.has_state && session.users.contains(&hash_of(user))
 }
 
-/// Like [`has_loss`], for one user.
+/// Whether this user's next statement would be refused because of lost state.
 pub(crate) fn is_refused(session: &SessionRecord, user: &str) -> bool {
     unreported_loss(session, user).is_some() || loss_of_schema(session, user).is_some()
 }

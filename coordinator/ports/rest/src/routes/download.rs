@@ -46,7 +46,8 @@ pub(crate) async fn open(
         .await
 }
 
-/// Opens a stored result with all rows. With `follows`, waits for it, and accepts a cut that the statement has asked for.
+/// Opens a stored result, and refuses a truncated one. With `follows`, it first waits for the statement's end, and
+/// accepts a result that `maxRows` has truncated.
 async fn open_whole(
     api: &Api,
     head: &Head,

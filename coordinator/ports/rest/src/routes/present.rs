@@ -18,7 +18,7 @@ pub(crate) struct RowOptions {
     pub options: RenderOptions,
 }
 
-/// The number of rows that `all-rows` asks for.
+/// The row limit of a request with `all-rows=true`.
 const ALL_ROWS: u64 = u64::MAX;
 
 impl RowOptions {
