@@ -121,6 +121,8 @@ libra:
     connections: 8000
     # Memory for requests and for the plans that wait for a slot; more are refused with 429.
     request-bytes: 512MiB
+    # Memory for results that clients are reading; further readers wait, and then get 429.
+    response-bytes: 512MiB
     # Per-user quota, as a fraction of each limit; requests without a user are exempt; 1 = no quota.
     user-share: 0.5
     # Maximum number of Spark Connect clients on shared servers, in the whole cluster.

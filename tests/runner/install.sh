@@ -81,6 +81,14 @@ need_buf() {
   command -v buf >/dev/null || micromamba create --quiet --yes --prefix "$CACHE/buf" --channel conda-forge buf=1.66.0
 }
 
+# LibreOffice Calc. Its settings name the directories of an installed one.
+need_libreoffice() {
+  local root="$CACHE/soffice/usr/lib/libreoffice"
+  need_program usr/lib/libreoffice/program/soffice libreoffice-calc-nogui
+  [[ ! -d $root ]] || sed -i -e "s|file:///usr/lib/libreoffice|file://$root|" \
+    -e "s|file:///etc/libreoffice/registry|file://$root/share/.registry|g" "$root/program/fundamentalrc"
+}
+
 need_nginx() {
   need_program usr/sbin/nginx nginx
   LIBRA_TEST_NGINX="$(command -v nginx)"

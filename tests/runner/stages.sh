@@ -108,6 +108,7 @@ run_on_spark() {
   if is_due ' (browser|catalog::dead_writer|kerberos)::'; then need_browser; fi
   if is_due ' (thrift|lake::identity)::'; then need_ldap; fi
   if is_due ' upgrade::'; then need_last_release; fi
+  if is_due ' load::long_'; then need_libreoffice; fi
   if is_due '[ :]long_'; then
     need_kerberos
     need_hadoop

@@ -388,6 +388,15 @@ impl Client {
         }
     }
 
+    /// The notes of a load. It has succeeded also if Spark does not report them, so that is only one more note.
+    pub(super) async fn load_notes(&self, session: &str, operation: &str) -> Vec<String> {
+        let call = Call::LoadNotes(OperationKey { session, operation });
+        match self.call_plugin(call, FILE_PART_LIMIT).await {
+            Ok(notes) => notes.unwrap_or_default(),
+            Err(_) => vec!["Spark did not report whether the load has skipped lines".to_owned()],
+        }
+    }
+
     /// Whether Spark may still run tasks of an operation. Generated code can ignore an interrupt, so tasks can run for
     /// minutes after their operation has ended. Also true if Spark does not answer. False if Spark has no plug-in.
     pub(super) async fn may_have_tasks(&self, operation_id: &str) -> bool {
@@ -841,6 +850,7 @@ mod tests {
             Call::StatementLog(statement),
             Call::StoppedWrite(key),
             Call::CacheReport(key),
+            Call::LoadNotes(key),
             Call::AllowLongWork(&[]),
             Call::NextGrantRequest,
             Call::AnswerGrant { id, answer },

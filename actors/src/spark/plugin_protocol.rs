@@ -59,6 +59,7 @@ pub(super) enum Call<'a> {
     StatementLog(StatementKey<'a>),
     StoppedWrite(OperationKey<'a>),
     CacheReport(OperationKey<'a>),
+    LoadNotes(OperationKey<'a>),
     AllowLongWork(&'a [OperationName]),
     NextGrantRequest,
     AnswerGrant {

@@ -164,6 +164,13 @@ impl SparkSession {
             .await
     }
 
+    /// What a load has skipped in its files, or has kept as text.
+    pub(crate) async fn load_notes(&self, operation_id: &str) -> Vec<String> {
+        self.client
+            .load_notes(&self.session_id(), operation_id)
+            .await
+    }
+
     /// Removes an operation and all its responses from Spark. An operation that still runs is interrupted. It
     /// is no error if Spark does not know the operation, or if the driver was restarted.
     ///

@@ -72,6 +72,10 @@ impl Runner {
             let report = Box::pin(self.spark.cache_report(&self.statement.operation_id));
             cache = Some(Box::new(report.await));
         }
+        let mut notes = Vec::new();
+        if end == End::Succeeded && self.names_staged_file() {
+            notes = Box::pin(self.spark.load_notes(&self.statement.operation_id)).await;
+        }
         // A statement that has succeeded in Spark has written, even if its result is lost here.
         let mut written = Written::Yes;
         let (state, result, error) = match (end, &mut writer) {
@@ -131,6 +135,7 @@ impl Runner {
             leaves_orphan,
             session_state,
             cache,
+            notes,
             written: written.into(),
             ..Finish::default()
         };

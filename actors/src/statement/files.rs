@@ -21,9 +21,13 @@ pub const STAGED_PREFIX: &str = "staged~";
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 impl Runner {
+    pub(super) fn names_staged_file(&self) -> bool {
+        self.statement.code.contains(STAGED_PREFIX)
+    }
+
     /// Answers Spark's requests for files. Never returns.
     pub(super) async fn serve_files(&self) -> Infallible {
-        if !self.statement.code.contains(STAGED_PREFIX) {
+        if !self.names_staged_file() {
             return std::future::pending().await;
         }
         let (operation, mut part) = (&self.statement.operation_id, None);

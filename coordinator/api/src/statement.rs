@@ -132,6 +132,11 @@ pub struct Statement {
     #[serde(default)]
     #[schema(required = true)]
     pub cache: CacheStatus,
+    /// What a successful load has skipped in its file, or has kept as text. Only the response for one statement has
+    /// them, and only for a caller who may read the result.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(example = json!(["skipped lines 1 to 2 of a.csv, above the header"]))]
+    pub notes: Vec<String>,
     /// Why the statement failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Error>,
@@ -363,6 +368,7 @@ impl Statement {
             small_query: record.small_query.then_some(true),
             streams: record.streams.iter().map(Stream::from).collect(),
             cache: CacheStatus::of(record),
+            notes: Vec::new(),
             error: record.error.as_ref().map(Error::of),
             result: None,
         }

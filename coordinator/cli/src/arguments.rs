@@ -155,7 +155,7 @@ pub struct SqlArguments {
 
 #[derive(Debug, Args)]
 pub struct LoadArguments {
-    /// The file: .csv or .tsv with a header line, .json, .jsonl, .ndjson or .parquet.
+    /// The file: .csv, .tsv or .xlsx with a header, .json, .jsonl, .ndjson or .parquet.
     pub(super) file: PathBuf,
     /// The table, as in SQL. It is created if it does not exist.
     #[arg(long, value_name = "NAME")]
@@ -164,12 +164,14 @@ pub struct LoadArguments {
     #[arg(long, value_enum, default_value = "error")]
     pub(super) mode: LoadMode,
     /// The type of a column in a new table, such as 'price DECIMAL(10,2)'. Repeat it for more columns. The other types
-    /// are inferred.
+    /// are inferred. Numbers are rounded only to a type that is named here, also in an existing table.
     #[arg(long = "column", value_name = "'NAME TYPE'")]
     pub(super) columns: Vec<String>,
-    /// Checks the file and prints the types of a new table, but writes nothing.
+    /// Checks the file and the table, and prints the types, but writes nothing.
     #[arg(long)]
     pub(super) dry_run: bool,
+    #[command(flatten)]
+    pub(super) reading: ReadingArguments,
     /// The pool that runs the load [default: default].
     #[arg(long)]
     pub(super) pool: Option<String>,
@@ -181,6 +183,35 @@ pub struct LoadArguments {
     pub(super) url: RestUrl,
     #[command(flatten)]
     pub(super) token: TokenArguments,
+}
+
+/// How `libra load` reads its file. Spark checks the values.
+#[derive(Debug, Default, Args)]
+pub(crate) struct ReadingArguments {
+    /// The sheet of a workbook [default: the first].
+    #[arg(long, value_name = "NAME")]
+    pub(super) sheet: Option<String>,
+    /// The encoding of a text without a byte order mark, such as windows-1252 [default: UTF-8].
+    #[arg(long, value_name = "NAME")]
+    pub(super) encoding: Option<String>,
+    /// The character between the fields of a CSV file, or "tab".
+    #[arg(long, value_name = "CHARACTER")]
+    pub(super) separator: Option<String>,
+    /// The decimal mark of the file's numbers.
+    #[arg(long, value_name = "MARK", value_parser = [".", ","])]
+    pub(super) decimal_mark: Option<String>,
+    /// The pattern of the file's dates, such as dd/MM/yyyy.
+    #[arg(long, value_name = "PATTERN")]
+    pub(super) date_format: Option<String>,
+    /// The number of lines above the header.
+    #[arg(long, value_name = "N")]
+    pub(super) skip_rows: Option<u32>,
+    /// The number of rows at the end that are no data, such as totals.
+    #[arg(long, value_name = "N")]
+    pub(super) skip_last_rows: Option<u32>,
+    /// A text that means NULL, such as n/a. Repeat it for more texts.
+    #[arg(long = "null", value_name = "TEXT", allow_hyphen_values = true)]
+    pub(super) null_texts: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]

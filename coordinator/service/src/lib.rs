@@ -105,6 +105,7 @@ pub use registry::changes::VisibleChanges;
 pub use registry::secrets::with_new_secrets;
 pub use registry::waits::Waiter;
 pub use results::already_read;
+pub use results::memory::SMALL_RESPONSE_BYTES;
 pub use results::read_once::OneTimeResult;
 pub use results::{OpenResult, ResultSummary, unreadable};
 pub use sessions::clients::{NewClientSession, client_session_id};

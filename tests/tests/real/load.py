@@ -63,6 +63,16 @@ def a_new_table_shows_its_types_and_takes_declared_ones():
     load("alice", "a.csv", content, "typed --mode append --column 'id INT'", says="--column had no effect")
 
 
+def a_dry_run_fails_where_the_load_would():
+    content = b"Report,\n,\nid,the price\n1,1.999\n"
+    load("alice", "a.csv", content, "typed --dry-run", 1, "--mode append")
+    load("alice", "a.csv", content, "typed --dry-run --mode append", 1, "line 4 of a.csv: `the price` is '1.999', which DECIMAL(18,2) would round")
+    load("alice", "a.csv", content, "typed --dry-run --mode append --column '`the price` DECIMAL(18,2)'", says="the header is in line 3")
+    load("alice", "a.csv", content, "absent --dry-run --mode overwrite", says="would create the table")
+    load("bob", "a.csv", content, "of_bob --dry-run", 1, DENIED)
+    equal(alice.sql("SELECT count(*) FROM loads.typed"), [[2]])
+
+
 def an_overwrite_replaces_all_partitions_whatever_the_table_says():
     alice.sql("CREATE TABLE loads.parts USING parquet OPTIONS (partitionOverwriteMode 'dynamic') PARTITIONED BY (p) AS SELECT 1 id, 'old' p")
     load("alice", "a.csv", b"id,p\n2,new\n", "parts --mode overwrite", says="replaced the rows")
@@ -107,6 +117,8 @@ def a_staged_file_is_private_and_its_rows_are_not_cached():
         bob.call("DELETE", "files/staged~own.csv")
         assert copies_of(content)
         equal(alice.sql(query), [[number]])
+    noted = alice.run(query.replace("')", "', skip_last_rows => 1)"))
+    equal([alice.current(noted).get("notes")], [["skipped everything from line 2 of own.csv on"]])
     fails(lambda: bob.sql(query), "LIBRA_FILE_UNAVAILABLE")
 
 
@@ -118,6 +130,7 @@ run_cases(
         each_mode_does_what_it_says,
         a_missing_table_is_created_with_the_types_of_a_parquet_file,
         a_new_table_shows_its_types_and_takes_declared_ones,
+        a_dry_run_fails_where_the_load_would,
         an_overwrite_replaces_all_partitions_whatever_the_table_says,
         the_nanoseconds_of_pandas_load_if_no_digit_is_lost,
         *([a_file_of_several_blocks_arrives_whole] if has_executors else []),

@@ -1,4 +1,5 @@
-//! `libra load`. The script has the cases of users; the plug-in's `UploadedFilesTest` has those of the formats.
+//! `libra load`. The scripts have the cases of users. The plug-in's `UploadedFilesTest` and `SheetRowsTest` have those
+//! of the formats.
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::{
@@ -11,7 +12,7 @@ use serde_json::json;
 
 use crate::common::{TIME_LIMIT, finish, run_in};
 
-async fn run_cases(spark: &str) -> Result<()> {
+async fn run_cases(spark: &str, options: &[&str]) -> Result<()> {
     let node = Libra::on(spark)
         .with_logins()
         .set("libra.authorization", "on")
@@ -19,23 +20,29 @@ async fn run_cases(spark: &str) -> Result<()> {
         .await?;
     let tokens = tokens_of_users(&node, ADMIN_TOKEN).await?;
     let data = node.data_dir().display().to_string();
-    run_users("real/load.py", &node, &[&tokens, &data]).await
+    run_users("real/load.py", &node, &[&tokens, &data]).await?;
+    run_users(
+        "real/spreadsheets.py",
+        &node,
+        &[&[tokens.as_str()], options].concat(),
+    )
+    .await
 }
 
 #[tokio::test]
 async fn real_a_load_needs_only_the_privileges_on_its_table() -> Result<()> {
     let spark = BorrowedSpark::take()?;
-    run_cases(&spark.address).await
+    run_cases(&spark.address, &[]).await
 }
 
 #[tokio::test]
-async fn long_real_a_load_works_with_separate_executors() -> Result<()> {
+async fn long_real_loads_work_with_separate_executors_and_with_libreoffice() -> Result<()> {
     let spark = SparkServer::builder()
         .with_plugin()
         .with_two_executors()
         .start()
         .await?;
-    run_cases(&spark.address()).await
+    run_cases(&spark.address(), &["--long"]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

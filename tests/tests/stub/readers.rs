@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** the result is much larger than the memory limit for all readers together.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -73,12 +74,13 @@ async fn until_metric(libra: &Libra, name: &str, wanted: f64) -> Result<()> {
     .await
 }
 
-fn resident_mb(libra: &Libra) -> Result<f64> {
+/// `field` is `VmRSS:` for the present memory, and `VmHWM:` for its peak.
+fn memory_mb(libra: &Libra, field: &str) -> Result<f64> {
     let pid = libra.pid().context("libra does not run")?;
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let line = status.lines().find_map(|line| line.strip_prefix(field));
     let kib = line.and_then(|rest| rest.trim().strip_suffix(" kB"));
-    Ok(kib.context("no VmRSS")?.parse::<f64>()? * 1024.0 / 1e6)
+    Ok(kib.context("no such field")?.parse::<f64>()? * 1024.0 / 1e6)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -90,11 +92,11 @@ async fn memory_stays_bounded_when_readers_stall() -> Result<()> {
         .await?
         .job_id;
     ensure!(libra.api.arrow(&job).await?.len() > BIG_BYTES);
-    let before = resident_mb(&libra)?;
+    let before = memory_mb(&libra, "VmRSS:")?;
 
     let stalled = start_readers(&libra, &job).await?;
     assert_eq!(metric(&libra, STREAMS_METRIC).await?, READERS as f64);
-    let grown = resident_mb(&libra)? - before;
+    let grown = memory_mb(&libra, "VmRSS:")? - before;
     println!("{READERS} stalled readers: {grown:.1} MB over {before:.1} MB");
     assert!(grown < MAX_MEMORY_GROWTH_MB, "{grown} MB");
     until_metric(&libra, STREAMS_METRIC, 0.0).await?;
@@ -116,6 +118,66 @@ async fn memory_stays_bounded_when_readers_stall() -> Result<()> {
         }
     }
     assert!(total > 5_000_000, "{total} bytes");
+    Ok(())
+}
+
+/// Lets 200 clients ask for one large cell in all formats, half of them while its statement runs. Returns the
+/// node's peak memory in MB.
+async fn stall_on_a_cell(cell_bytes: usize, limit: &str) -> Result<f64> {
+    let (_stub, libra) = one_node(&[("libra.limits.response-bytes", limit)]).await?;
+    let run = async |code: &str| {
+        libra
+            .api
+            .run("default", &Submit::sql(code), TIME_LIMIT)
+            .await
+    };
+    let cell = format!("/* stub: rows=1 row_bytes={cell_bytes} delay_ms=1000 */ SELECT 1");
+    let job = libra
+        .api
+        .submit("default", &Submit::sql(cell))
+        .await?
+        .job_id;
+    let forms = [
+        "application/vnd.apache.arrow.stream",
+        "text/csv",
+        "application/json",
+    ];
+    let ask = async |query: &str, forms: &[&str]| {
+        let path = format!("statements/{job}/result{query}");
+        try_join_all((0..100).map(|n| send_request(&libra, &path, forms[n % forms.len()]))).await
+    };
+    let mut stalled = ask("?follow=true", &forms[..2]).await?;
+    libra.api.ended(&job, TIME_LIMIT).await?;
+    stalled.extend(ask("", &forms).await?);
+    let mut statuses = BTreeSet::new();
+    for reader in &mut stalled {
+        let mut status = [0; 12];
+        tokio::time::timeout(TIME_LIMIT, reader.read_exact(&mut status)).await??;
+        statuses.insert(status.escape_ascii().to_string());
+    }
+    assert_eq!(Vec::from_iter(statuses), ["HTTP/1.1 200", "HTTP/1.1 429"]);
+
+    let other = run("/* stub: rows=4000 row_bytes=250 batch_rows=1000 */ SELECT 2").await?;
+    ensure!(libra.api.arrow(&other.job_id).await?.len() > 1_000_000);
+    let peak = memory_mb(&libra, "VmHWM:")?;
+    drop(stalled);
+    ensure!(libra.api.arrow(&job).await?.len() > cell_bytes);
+    Ok(peak)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn readers_of_a_large_cell_are_refused_beyond_the_limit_and_others_are_served() -> Result<()>
+{
+    let peak = stall_on_a_cell(10_000_000, "51MiB").await?;
+    assert!(peak < 300.0, "{peak} MB");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_readers_of_a_cell_of_100_mb_keep_the_node_below_1_gb() -> Result<()> {
+    let peak = stall_on_a_cell(100_000_000, "512MiB").await?;
+    println!("200 stalled readers: at most {peak:.0} MB");
+    assert!(peak < 1_000.0, "{peak} MB");
     Ok(())
 }
 

@@ -49,6 +49,9 @@ pub(super) enum SqlError {
     FileAsText { file: String },
     #[error("{0}")]
     Argument(String),
+    /// A dry run has found this error of Spark.
+    #[error("{0}")]
+    WouldFail(String),
     #[error("interrupted; no table has changed")]
     UploadInterrupted,
     #[error(transparent)]

@@ -17,14 +17,18 @@ use uuid::Uuid;
 use super::client::{Client, POLL_SECONDS, Session};
 use super::error::SqlError;
 use super::{Interrupts, exit_code, run_request, wait_for_end};
-use crate::arguments::{LoadArguments, LoadMode};
+use crate::arguments::{Format, LoadArguments, LoadMode, ReadingArguments};
 use crate::calls::{Calls, OnRefused};
 use crate::report::Failure;
 use crate::tell;
 
-const EXTENSIONS: [&str; 6] = [".csv", ".tsv", ".json", ".jsonl", ".ndjson", ".parquet"];
+const EXTENSIONS: [&str; 7] = [
+    ".csv", ".tsv", ".xlsx", ".json", ".jsonl", ".ndjson", ".parquet",
+];
 const MAX_NAME_CHARACTERS: usize = 100;
 const PART_BYTES: usize = 256 << 10;
+/// The first row of an EXPLAIN whose statement is not valid. The second row has the error.
+const EXPLAIN_FAILED: &str = "Error occurred during query planning";
 const DELETE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Loads a file into a table.
@@ -61,11 +65,7 @@ async fn stage_and_write(arguments: &LoadArguments) -> Result<(), SqlError> {
         name: &name,
         interrupts,
     };
-    let result = if arguments.dry_run {
-        load.show_types().await
-    } else {
-        load.write().await
-    };
+    let result = load.load().await;
     // A statement that may still run needs its file and its session. Both expire by themselves.
     if !matches!(result, Err(SqlError::EndUnknown { .. })) {
         let delete = files.send("deleting the staged file", OnRefused::Retry, || {
@@ -116,63 +116,95 @@ struct Load<'a> {
 }
 
 impl Load<'_> {
-    async fn show_types(&mut self) -> Result<(), SqlError> {
-        let query = query(self.name, LoadMode::Error, &self.arguments.columns);
-        self.print_columns(&query).await?;
-        tell(
-            "nothing was written. A new table would have these types; an existing one keeps its own",
-        );
+    async fn load(&mut self) -> Result<(), SqlError> {
+        let LoadArguments { table, dry_run, .. } = self.arguments;
+        let mut mode = self.arguments.mode;
+        let job = loop {
+            let error = match self.write(mode).await {
+                Ok(job) => break job,
+                Err(error) => error,
+            };
+            match (mode, class_if_nothing_was_written(&error)) {
+                (LoadMode::Append | LoadMode::Overwrite, Some("TABLE_OR_VIEW_NOT_FOUND")) => {
+                    mode = LoadMode::Error;
+                    continue;
+                }
+                (_, Some("TABLE_OR_VIEW_ALREADY_EXISTS")) => tell(&format!(
+                    "libra: {table} exists. To change it, use --mode append or --mode overwrite"
+                )),
+                _ => {}
+            }
+            return Err(error);
+        };
+        let file = self.arguments.file.display();
+        let (done, would) = match mode {
+            LoadMode::Error => ("created", "create"),
+            LoadMode::Append => ("added rows to", "add rows to"),
+            LoadMode::Overwrite => ("replaced the rows of", "replace the rows of"),
+        };
+        if !dry_run {
+            tell(&format!("{done} the table {table} from {file} ({job})"));
+        }
+        let with_types = match (mode, dry_run) {
+            (LoadMode::Error, true) => self.query(mode),
+            (LoadMode::Append | LoadMode::Overwrite, false) => return Ok(()),
+            _ => format!("TABLE {table}"),
+        };
+        // The load has succeeded, so the exit code must be 0.
+        if let Err(error) = self.print_columns(&with_types).await {
+            tell(&format!("libra: cannot show the types of {table}: {error}"));
+        }
+        if *dry_run {
+            tell(&format!(
+                "nothing was written. The load would {would} the table {table}"
+            ));
+        }
         Ok(())
     }
 
-    async fn write(&mut self) -> Result<(), SqlError> {
-        let LoadArguments { table, columns, .. } = self.arguments;
-        let mut mode = self.arguments.mode;
-        loop {
-            let (start, done) = match mode {
-                LoadMode::Error => (format!("CREATE TABLE {table} AS"), "created"),
-                LoadMode::Append => (format!("INSERT INTO {table} BY NAME"), "added rows to"),
-                LoadMode::Overwrite => (
-                    format!("INSERT OVERWRITE {table} BY NAME"),
-                    "replaced the rows of",
-                ),
-            };
-            let code = format!("{start} {}", query(self.name, mode, columns));
-            let job = match self.run(code).await {
-                Ok(ended) => ended.job_id,
-                // Ctrl-C came too late.
-                Err(SqlError::OutputInterrupted { job }) => job,
-                Err(error) => {
-                    match (mode, class_if_nothing_was_written(&error)) {
-                        (
-                            LoadMode::Append | LoadMode::Overwrite,
-                            Some("TABLE_OR_VIEW_NOT_FOUND"),
-                        ) => {
-                            mode = LoadMode::Error;
-                            continue;
-                        }
-                        (_, Some("TABLE_OR_VIEW_ALREADY_EXISTS")) => tell(&format!(
-                            "libra: {table} exists. To change it, use --mode append or --mode overwrite"
-                        )),
-                        _ => {}
-                    }
-                    return Err(error);
-                }
-            };
-            let file = self.arguments.file.display();
-            tell(&format!("{done} the table {table} from {file} ({job})"));
-            if matches!(mode, LoadMode::Error) {
-                // The load has succeeded, so the exit code must be 0.
-                if let Err(error) = self.print_columns(&format!("TABLE {table}")).await {
-                    tell(&format!("libra: cannot show the types of {table}: {error}"));
-                }
-            } else if !columns.is_empty() {
-                tell(&format!(
-                    "libra: {table} has kept its own types, so --column had no effect"
+    /// Runs the statement of a mode, prints its notes, and returns its id. A dry run only explains the statement, which
+    /// reads the whole file and checks the table and the privileges.
+    async fn write(&mut self, mode: LoadMode) -> Result<String, SqlError> {
+        let LoadArguments { table, dry_run, .. } = self.arguments;
+        let start = match mode {
+            LoadMode::Error => format!("CREATE TABLE {table} AS"),
+            LoadMode::Append => format!("INSERT INTO {table} BY NAME"),
+            LoadMode::Overwrite => format!("INSERT OVERWRITE {table} BY NAME"),
+        };
+        let explain = if *dry_run { "EXPLAIN " } else { "" };
+        let ended = match self
+            .run(format!("{explain}{start} {}", self.query(mode)))
+            .await
+        {
+            // Ctrl-C came too late.
+            Err(SqlError::OutputInterrupted { job }) if !dry_run => return Ok(job),
+            ended => ended?,
+        };
+        if *dry_run {
+            let page = self.client.page(&ended.job_id, 0, 2, Format::Csv).await?;
+            let rows: Vec<[String; 1]> =
+                serde_json::from_str(page.rows.0.get()).unwrap_or_default();
+            if let [[first], [error]] = rows.as_slice()
+                && first.starts_with(EXPLAIN_FAILED)
+            {
+                return Err(SqlError::WouldFail(
+                    error.lines().next().unwrap_or_default().to_owned(),
                 ));
             }
-            return Ok(());
         }
+        for note in &ended.notes {
+            tell(&format!("libra: {note}"));
+        }
+        Ok(ended.job_id)
+    }
+
+    fn query(&self, mode: LoadMode) -> String {
+        query(
+            self.name,
+            mode,
+            &self.arguments.columns,
+            &self.arguments.reading,
+        )
     }
 
     /// Prints a line for each column of a query, in the form that `--column` takes.
@@ -212,19 +244,40 @@ impl Load<'_> {
     }
 }
 
-/// The query that reads a staged file. Only a new table takes the declared columns.
-fn query(name: &str, mode: LoadMode, columns: &[String]) -> String {
+/// The query that reads a staged file.
+fn query(name: &str, mode: LoadMode, columns: &[String], reading: &ReadingArguments) -> String {
     let literal = |text: &String| format!("'{}'", text.replace('\\', r"\\").replace('\'', r"\'"));
     let mut arguments = vec![format!("'{name}'")];
-    match mode {
-        LoadMode::Error => arguments.extend(columns.iter().map(literal)),
-        LoadMode::Append => {}
-        LoadMode::Overwrite => arguments.push("replace_all_rows => true".to_owned()),
-    }
+    arguments.extend(columns.iter().map(literal));
+    let named = [
+        ("sheet", reading.sheet.as_ref().map(literal)),
+        ("encoding", reading.encoding.as_ref().map(literal)),
+        ("separator", reading.separator.as_ref().map(literal)),
+        ("decimal_mark", reading.decimal_mark.as_ref().map(literal)),
+        ("date_format", reading.date_format.as_ref().map(literal)),
+        ("skip_rows", reading.skip_rows.map(|it| it.to_string())),
+        (
+            "skip_last_rows",
+            reading.skip_last_rows.map(|it| it.to_string()),
+        ),
+        (
+            "replace_all_rows",
+            matches!(mode, LoadMode::Overwrite).then(|| "true".to_owned()),
+        ),
+    ];
+    let null_texts = reading
+        .null_texts
+        .iter()
+        .map(|it| ("null_text", Some(literal(it))));
+    let named = named.into_iter().chain(null_texts);
+    arguments.extend(named.filter_map(|(key, value)| Some(format!("{key} => {}", value?))));
     format!("SELECT * FROM uploaded_file({})", arguments.join(", "))
 }
 
 fn class_if_nothing_was_written(error: &SqlError) -> Option<&str> {
+    if let SqlError::WouldFail(message) = error {
+        return Some(message.strip_prefix('[')?.split_once(']')?.0);
+    }
     let SqlError::Failed { statement } = error else {
         return None;
     };
@@ -289,11 +342,15 @@ mod tests {
     }
 
     #[test]
-    fn a_declared_column_cannot_end_its_literal() {
+    fn an_argument_cannot_end_its_literal() {
         let columns = [r"`it's\` INT".to_owned()];
+        let reading = ReadingArguments {
+            null_texts: vec!["'".to_owned()],
+            ..ReadingArguments::default()
+        };
         assert_eq!(
-            query("staged~a.csv", LoadMode::Error, &columns),
-            r"SELECT * FROM uploaded_file('staged~a.csv', '`it\'s\\` INT')"
+            query("staged~a.csv", LoadMode::Error, &columns, &reading),
+            r"SELECT * FROM uploaded_file('staged~a.csv', '`it\'s\\` INT', null_text => '\'')"
         );
     }
 
@@ -305,6 +362,6 @@ mod tests {
             name(&format!("{}.csv", "ä".repeat(120))).unwrap(),
             format!("{}.csv", "_".repeat(96))
         );
-        assert!(name("a.xlsx").unwrap_err().to_string().contains(".parquet"));
+        assert!(name("a.xls").unwrap_err().to_string().contains(".parquet"));
     }
 }

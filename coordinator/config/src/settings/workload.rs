@@ -174,6 +174,9 @@ pub struct Limits {
     /// Memory for requests and for the plans that wait for a slot; more are refused with 429.
     #[key(default = "512MiB", one = |v| bytes(v, 1 << 20, 1 << 40))]
     pub request_bytes: u64,
+    /// Memory for results that clients are reading; further readers wait, and then get 429.
+    #[key(default = "512MiB", one = |v| bytes(v, 1 << 20, 1 << 40))]
+    pub response_bytes: u64,
     /// Per-user quota, as a fraction of each limit; requests without a user are exempt; 1 = no quota.
     ///
     /// In thousandths.

@@ -47,7 +47,7 @@ use call::Call;
 use libra_config::Port;
 use libra_middleware::tls::Connections;
 use libra_middleware::{
-    Access, Middleware, PortServer, counted, grpc_routes, serve_grpc, until_sent,
+    Access, CountedResponse, Middleware, PortServer, counted, grpc_routes, serve_grpc, until_sent,
 };
 use libra_service::{
     AuthService, Core, Limit, PoolService, ResultService, ServiceError, SessionService,
@@ -136,5 +136,7 @@ async fn try_handle(
     if let Some(cookie) = cookie {
         response.headers_mut().insert(header::SET_COOKIE, cookie);
     }
+    let holder = access.holder();
+    let response = response.map(|body| Body::new(CountedResponse { body, holder }));
     Ok(until_sent(response, held))
 }

@@ -461,16 +461,13 @@ fn succeeded(statement: StatementSnapshot) -> Result<StatementSnapshot, Status> 
 pub(super) async fn rows_of(
     opened: &OpenResult,
 ) -> Result<Vec<Vec<serde_json::Value>>, ServiceError> {
-    let Some(reader) = &opened.reader else {
-        return Ok(Vec::new());
-    };
     let mut rows = Vec::new();
     let mut next = Some(0);
-    while let Some(offset) = next {
-        let page = reader
+    while let Some(offset) = next
+        && let Some(page) = opened
             .page(offset, PAGE_ROWS, RenderOptions::default())
-            .await;
-        let page = page.map_err(|error| unreadable(opened.job, error))?;
+            .await?
+    {
         let more = serde_json::from_str::<Vec<Vec<serde_json::Value>>>(page.rows.get());
         rows.extend(more.map_err(ServiceError::internal)?);
         next = page.next;

@@ -3,6 +3,7 @@
 use std::panic::AssertUnwindSafe;
 
 use axum::Extension;
+use axum::body::Body;
 use axum::extract::{FromRequestParts, MatchedPath, Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
@@ -11,9 +12,9 @@ use http::request::Parts;
 use http::{Method, header};
 use libra_middleware::tls::Peer;
 use libra_middleware::{
-    Access, ForeignUsers, LEADER_WAIT, Middleware, authorization, check_header_size, check_query,
-    login_name, named_pool, named_user, proxied_user, statement_tags, wants_cache,
-    with_leader_wait,
+    Access, CountedResponse, ForeignUsers, LEADER_WAIT, Middleware, authorization,
+    check_header_size, check_query, login_name, named_pool, named_user, proxied_user,
+    statement_tags, wants_cache, with_leader_wait,
 };
 use libra_proto::types::{BatchId, JobId};
 use libra_service::{Caller, Created, Credentials, Limit, ServiceError, bearer_token};
@@ -144,10 +145,8 @@ async fn handle(
         Some(created) => services.auth.act_for_owner(caller, created).await?,
         None => caller,
     };
-    let _held = services
-        .core
-        .holder(caller.identity())
-        .hold(Limit::Requests, 1)?;
+    let holder = services.core.holder(caller.identity());
+    let _held = holder.hold(Limit::Requests, 1)?;
     let (headers, uri) = (request.headers(), request.uri());
     check_query(uri, &["from", "size", "order"])?;
     let login = authorization(headers).filter(|_| !access.has_named_user());
@@ -167,7 +166,7 @@ async fn handle(
     let has_grace = access.has_expired() || statement.is_none_or(|job| access.has_submitted(job));
     let response = AssertUnwindSafe(next.run(request)).catch_unwind();
     match access.run_while_valid(has_grace, response).await? {
-        Ok(response) => Ok(response),
+        Ok(response) => Ok(response.map(|body| Body::new(CountedResponse { body, holder }))),
         Err(_) => Err(ServiceError::internal("a route panicked")),
     }
 }

@@ -2,7 +2,7 @@
 
 use libra_proto::spark::DataType;
 use libra_proto::types::JobId;
-use libra_service::{ServiceError, StatementSnapshot, unreadable};
+use libra_service::{ServiceError, StatementSnapshot};
 use libra_storage::RenderOptions;
 use libra_storage::render;
 use prost::Message as _;
@@ -44,9 +44,9 @@ pub(crate) async fn read(
     opened.require_rows(false)?;
     let mut text = String::from("[");
     let mut next = Some(0);
-    while let (Some(reader), Some(offset)) = (&opened.reader, next) {
-        let page = reader.page(offset, u64::MAX, options).await;
-        let page = page.map_err(|error| unreadable(opened.job, error))?;
+    while let Some(offset) = next
+        && let Some(page) = opened.page(offset, u64::MAX, options).await?
+    {
         let rows = page.rows.get();
         if text.len() + rows.len() > MAX_BYTES {
             return Ok(None);

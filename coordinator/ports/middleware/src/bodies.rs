@@ -1,11 +1,14 @@
 //! Counts the bodies of requests and responses against the node's limits.
 
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt as _;
 use http_body_util::{BodyExt as _, BodyStream, StreamBody};
-use libra_service::{ErrorCode, Held, Holder, Limit, ServiceError};
+use hyper::body::{Body as HttpBody, Frame, SizeHint};
+use libra_service::{ErrorCode, Held, Holder, Limit, SMALL_RESPONSE_BYTES, ServiceError};
 use tonic::Status;
 use tonic::body::Body;
 
@@ -19,6 +22,42 @@ pub fn until_sent(response: http::Response<Body>, held: Held) -> http::Response<
             frame
         }))
     })
+}
+
+/// The body of a response, whose large parts count for `holder` until the connection has sent them.
+#[derive(Debug)]
+pub struct CountedResponse<B> {
+    pub body: B,
+    pub holder: Holder,
+}
+
+impl<B: HttpBody<Data = Bytes> + Unpin> HttpBody for CountedResponse<B> {
+    type Data = Bytes;
+    type Error = B::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
+        let polled = Pin::new(&mut self.body).poll_frame(context);
+        polled.map_ok(|frame| frame.map_data(|data| counted_until_sent(data, &self.holder)))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+/// Returns the same bytes of a response. If they are many, they count for `holder` until they are dropped.
+pub fn counted_until_sent(data: Bytes, holder: &Holder) -> Bytes {
+    if data.len() <= SMALL_RESPONSE_BYTES {
+        return data;
+    }
+    holder.count_response(data.len()).until_dropped(data)
 }
 
 /// Returns the body of a request, which adds its bytes to `memory` as they arrive.

@@ -40,7 +40,7 @@ use prometheus::{IntCounterVec, Opts, Registry};
 use tokio::time::{Instant, sleep};
 
 pub use access::Access;
-pub use bodies::{counted, read_body, until_sent};
+pub use bodies::{CountedResponse, counted, counted_until_sent, read_body, until_sent};
 pub use grpc_server::{grpc_routes, serve_grpc};
 pub use headers::{
     DO_AS, ForeignUsers, POOL, SESSION, USER, authorization, boolean_header, check_header_size,

@@ -319,6 +319,10 @@ impl Transport {
             None if self.has_sasl => frame(&message),
             None => message,
         };
+        let _unsent = self
+            .holder
+            .as_ref()
+            .map(|it| it.count_response(bytes.len()));
         self.write(&bytes).await
     }
 

@@ -5,9 +5,11 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::post;
+use bytes::Bytes;
 use libra_middleware::tls::Peer;
 use libra_middleware::{
-    ForeignUsers, LEADER_WAIT, authorization, check_query, named_user, read_body,
+    ForeignUsers, LEADER_WAIT, authorization, check_query, counted_until_sent, named_user,
+    read_body,
 };
 use libra_service::{ErrorCode, ServiceError};
 
@@ -46,7 +48,7 @@ async fn to_response(thrift: &Thrift, request: Request) -> Response {
     }
 }
 
-async fn read_and_answer(thrift: &Thrift, request: Request) -> Result<Vec<u8>, ServiceError> {
+async fn read_and_answer(thrift: &Thrift, request: Request) -> Result<Bytes, ServiceError> {
     thrift.middleware.check_proxy(&request)?;
     let (parts, body) = request.into_parts();
     let (headers, uri) = (&parts.headers, &parts.uri);
@@ -70,5 +72,6 @@ async fn read_and_answer(thrift: &Thrift, request: Request) -> Result<Vec<u8>, S
     let limit = thrift.services.core.config().limits.body_bytes;
     let message = read_body(body, access.holder(), limit).await;
     let message = message.inspect_err(|error| access.record_error(error))?;
-    answer(thrift, &sender, message).await
+    let answer = answer(thrift, &sender, message).await?;
+    Ok(counted_until_sent(answer.into(), &access.holder()))
 }

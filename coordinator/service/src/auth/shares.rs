@@ -1,4 +1,4 @@
-//! Counts what each user holds of this node: requests, streams, connections, and memory for requests.
+//! Counts what each user holds of this node: requests, streams, connections, and memory for requests and responses.
 //!
 //! One user can hold only a share of each limit (`libra.limits.user-share`), so that others always find room.
 //! Administrators can exceed a limit by a reserve. The registry does the same for the limits of the cluster, such as
@@ -75,13 +75,36 @@ impl Holder {
     /// # Errors
     /// When the limit is reached, or the caller's share of it.
     pub fn hold(&self, limit: Limit, amount: u64) -> Result<Held, ServiceError> {
-        let held = Held {
+        let held = self.nothing_of(limit);
+        held.grow(amount)?;
+        Ok(held)
+    }
+
+    /// Counts the bytes of a response until the returned value is dropped. They exist already, so this cannot fail, but
+    /// they keep further readers of results waiting.
+    pub fn count_response(&self, bytes: usize) -> Held {
+        let held = self.nothing_of(Limit::ResponseBytes);
+        held.add(
+            self.shares.0.lock().entry(held.limit).or_default(),
+            bytes as u64,
+        );
+        held
+    }
+
+    pub(crate) fn nothing_of(&self, limit: Limit) -> Held {
+        Held {
             holder: self.clone(),
             limit,
             amount: AtomicU64::new(0),
-        };
-        held.grow(amount)?;
-        Ok(held)
+        }
+    }
+
+    /// The part of a limit's value that this caller may hold.
+    fn share_of(&self, value: u64) -> u64 {
+        match &self.user {
+            Some(_) => user_share(value, self.config.limits.user_share.into()),
+            None => value,
+        }
     }
 
     /// Value of the setting that defines the limit.
@@ -92,6 +115,7 @@ impl Holder {
             Limit::Streams => limits.open_streams as u64,
             Limit::Connections => limits.connections,
             Limit::RequestBytes => limits.request_bytes,
+            Limit::ResponseBytes => limits.response_bytes,
             // The registry counts the stored files. Each node counts the files that are still arriving.
             Limit::UploadedBytes => self.config.batches.upload_bytes,
             // The registry enforces the other limits.
@@ -101,10 +125,7 @@ impl Holder {
 
     fn check(&self, limit: Limit, taken: &Taken, amount: u64) -> Result<(), ServiceError> {
         let value = self.value(limit);
-        let share = match &self.user {
-            Some(_) => user_share(value, self.config.limits.user_share.into()),
-            None => value,
-        };
+        let share = self.share_of(value);
         if limit == Limit::RequestBytes && amount > share {
             let message = format!(
                 "the request has {amount} bytes, at most {share} are allowed ({})",
@@ -138,13 +159,40 @@ impl Held {
         let mut shares = holder.shares.0.lock();
         let taken = shares.entry(self.limit).or_default();
         holder.check(self.limit, taken, amount)?;
+        self.add(taken, amount);
+        Ok(())
+    }
+
+    /// Grows to `amount`, or to the most that one request may hold: half of the limit, and at most the caller's share.
+    /// It leaves as much free as it takes, up to a quarter of the limit. So large requests cannot shut out small ones.
+    ///
+    /// # Errors
+    /// When there is no room now. Then nothing more is taken.
+    pub(crate) fn grow_fairly_to(&self, amount: u64) -> Result<(), ServiceError> {
+        let holder = &self.holder;
+        let value = holder.value(self.limit);
+        let amount = amount.min(holder.share_of(value)).min(value / 2);
+        let mut shares = holder.shares.0.lock();
+        let more = amount.saturating_sub(self.amount.load(Ordering::Relaxed));
+        if more == 0 {
+            return Ok(());
+        }
+        let taken = shares.entry(self.limit).or_default();
+        holder.check(self.limit, taken, more)?;
+        if taken.total + more + amount.min(value / 4) > value {
+            return Err(ServiceError::limit_reached(self.limit, value));
+        }
+        self.add(taken, more);
+        Ok(())
+    }
+
+    fn add(&self, taken: &mut Taken, amount: u64) {
         taken.total = taken.total.saturating_add(amount);
-        if let Some(user) = &holder.user {
+        if let Some(user) = &self.holder.user {
             let own = taken.by_user.entry(user.clone()).or_default();
             *own = own.saturating_add(amount);
         }
         self.amount.fetch_add(amount, Ordering::Relaxed);
-        Ok(())
     }
 
     /// Returns the same bytes. This part of the limit stays held until the bytes and all their slices are dropped.
@@ -190,6 +238,7 @@ mod tests {
         let mut config = Config::default();
         config.limits.concurrent_requests = 10;
         config.limits.request_bytes = 1_000;
+        config.limits.response_bytes = 1_000;
         let (shares, config) = (Shares::default(), Arc::new(config));
         move |user| Holder {
             shares: shares.clone(),
@@ -229,6 +278,25 @@ mod tests {
         assert_eq!(refusal(&anonymous), ErrorCode::TooManyRequests);
         drop(all);
         take(&anonymous, 10);
+    }
+
+    #[test]
+    fn large_responses_leave_room_for_smaller_ones() {
+        let caller = node();
+        let read = |user, bytes| {
+            let held = caller(Some(user)).nothing_of(Limit::ResponseBytes);
+            held.grow_fairly_to(bytes)
+                .map(|()| held)
+                .map_err(|it| it.code)
+        };
+        let huge = read("ann", 9_000).unwrap();
+        assert_eq!(read("ann", 1).unwrap_err(), ErrorCode::QuotaExceeded);
+        assert_eq!(read("bob", 300).unwrap_err(), ErrorCode::TooManyRequests);
+        read("bob", 200).unwrap();
+        let unsent = caller(Some("cleo")).count_response(450);
+        assert_eq!(read("bob", 30).unwrap_err(), ErrorCode::TooManyRequests);
+        drop((huge, unsent));
+        read("bob", 500).unwrap();
     }
 
     #[test]

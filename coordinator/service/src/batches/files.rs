@@ -12,7 +12,7 @@ use libra_api::StoredFile;
 use libra_proto::registry::{self, PutFile, RemoveFiles, command};
 use libra_proto::types::{BatchId, FileName};
 use libra_raft::registry::Registry;
-use libra_storage::files::{BatchFileError, BatchFileKey, Upload};
+use libra_storage::files::{BatchFileError, BatchFileKey, Upload, WorkbookError};
 
 use super::logs::{LogStream, unreadable};
 use crate::caller::forbidden;
@@ -163,20 +163,28 @@ impl BatchService {
     }
 
     /// Completes an upload: replicates the file to other nodes, and records the file. The file replaces an earlier file
-    /// with this name. Batches that were already submitted keep the earlier content.
+    /// with this name. Batches that were already submitted keep the earlier content. A staged workbook is stored as its
+    /// cells, because Spark cannot read workbooks.
     ///
     /// # Errors
-    /// When a limit is reached, the disk fails, or there is no leader.
+    /// When a limit is reached, a workbook is not valid, the disk fails, or there is no leader.
     pub async fn put_file(
         &self,
         caller: &Caller,
         file: NewFile,
     ) -> Result<StoredFile, ServiceError> {
-        let (name, length) = (file.name, file.upload.length());
+        let (name, mut upload) = (file.name, file.upload);
+        if name.as_str().starts_with(STAGED_PREFIX)
+            && name.as_str().to_ascii_lowercase().ends_with(".xlsx")
+        {
+            let unpacked = upload.unpack_workbook().await;
+            upload = unpacked.map_err(|error| refused_workbook(&name, error))?;
+        }
+        let length = upload.length();
         // A refused file must not be stored. The file is still incomplete here, so a refusal leaves nothing behind.
         self.check_upload(caller, &name, length, Vec::new())?;
         let what = format!("`{name}`");
-        let sha256 = file.upload.finish().await;
+        let sha256 = upload.finish().await;
         let sha256 = sha256.map_err(|error| unreadable(what.clone(), &error))?;
         let key = BatchFileKey::Content(sha256.clone());
         if let Err(error) = self.check_upload(caller, &name, length, sha256.clone()) {
@@ -285,4 +293,14 @@ impl BatchService {
             Err(error) => Err(unreadable(what, &error)),
         }
     }
+}
+
+fn refused_workbook(name: &FileName, error: WorkbookError) -> ServiceError {
+    let shown = name.as_str().rsplit('~').next().unwrap_or_default();
+    let code = match error {
+        WorkbookError::Io(error) => return unreadable(format!("`{name}`"), &error.into()),
+        WorkbookError::TooLarge | WorkbookError::TooManyTexts => ErrorCode::BodyTooLarge,
+        WorkbookError::Invalid(_) => ErrorCode::InvalidRequest,
+    };
+    ServiceError::new(code, format!("{shown} {error}"))
 }

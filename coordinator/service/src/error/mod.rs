@@ -44,10 +44,12 @@ pub enum Limit {
     Connections,
     /// Memory for requests on this node, in bytes.
     RequestBytes,
+    /// Memory for responses on this node, in bytes.
+    ResponseBytes,
 }
 
 impl Limit {
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Sessions,
         Self::ClientSessions,
         Self::StreamingQueries,
@@ -60,6 +62,7 @@ impl Limit {
         Self::Streams,
         Self::Connections,
         Self::RequestBytes,
+        Self::ResponseBytes,
     ];
 
     /// Name of the setting that defines the limit.
@@ -77,6 +80,7 @@ impl Limit {
             Self::Streams => "libra.limits.open-streams",
             Self::Connections => "libra.limits.connections",
             Self::RequestBytes => "libra.limits.request-bytes",
+            Self::ResponseBytes => "libra.limits.response-bytes",
         }
     }
 }
@@ -250,7 +254,7 @@ impl ServiceError {
             Limit::QueuedBytes => ErrorCode::QueuedBytes,
             Limit::ActivePerSession | Limit::ActivePerUser => ErrorCode::TooManyStatements,
             Limit::UploadedBytes => ErrorCode::TooManyFileBytes,
-            Limit::Requests | Limit::Connections | Limit::RequestBytes => {
+            Limit::Requests | Limit::Connections | Limit::RequestBytes | Limit::ResponseBytes => {
                 ErrorCode::TooManyRequests
             }
             Limit::Streams => ErrorCode::TooManyStreams,

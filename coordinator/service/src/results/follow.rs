@@ -17,6 +17,7 @@ use libra_storage::{
 };
 use tokio::time::sleep;
 
+use super::memory::ReaderMemory;
 use crate::{
     Caller, OpenResult, ResultService, ServiceError, StatementSnapshot, Waiter, unreadable,
 };
@@ -44,6 +45,7 @@ struct Follower {
     job: JobId,
     format: DownloadFormat,
     waiter: Waiter,
+    memory: ReaderMemory,
     source: Source,
     /// What the client has received while the statement ran. `None` once the complete result is read.
     download: Option<GrowingDownload>,
@@ -51,6 +53,8 @@ struct Follower {
     is_streamed: bool,
     /// Whether the present source has sent rows.
     has_received: bool,
+    /// Whether the client has got any bytes.
+    has_sent: bool,
 }
 
 impl ResultService {
@@ -76,10 +80,12 @@ impl ResultService {
             job,
             format,
             waiter: self.core.waiters.waiter(job, owned_by.as_ref()),
+            memory: self.reader_memory(caller),
             source: Source::Pending,
             download: Some(GrowingDownload::new(self.core.results.clone(), job, format)),
             is_streamed: false,
             has_received: false,
+            has_sent: false,
         };
         follower.update_source(&statement).await?;
         let parts = stream::try_unfold(follower, |mut follower| async {
@@ -122,6 +128,9 @@ impl Follower {
             if let (Some(segment), Some(download)) = (segment, &mut self.download) {
                 self.has_received = true;
                 let is_last = segment.is_last;
+                if let Err(error) = self.memory.reserve(download.bytes_for(&segment)).await {
+                    return self.refuse(error);
+                }
                 let chunks = download.take(segment);
                 let chunks = chunks.map_err(|error| unreadable(self.job, error))?;
                 if is_last {
@@ -129,6 +138,7 @@ impl Follower {
                         Source::Sealed(stream::iter(download.end_marker().map(Ok)).boxed());
                 }
                 if !chunks.is_empty() {
+                    self.has_sent = true;
                     return Ok(Some(chunks));
                 }
                 continue;
@@ -176,7 +186,7 @@ impl Follower {
 
     /// Continues with the complete result, because the statement has ended.
     async fn read_complete(&mut self, statement: &StatementSnapshot) -> Result<(), ServiceError> {
-        let opened = self.service.open(statement).await?;
+        let opened = self.service.open(statement, self.memory.clone()).await?;
         opened.require_rows(statement.record.max_rows != 0)?;
         let epoch = statement
             .record
@@ -196,6 +206,14 @@ impl Follower {
         };
         self.source = Source::Sealed(rest);
         Ok(())
+    }
+
+    /// Ends the stream for lack of memory. Before the first bytes, the error can still become the response's status.
+    fn refuse(&mut self, error: ServiceError) -> Result<Option<Vec<Bytes>>, ServiceError> {
+        if self.has_sent {
+            return Ok(Some(self.fail(error)));
+        }
+        Err(error)
     }
 
     /// Ends the stream with an error. Returns the last bytes for the client: they make an Arrow stream visibly

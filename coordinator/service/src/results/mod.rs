@@ -2,6 +2,7 @@
 
 pub(crate) mod cleaner;
 pub(crate) mod follow;
+pub(crate) mod memory;
 pub(crate) mod read_once;
 pub(crate) mod repair;
 pub(crate) mod replicas;
@@ -13,9 +14,10 @@ use libra_proto::registry::{NodeRecord, NodeState, ResultManifest, StatementStat
 use libra_proto::secrets::redact_statement;
 use libra_proto::spark::DataType;
 use libra_proto::types::{JobId, NodeId, SessionId};
-use libra_storage::{Column, ReadError, ResultReader, render};
+use libra_storage::{Column, Page, ReadError, RenderOptions, ResultReader, render};
 use prost::Message;
 
+use self::memory::ReaderMemory;
 use crate::{Caller, ErrorCode, ResultService, ServiceError, StatementSnapshot};
 
 /// A result that is open for reading.
@@ -24,6 +26,7 @@ pub struct OpenResult {
     pub job: JobId,
     /// Reader of the rows; `None` if the statement has no result table.
     pub reader: Option<ResultReader>,
+    memory: ReaderMemory,
 }
 
 /// Columns and size of a result, which are known without opening it.
@@ -150,13 +153,21 @@ impl ResultService {
         found: &StatementSnapshot,
     ) -> Result<OpenResult, ServiceError> {
         caller.may_read_result(found)?;
-        let opened = self.open(found).await?;
+        let opened = self.open(found, self.reader_memory(caller)).await?;
         self.core.audit_result_read(caller, found);
         Ok(opened)
     }
 
+    fn reader_memory(&self, caller: &Caller) -> ReaderMemory {
+        ReaderMemory::of(&self.core.holder(caller.identity()))
+    }
+
     /// Like [`Self::open_result`], but does not check the caller's privileges.
-    pub(crate) async fn open(&self, found: &StatementSnapshot) -> Result<OpenResult, ServiceError> {
+    async fn open(
+        &self,
+        found: &StatementSnapshot,
+        memory: ReaderMemory,
+    ) -> Result<OpenResult, ServiceError> {
         let job = found.job();
         let state = found.record.state();
         if !state.has_ended() {
@@ -197,14 +208,38 @@ impl ResultService {
             }
             Some((stored_by, manifest)) => {
                 let opened = self.core.results.reader(stored_by, manifest).await;
-                Some(opened.map_err(|error| unreadable(job, error))?)
+                let reader = opened.map_err(|error| unreadable(job, error))?;
+                memory.reserve(reader.stream_bytes()).await?;
+                Some(reader.keeping(memory.0.clone()))
             }
         };
-        Ok(OpenResult { job, reader })
+        Ok(OpenResult {
+            job,
+            reader,
+            memory,
+        })
     }
 }
 
 impl OpenResult {
+    /// Renders up to `limit` rows from `offset` on. `None` if the statement has no result table.
+    ///
+    /// # Errors
+    /// When the node has no memory for the page, or the result cannot be read.
+    pub async fn page(
+        &self,
+        offset: u64,
+        limit: u64,
+        options: RenderOptions,
+    ) -> Result<Option<Page>, ServiceError> {
+        let Some(reader) = &self.reader else {
+            return Ok(None);
+        };
+        self.memory.reserve(reader.page_bytes(limit)).await?;
+        let page = reader.page(offset, limit, options).await;
+        page.map(Some).map_err(|error| unreadable(self.job, error))
+    }
+
     /// Checks a download, whose format has no place to say that rows are missing.
     ///
     /// # Errors

@@ -13,6 +13,7 @@ use prost::Message as _;
 use tokio::time::Instant;
 
 use crate::results::follow::segments;
+use crate::results::memory::ReaderMemory;
 use crate::{Caller, ResultService, ServiceError, StatementSnapshot, already_read, unreadable};
 
 /// A timeout of one year, which is longer than any statement runs.
@@ -23,6 +24,7 @@ pub struct OneTimeResult {
     job: JobId,
     segments: BoxStream<'static, Option<Segment>>,
     download: GrowingDownload,
+    memory: ReaderMemory,
     fields: Vec<StructField>,
     /// Arrow messages that were already read to learn the columns. `next` returns them first.
     first: Option<Vec<Bytes>>,
@@ -90,6 +92,8 @@ impl ResultService {
         let first = first.ok_or_else(|| already_read(job))?;
         let schema = DataType::decode(first.schema.clone()).map_err(ServiceError::internal)?;
         let is_over = first.is_last;
+        let memory = self.reader_memory(caller);
+        memory.reserve(download.bytes_for(&first)).await?;
         let messages = download.take(first);
         Ok(OneTimeResult {
             fields: render::fields(schema),
@@ -97,6 +101,7 @@ impl ResultService {
             job,
             segments,
             download,
+            memory,
             is_over,
         })
     }
@@ -125,6 +130,9 @@ impl OneTimeResult {
         }
         let segment = self.segments.next().await.flatten();
         let segment = segment.ok_or_else(|| already_read(self.job))?;
+        self.memory
+            .reserve(self.download.bytes_for(&segment))
+            .await?;
         self.is_over = segment.is_last;
         let messages = self.download.take(segment);
         Ok(Some(messages.map_err(|error| unreadable(self.job, error))?))

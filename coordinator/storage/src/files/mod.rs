@@ -2,6 +2,7 @@
 //!
 //! - `disk`: the files below `<data-dir>/batches/`.
 //! - `remote`: reads files from other nodes, and replicates them.
+//! - `workbook`: unpacks an uploaded workbook to its cells.
 //!
 //! **Invariant:** a content gets its final name, its SHA-256, only when it is complete and durable. A log is durable up
 //! to the length that it reports.
@@ -10,9 +11,10 @@ mod disk;
 mod remote;
 #[cfg(test)]
 mod tests;
+mod workbook;
 
 use std::fmt;
-use std::io::{self, Write as _};
+use std::io::{self, BufWriter, Write};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -27,6 +29,7 @@ use thiserror::Error;
 
 use crate::peer::PeerError;
 use crate::store::ResultStore;
+pub use workbook::WorkbookError;
 
 /// Maximum number of bytes that one call reads.
 pub const MAX_READ_BYTES: u64 = 1 << 20;
@@ -233,6 +236,28 @@ impl Upload {
         Ok(())
     }
 
+    /// Replaces the content, an Excel workbook, with its cells.
+    ///
+    /// # Errors
+    /// When the content is no workbook or is too large, or the disk fails.
+    pub async fn unpack_workbook(self) -> Result<Self, WorkbookError> {
+        let files = self.files.clone();
+        let unpack = move || {
+            let mut cells = Self {
+                part: disk::create_part(&self.files.dir)?,
+                files: self.files,
+                hash: Sha256::new(),
+                length: 0,
+            };
+            workbook::unpack(
+                self.part.as_file(),
+                &mut BufWriter::new(Blocking(&mut cells)),
+            )?;
+            Ok(cells)
+        };
+        files.store.workbooks().run(unpack).await?
+    }
+
     /// Number of bytes so far.
     pub fn length(&self) -> u64 {
         self.length
@@ -254,5 +279,21 @@ impl Upload {
             .run(move || disk::finish_part(part, &path))
             .await??;
         Ok(sha256)
+    }
+}
+
+/// Writes to an upload on the caller's thread.
+struct Blocking<'a>(&'a mut Upload);
+
+impl Write for Blocking<'_> {
+    fn write(&mut self, data: &[u8]) -> io::Result<usize> {
+        self.0.part.write_all(data)?;
+        self.0.hash.update(data);
+        self.0.length += data.len() as u64;
+        Ok(data.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.part.flush()
     }
 }

@@ -22,7 +22,10 @@ use crate::ipc::{self, IpcError, Message, Split};
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// Minimum number of bytes that are read in one step, so that a thread is not woken for each small batch.
-const STEP_BYTES: usize = 512 << 10;
+pub(super) const STEP_BYTES: usize = 512 << 10;
+
+/// Maximum memory for all parts of one result. A client reads them at the same time.
+const MAX_BYTES_OF_PARTS: u64 = 64 << 20;
 
 /// The state of an Arrow download.
 pub(super) struct Progress {
@@ -52,7 +55,8 @@ impl ResultReader {
     /// part starts at the beginning of a batch.
     pub fn parts(&self, bytes: u64, max: u64) -> Vec<Range<u64>> {
         let (index, rows) = (&self.inner.index, self.inner.rows);
-        let count = (self.inner.end / bytes).clamp(1, max);
+        let max = max.min(MAX_BYTES_OF_PARTS / self.stream_bytes().max(1));
+        let count = (self.inner.end / bytes).min(max).max(1);
         let starts = (0..count).map(|part| index.first_row_near(rows / count * part));
         let mut edges: Vec<u64> = starts.chain([rows]).collect();
         edges.dedup();

@@ -56,6 +56,11 @@ impl Cursor {
         self.remote_stream = RemoteStream::default();
     }
 
+    /// The length of the pieces of an incomplete batch.
+    pub(super) fn buffered_bytes(&self) -> u64 {
+        self.pieces.len() as u64
+    }
+
     pub(super) fn sealed(&self) -> &Arc<Sealed> {
         &self.sealed
     }

@@ -71,6 +71,16 @@ impl GrowingDownload {
         }
     }
 
+    /// The memory that [`Self::take`] needs for these records: their batches, and the output.
+    pub fn bytes_for(&self, segment: &Segment) -> u64 {
+        let buffered = match &self.progress {
+            Some(Progress::Arrow(it)) => it.cursor.buffered_bytes(),
+            Some(Progress::Lines(it)) => it.rows.cursor.buffered_bytes(),
+            None => 0,
+        };
+        2 * (buffered + segment.byte_len())
+    }
+
     /// Renders the next records of the result.
     pub fn take(&mut self, segment: Segment) -> Result<Vec<Bytes>, ReadError> {
         let schema =

@@ -28,6 +28,7 @@ mod workbook;
 #[cfg(test)]
 mod tests;
 
+use std::fmt::Debug;
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
@@ -92,6 +93,8 @@ pub enum ReadError {
 #[derive(Debug, Clone)]
 pub struct ResultReader {
     inner: Arc<Sealed>,
+    /// See [`Self::keeping`].
+    _kept: Option<Arc<dyn Debug + Send + Sync>>,
 }
 
 #[derive(Debug)]
@@ -160,6 +163,20 @@ impl ResultReader {
     /// Whether the result was cut at a limit.
     pub fn is_truncated(&self) -> bool {
         self.inner.truncated
+    }
+
+    /// The memory that a stream of this result needs: two parts, or one batch and its text.
+    pub fn stream_bytes(&self) -> u64 {
+        let Sealed { index, end, .. } = &*self.inner;
+        2 * (index.longest_batch(*end) + arrow::STEP_BYTES as u64).min(*end)
+    }
+
+    /// Returns the same reader, which keeps `value` until it and all its streams are dropped.
+    pub fn keeping(self, value: Arc<dyn Debug + Send + Sync>) -> Self {
+        Self {
+            _kept: Some(value),
+            ..self
+        }
     }
 
     /// Whether the rows can be read now. A remote file whose index is cached opens without a call to its replicas.

@@ -65,6 +65,7 @@ impl ResultStore {
                 disk,
                 counters: self.metrics().read.clone(),
             }),
+            _kept: None,
         })
     }
 

@@ -32,6 +32,14 @@ pub struct Page {
 }
 
 impl ResultReader {
+    /// Estimates the memory that a page of `limit` rows needs. A value that takes one bit is `false,` in JSON.
+    pub fn page_bytes(&self, limit: u64) -> u64 {
+        let sealed = &self.inner;
+        let row = 2 * sealed.end / sealed.rows.max(1) + 6 * sealed.columns.len() as u64;
+        let text = row.saturating_mul(limit.min(sealed.rows));
+        self.stream_bytes() + text.min(PAGE_BYTES as u64)
+    }
+
     /// Renders up to `limit` rows, starting at `offset`. If the rows are very large, the page has fewer rows, and
     /// [`Page::next`] is the offset of the next page.
     pub async fn page(

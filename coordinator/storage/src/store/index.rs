@@ -99,6 +99,17 @@ impl Index {
         Some(self.mark_of(row)?.at)
     }
 
+    /// An upper bound for the length of one batch, in a file of `end` bytes.
+    pub(crate) fn longest_batch(&self, end: u64) -> u64 {
+        let starts = self.marks.iter().map(|mark| mark.at);
+        let ends = starts.clone().skip(1).chain([end]);
+        starts
+            .zip(ends)
+            .map(|(from, to)| to - from)
+            .max()
+            .unwrap_or(0)
+    }
+
     /// First row of a batch that contains this row or comes before it. 0 if the index is empty.
     pub(crate) fn first_row_near(&self, row: u64) -> u64 {
         self.mark_of(row).map_or(0, |mark| mark.row)
@@ -135,6 +146,7 @@ mod tests {
             [9, 10, 99].map(|row| index.first_row_near(row)),
             [0, 10, 15]
         );
+        assert_eq!([350, 450].map(|end| index.longest_batch(end)), [100, 150]);
     }
 
     #[test]

@@ -117,6 +117,7 @@ struct Inner {
     writes: Disk,
     reads: Disk,
     remote_reads: Disk,
+    workbooks: Disk,
     cache: Cache,
     peers: OnceLock<Peers>,
     replica_registry: OnceLock<Arc<dyn ReplicaRegistry>>,
@@ -148,6 +149,8 @@ impl ResultStore {
                 reads: Disk::new(MAX_CONCURRENT_READS, threads),
                 // These reads wait for the network, so they never run on the caller's thread.
                 remote_reads: Disk::new(MAX_CONCURRENT_REMOTE_READS, Threads::Own),
+                // Unpacking a workbook takes a whole core, and memory for all its texts.
+                workbooks: Disk::new(1, threads),
                 cache: Cache::default(),
                 peers: OnceLock::new(),
                 replica_registry: OnceLock::new(),
@@ -260,6 +263,10 @@ impl ResultStore {
 
     pub(super) fn remote_reads(&self) -> &Disk {
         &self.inner.remote_reads
+    }
+
+    pub(super) fn workbooks(&self) -> &Disk {
+        &self.inner.workbooks
     }
 
     pub fn peers(&self) -> Option<&Peers> {

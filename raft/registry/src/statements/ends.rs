@@ -5,7 +5,7 @@ use libra_proto::registry::{
     Finish, OrphanStopped, Rejection, RejectionCode, ResultManifest, Retire, StatementError,
     StatementRecord, StatementState, Written,
 };
-use libra_proto::types::{BatchId, ErrorClass, JobId};
+use libra_proto::types::{BatchId, ErrorClass, FOURTH_LEVEL, JobId};
 
 use crate::apply::{Outcome, Step, done, malformed};
 use crate::error::reject;
@@ -97,6 +97,10 @@ impl Step<'_> {
             .filter(|_| end.state == StatementState::Succeeded)
         {
             self.record_key(job, report);
+        }
+        if !command.notes.is_empty() && self.registry.feature_level() >= FOURTH_LEVEL {
+            self.registry
+                .update_statement(job, |it| it.notes.clone_from(&command.notes));
         }
         self.confirm_at_end(job, command);
         self.record_state_report(job, is_reported);

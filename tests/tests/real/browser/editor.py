@@ -93,12 +93,13 @@ def a_file_is_previewed_and_loaded(page, given):
             dialog.get_by_role("button", name=name).click()
 
     dialog = choose_file(editor, "My towns.csv", "id,name\n1,a\n2\n")
-    expect(dialog.get_by_role("alert")).to_contain_text("line 3 of My_towns.csv")
+    expect(dialog.get_by_role("alert")).to_contain_text("line 3 of My towns.csv")
     expect(editor.button("Load")).to_be_disabled()
     press_and_see_the_file_deleted("Cancel")
 
     choose_file(editor, "My towns.csv", f"id,name\n1,{HOSTILE}\n2,\n")
-    expect(dialog.locator("td")).to_have_text(["id", "bigint", "1, 2", "name", "string", f"{HOSTILE}, NULL"], ignore_case=True)
+    expect(dialog.locator("th, tbody td")).to_have_text(["id", "name", "1", HOSTILE, "2", "NULL"])
+    expect(dialog.get_by_label("Type of id")).to_have_value("BIGINT")
     assert all(it["code"].startswith("SELECT") for it in statements(page, node))
     press_and_see_the_file_deleted("Load")
 
@@ -108,8 +109,20 @@ def a_file_is_previewed_and_loaded(page, given):
     expect(dialog.get_by_role("alert")).to_contain_text("already exists. No table has changed.")
     dialog.get_by_label("If it exists").select_option(label="Add the rows")
     press_and_see_the_file_deleted("Load")
+
+    choose_file(editor, "Продажи.csv", "Towns;\n;\nname;id\nit's;1.000\nn/a;750\n")
+    expect(dialog.get_by_role("alert")).to_contain_text("line 4 of Продажи.csv: `id` is '1.000', which leaves the decimal mark unclear")
+    dialog.get_by_role("button", name="Decimal mark: ,").click()
+    expect(dialog.get_by_role("list", name="Notes")).to_contain_text("the header is in line 3")
+    expect(dialog.get_by_role("textbox", name="Table")).to_have_value("")
+    dialog.get_by_label("Texts for NULL").fill("it's\nn/a")
+    dialog.get_by_label("Type of id").fill("DECIMAL(6,1)")
+    dialog.get_by_role("textbox", name="Table").fill("my_towns")
+    expect(dialog.locator("tbody td")).to_have_text(["NULL", "1000.0", "NULL", "750.0"])
+    dialog.get_by_label("If it exists").select_option(label="Add the rows")
+    press_and_see_the_file_deleted("Load")
     editor.run("SELECT sum(id) FROM my_towns")
-    expect(editor.cells).to_have_text(["7"])
+    expect(editor.cells).to_have_text(["1757"])
     editor.run("DROP TABLE my_towns")
     wait_until("the end of DROP", lambda: any("DROP" in it["code"] and it["state"] == "succeeded" for it in statements(page, node)))
 

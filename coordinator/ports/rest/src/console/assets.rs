@@ -13,12 +13,13 @@ const CSS: &str = "text/css; charset=utf-8";
 const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// The JavaScript modules of the SQL editor, by name. The first one imports the others.
-const EDITOR_SOURCES: [(&str, &str); 15] = [
+const EDITOR_SOURCES: [(&str, &str); 16] = [
     ("main", include_str!("editor/main.js")),
     ("api", include_str!("editor/api.js")),
     ("candidates", include_str!("editor/candidates.js")),
     ("catalog", include_str!("editor/catalog.js")),
     ("chart", include_str!("editor/chart.js")),
+    ("choices", include_str!("editor/choices.js")),
     ("completion", include_str!("editor/completion.js")),
     ("dom", include_str!("editor/dom.js")),
     ("load", include_str!("editor/load.js")),

@@ -3,11 +3,11 @@
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use futures::{Stream, StreamExt as _, stream};
 use http::header;
 use libra_proto::types::JobId;
-use libra_service::unreadable;
-use libra_storage::{DownloadFormat, LineFormat, ReadError, RenderOptions, ResultReader};
+use libra_service::{OpenResult, ServiceError};
+use libra_storage::{Column, DownloadFormat, LineFormat, RenderOptions};
 
 use crate::Api;
 use crate::extract::StatementPath;
@@ -59,9 +59,7 @@ pub(super) async fn json(
     let job = opened.job;
     let chunks = || match &opened.reader {
         None => stream::iter([Ok(Bytes::from_static(br#"{"schema":[],"rows":[]}"#))]).boxed(),
-        Some(reader) => document(reader)
-            .map_err(move |error| unreadable(job, error))
-            .boxed(),
+        Some(reader) => document(reader.schema(), &opened).boxed(),
     };
     let (length, body) = download::stored(&api, &head, job, chunks).await?;
     let response = unbuffered(([(header::CONTENT_TYPE, JSON)], length, body));
@@ -69,10 +67,11 @@ pub(super) async fn json(
 }
 
 fn document(
-    reader: &ResultReader,
-) -> impl Stream<Item = Result<Bytes, ReadError>> + Send + 'static {
-    let schema = serde_json::to_string(&columns(reader.schema())).unwrap_or_default();
-    let pages = stream::try_unfold((reader.clone(), Some(0)), move |(reader, offset)| {
+    schema: &[Column],
+    opened: &OpenResult,
+) -> impl Stream<Item = Result<Bytes, ServiceError>> + Send + 'static {
+    let schema = serde_json::to_string(&columns(schema)).unwrap_or_default();
+    let pages = stream::try_unfold((opened.clone(), Some(0)), move |(opened, offset)| {
         let begin = match offset {
             Some(0) => format!(r#"{{"schema":{schema},"rows":["#),
             _ => ",".to_owned(),
@@ -81,14 +80,17 @@ fn document(
             let Some(offset) = offset else {
                 return Ok(None);
             };
-            let page = reader
+            let Some(page) = opened
                 .page(offset, PAGE_ROWS, RenderOptions::default())
-                .await?;
+                .await?
+            else {
+                return Ok(None);
+            };
             // Remove the brackets of the page, to join the rows of all pages to one list.
             let rows = page.rows.get().strip_prefix('[');
             let rows = rows.and_then(|rows| rows.strip_suffix(']'));
             let text = begin + rows.unwrap_or_default();
-            Ok(Some((Bytes::from(text), (reader, page.next))))
+            Ok(Some((Bytes::from(text), (opened, page.next))))
         }
     });
     pages.chain(stream::iter([Ok(Bytes::from_static(b"]}"))]))

@@ -199,7 +199,13 @@ async fn history(visit: &Visit) -> Result<Markup, ServiceError> {
         .statements
         .statements(&visit.caller, &own, None, HISTORY_LENGTH)
         .await?;
-    let shown = page.statements;
+    let mut shown = page.statements;
+    // The dialog of a load has deleted their files, so they cannot run again.
+    shown.retain(|it| {
+        !it.record
+            .code
+            .starts_with("SELECT * FROM uploaded_file('staged~")
+    });
     Ok(html! {
         @if shown.is_empty() { p.empty { "None yet." } }
         ol {

@@ -3,10 +3,12 @@
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
+use axum::body::Body;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use futures::FutureExt;
 use http::Method;
+use libra_middleware::CountedResponse;
 use libra_service::{Caller, ErrorCode, FieldError, Limit, ServiceError};
 use tokio::time::timeout;
 
@@ -48,15 +50,18 @@ fn too_long(code: ErrorCode, what: &str, bytes: usize, limit: usize) -> Response
         .into_response()
 }
 
-/// Limits the number of concurrent requests, both in total and per user.
+/// Limits the number of concurrent requests, both in total and per user, and counts the memory of their responses.
 pub(crate) async fn concurrency<F: Future<Output = Response>>(
     api: &Api,
     request: Request,
     next: impl FnOnce(Request) -> F,
 ) -> Response {
     let caller = request.extensions().get().and_then(Caller::identity);
-    match api.services().core.holder(caller).hold(Limit::Requests, 1) {
-        Ok(_held) => next(request).await,
+    let holder = api.services().core.holder(caller);
+    match holder.hold(Limit::Requests, 1) {
+        Ok(_held) => next(request)
+            .await
+            .map(|body| Body::new(CountedResponse { body, holder })),
         Err(error) => Problem::from(error).into_response(),
     }
 }

@@ -238,7 +238,7 @@ pub(crate) async fn cancel(
 /// user has names of their own.
 ///
 /// A file whose name begins with `staged~` is for statements, which read it with `uploaded_file('{name}')`. It needs no
-/// privilege, and expires after an hour.
+/// privilege, and expires after an hour. If it ends with `.xlsx`, the cells of the workbook are stored in its place.
 #[utoipa::path(put, path = "/api/v1/files/{name}", operation_id = "putFile", tag = "batches",
     params(
         ("X-Libra-User" = Option<String>, Header, description = "The user as whom the request runs"),

@@ -2,9 +2,7 @@
 
 use libra_api::{Column, Rows, Statement, StatementResult, Usage, WaitingFor};
 use libra_proto::registry::StatementState;
-use libra_service::{
-    Caller, ErrorCode, ResultSummary, ServiceError, StatementSnapshot, unreadable,
-};
+use libra_service::{Caller, ErrorCode, ResultSummary, ServiceError, StatementSnapshot};
 use libra_storage::RenderOptions;
 
 use crate::extract::Query;
@@ -100,6 +98,8 @@ pub(crate) async fn statement_with_rows(
     }
     // Clients find values by the names of their columns, so these are not hidden here.
     let mut view = with_summary(caller, snapshot, snapshot.result_summary()?);
+    // They show values of the user's file.
+    view.notes.clone_from(&snapshot.record.notes);
     if let Some(result) = &mut view.result {
         let (rows, next) = first_rows(api.services(), caller, snapshot, row_options).await?;
         if row_options.rows == ALL_ROWS
@@ -134,12 +134,13 @@ async fn first_rows(
     }
     let rows = async {
         let opened = services.results.open_result(caller, snapshot).await?;
-        let Some(reader) = opened.reader else {
-            return Ok((no_rows()?, None));
-        };
-        let page = reader.page(0, row_options.rows, row_options.options).await;
-        let page = page.map_err(|error| unreadable(opened.job, error))?;
-        Ok((Rows(page.rows), page.next))
+        match opened
+            .page(0, row_options.rows, row_options.options)
+            .await?
+        {
+            Some(page) => Ok((Rows(page.rows), page.next)),
+            None => Ok((no_rows()?, None)),
+        }
     };
     rows.await.or_else(|error: ServiceError| {
         // No error here: the statement has ended, and the client must not think that it failed and run it again.

@@ -5,7 +5,6 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, header};
 use libra_api::{ResultPage, Rows};
-use libra_service::unreadable;
 use libra_storage::{DownloadFormat, LineFormat, RenderOptions};
 
 use super::download::{self, MAX_ROWS};
@@ -95,7 +94,8 @@ async fn json(api: &Api, head: &Head, path: &StatementPath) -> Result<Response, 
     query.finish()?;
     let opened = download::open(api, head, path).await?;
     let job_id = opened.job.to_string();
-    let page = match opened.reader {
+    let page = opened.page(offset, limit, options).await?;
+    let page = match opened.reader.zip(page) {
         None => ResultPage {
             job_id,
             schema: Vec::new(),
@@ -105,19 +105,15 @@ async fn json(api: &Api, head: &Head, path: &StatementPath) -> Result<Response, 
             rows: present::no_rows()?,
             next: None,
         },
-        Some(reader) => {
-            let page = reader.page(offset, limit, options).await;
-            let page = page.map_err(|error| unreadable(opened.job, error))?;
-            ResultPage {
-                job_id,
-                schema: columns(reader.schema()),
-                offset: page.offset,
-                row_count: page.row_count,
-                truncated: page.truncated,
-                rows: Rows(page.rows),
-                next: page.next,
-            }
-        }
+        Some((reader, page)) => ResultPage {
+            job_id,
+            schema: columns(reader.schema()),
+            offset: page.offset,
+            row_count: page.row_count,
+            truncated: page.truncated,
+            rows: Rows(page.rows),
+            next: page.next,
+        },
     };
     Ok(Json(page).into_response())
 }

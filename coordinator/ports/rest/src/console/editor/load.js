@@ -1,16 +1,17 @@
-// The dialog that loads a file into a table, with the statements of `libra load`. It shows the file's columns first.
+// The dialog that loads a file into a table, with the statements of `libra load`. It shows the file's first rows before.
 
 import { cancel, deleteFile, newId, putFile, rowsOf, statementOf, submit } from './api.js';
 import { reloadCatalog } from './catalog.js';
+import { choicesFor } from './choices.js';
 import { button, counted, element, say } from './dom.js';
 import { ENDED } from './runs.js';
 
-const EXTENSIONS = ['.csv', '.tsv', '.json', '.jsonl', '.ndjson', '.parquet'];
+const EXTENSIONS = ['.csv', '.tsv', '.xlsx', '.json', '.jsonl', '.ndjson', '.parquet'];
 const PART_OF_NAME = '(\\w+|`[^`]+`)';
-const [SHOWN_ROWS, SHOWN_CHARACTERS, POLL_SECONDS] = [3, 40, 1];
+const [SHOWN_ROWS, SHOWN_CHARACTERS, POLL_SECONDS] = [5, 40, 1];
 const OVERWRITE = 'INSERT OVERWRITE';
 
-const queryOf = (staged, moreArguments = '') => `SELECT * FROM uploaded_file('${staged}'${moreArguments})`;
+const queryOf = (fileArguments) => `SELECT * FROM uploaded_file(${fileArguments.join(', ')})`;
 
 /** Runs a statement to its end, and throws unless it succeeds. The signal cancels it. */
 async function run(code, signal) {
@@ -29,29 +30,38 @@ async function run(code, signal) {
 }
 
 /** `insert` is the start of the statement for an existing table. It is empty if that is an error. */
-function write(table, insert, staged, signal) {
-  const create = () => run(`CREATE TABLE ${table} AS ${queryOf(staged)}`, signal);
+function write(table, insert, fileArguments, signal) {
+  const create = () => run(`CREATE TABLE ${table} AS ${queryOf(fileArguments)}`, signal);
   if (!insert) return create();
-  const query = queryOf(staged, insert === OVERWRITE ? ', replace_all_rows => true' : '');
+  const query = queryOf(insert === OVERWRITE ? [...fileArguments, 'replace_all_rows => true'] : fileArguments);
   return run(`${insert} ${table} BY NAME ${query}`, signal).catch((error) => (error.isTableMissing ? create() : Promise.reject(error)));
 }
 
-function columnsOf(schema, rows) {
-  const line = (tag, cells) => element('tr', {}, cells.map((cell) => element(tag, {}, cell)));
-  const values = (index) => rows.map((row) => row[index]?.slice(0, SHOWN_CHARACTERS) ?? 'NULL').join(', ');
-  return element('div', { class: 'inferred', role: 'group', 'aria-label': 'Columns', tabindex: 0 }, element('table', {},
-    element('thead', {}, line('th', ['Column', 'Type', 'First values'])),
-    element('tbody', {}, schema.map(({ name, type }, index) => line('td', [name, type, values(index)])))));
+function tableOf(schema, rows, choices) {
+  const cell = (value) => (value === null ? element('td', { class: 'muted' }, 'NULL')
+    : element('td', {}, value.length > SHOWN_CHARACTERS ? `${value.slice(0, SHOWN_CHARACTERS)}…` : value));
+  return element('table', {},
+    element('thead', {},
+      element('tr', {}, schema.map(({ name }) => element('th', { scope: 'col' }, name))),
+      element('tr', {}, schema.map(({ name, type }) => element('td', {}, choices.typeField(name, type))))),
+    element('tbody', {}, rows.map((row) => element('tr', {}, row.map(cell)))));
 }
 
+/** A name that each catalog allows. It is empty if the file's name has no Latin letter or digit. */
+const tableNameOf = (file) => file.name.replace(/\.\w+$/, '').normalize('NFD').replace(/\p{M}/gu, '')
+  .replace(/\W+/g, '_').replace(/^_+|_+$/g, '').replace(/^(?=\d)/, 't_').toLowerCase();
+
 function openLoad(file) {
-  const staged = `staged~${newId()}~${file.name.replace(/[^\w.-]/g, '_').slice(-100)}`;
+  const plainName = file.name.replace(/[^\w.-]/g, '_').slice(-100);
+  const staged = `staged~${newId()}~${plainName}`;
   const closing = new AbortController();
   const { signal } = closing;
   const [bar, status] = [element('progress', { max: file.size, 'aria-label': 'Progress' }), element('p', { class: 'muted', role: 'status' })];
-  const problem = element('p', { class: 'error', role: 'alert' });
+  const [problem, answers] = [element('p', { class: 'error', role: 'alert' }), element('p', { class: 'answers' })];
+  const preview = element('div', { class: 'inferred', role: 'group', 'aria-label': 'First rows', tabindex: 0, hidden: true });
+  const notes = element('ul', { 'aria-label': 'Notes' });
   const table = element('input', {
-    value: file.name.replace(/\.\w+$/, '').replace(/\W+/g, '_').replace(/^(?=\d)/, 't_').toLowerCase(),
+    value: tableNameOf(file),
     required: true,
     pattern: `${PART_OF_NAME}(\\.${PART_OF_NAME})*`,
     title: 'A name such as orders or shop.orders',
@@ -61,34 +71,57 @@ function openLoad(file) {
   const fields = element('fieldset', { hidden: true }, element('label', {}, 'Table', table), element('label', {}, 'If it exists', mode));
   const confirm = element('button', { class: 'primary' }, 'Load');
   const dialog = element('dialog', { class: 'load', 'aria-label': `Load ${file.name}` });
-  let isWriting = false;
+  const choices = choicesFor(file.name, () => step('Spark reads the file…', showRows));
+  const fileArguments = () => [`'${staged}'`, ...choices.sqlArguments()];
+  const worded = (message) => choices.worded(message).replaceAll(plainName, () => file.name);
+  let [current, steps, isWriting] = [Promise.resolve(), 0, false];
+  /** The arguments with which the shown rows were read. Only these can be loaded. */
+  let shownArguments;
 
-  /** Shows `text` and the bar while `work` runs, and then its summary or its error. */
-  async function step(text, work) {
-    [status.textContent, problem.textContent, bar.hidden, confirm.disabled] = [text, '', false, true];
-    status.textContent = await work().catch(({ message }) => {
-      problem.textContent = message;
-      if (signal.aborted && isWriting) say(message);
-    }) ?? '';
-    [bar.hidden, confirm.disabled, isWriting] = [true, fields.hidden, false];
+  /** Runs `work` after the earlier steps. Shows `text` and the bar meanwhile, and then its summary or its error. */
+  function step(text, work) {
+    [steps, confirm.disabled] = [steps + 1, true];
+    current = current.then(async () => {
+      [status.textContent, problem.textContent, bar.hidden] = [text, '', false];
+      answers.replaceChildren();
+      status.textContent = await work().catch(({ message }) => {
+        problem.textContent = worded(message);
+        answers.append(...choices.answers(message));
+        if (signal.aborted && isWriting) say(message);
+      }) ?? '';
+      steps -= 1;
+      [bar.hidden, confirm.disabled, isWriting] = [true, steps > 0 || !shownArguments, false];
+    });
   }
-  let current = step('Uploading…', async () => {
+  async function showRows() {
+    const chosen = fileArguments();
+    shownArguments = undefined;
+    notes.replaceChildren();
+    const read = await run(`${queryOf(chosen)} LIMIT ${SHOWN_ROWS}`, signal);
+    const { schema } = read.result;
+    const rows = await rowsOf(read.jobId, 0, SHOWN_ROWS);
+    // A later step would find the user's next type replaced.
+    if (steps === 1) preview.replaceChildren(tableOf(schema, rows, choices));
+    notes.append(...(read.notes ?? []).map((note) => element('li', {}, worded(note))));
+    const isFirst = fields.hidden;
+    [shownArguments, preview.hidden, fields.hidden] = [chosen, false, false];
+    if (isFirst) table.select();
+    return `The file has ${counted(schema.length, 'column')}. An existing table keeps its own types.`;
+  }
+  step('Uploading…', async () => {
     if (!EXTENSIONS.some((it) => staged.toLowerCase().endsWith(it))) throw new Error(`The file's name must end with ${EXTENSIONS.join(', ')}.`);
     await putFile(staged, file, (sent) => { bar.value = sent; }, signal);
     bar.removeAttribute('value');
     status.textContent = 'Spark reads the file…';
-    const { jobId, result } = await run(`${queryOf(staged)} LIMIT ${SHOWN_ROWS}`, signal);
-    fields.before(columnsOf(result.schema, await rowsOf(jobId, 0, SHOWN_ROWS)));
-    fields.hidden = false;
-    table.select();
-    return `The file has ${counted(result.schema.length, 'column')}. An existing table keeps its own types.`;
+    return showRows();
   });
   const load = (event) => {
     event.preventDefault();
+    if (confirm.disabled) return;
     isWriting = true;
     const name = table.value;
-    current = step('Loading…', async () => {
-      await write(name, mode.value, staged, signal);
+    step('Loading…', async () => {
+      await write(name, mode.value, shownArguments, signal);
       dialog.close();
       say(`Loaded ${file.name} into ${name}`);
       reloadCatalog();
@@ -101,8 +134,8 @@ function openLoad(file) {
   });
   // A write goes on without its page, and needs the file.
   addEventListener('pagehide', () => isWriting || deleteFile(staged), { signal });
-  dialog.append(element('form', { submit: load }, element('h2', {}, `Load ${file.name}`), status, bar, fields, problem,
-    element('p', { class: 'buttons' }, button('Cancel', () => dialog.close()), confirm)));
+  dialog.append(element('form', { submit: load }, element('h2', {}, `Load ${file.name}`), status, bar, preview, notes, choices.options, fields,
+    problem, answers, element('p', { class: 'buttons' }, button('Cancel', () => dialog.close()), confirm)));
   find('#work').append(dialog);
   dialog.showModal();
 }

@@ -149,6 +149,18 @@ class LoadGeneratorTest {
     assertEquals("[2,new]", session.run("TABLE " + table));
   }
 
+  @ParameterizedTest
+  @ValueSource(strings = {"parquet", "delta", "iceberg"})
+  void eachFormatKeepsNamesWithBlanksAtEachDepth(String format) {
+    String table = tableName(format, "named");
+    var file = new StagedFile("f.json", "{'a': [{'Price (net)': 7}]}");
+    assertEquals(
+        "",
+        file.attempt(
+            admin, "CREATE TABLE %s USING %s AS SELECT * FROM $file".formatted(table, format)));
+    assertEquals("[7]", admin.run("SELECT a[0].`Price (net)` FROM " + table));
+  }
+
   /** One file and its table. Eighteen successive numbers have each combination of formats. */
   private static final class DrawnLoad {
     private final int number;

@@ -212,7 +212,9 @@ final class LoadShapes {
         : ofAtom.apply((Atom) shape);
   }
 
-  /** Returns the value that a declared type stores for a text; null if the type cannot hold it. */
+  /**
+   * Returns the value that the type of a table stores for a text; null if the type cannot hold it.
+   */
   static Object held(String text, String type) {
     try {
       return switch (type) {
@@ -222,8 +224,8 @@ final class LoadShapes {
         case "TINYINT" -> new BigDecimal(text).byteValueExact();
         case "INT" -> new BigDecimal(text).intValueExact();
         case "BIGINT" -> new BigDecimal(text).longValueExact();
-        case "FLOAT" -> inRange(Float.valueOf(text), text);
-        case "DOUBLE" -> inRange(Double.valueOf(text), text);
+        case "FLOAT" -> exactly(Float.valueOf(text), text);
+        case "DOUBLE" -> exactly(Double.valueOf(text), text);
         case "DATE" ->
             local(text).equals(local(text).toLocalDate().atStartOfDay())
                 ? local(text).toLocalDate()
@@ -238,8 +240,9 @@ final class LoadShapes {
         }
         default -> {
           DecimalType decimal = (DecimalType) DataType.fromDDL(type);
-          BigDecimal rounded = new BigDecimal(text).setScale(decimal.scale(), RoundingMode.HALF_UP);
-          yield rounded.precision() <= decimal.precision() ? rounded : null;
+          BigDecimal scaled =
+              new BigDecimal(text).setScale(decimal.scale(), RoundingMode.UNNECESSARY);
+          yield scaled.precision() <= decimal.precision() ? scaled : null;
         }
       };
     } catch (NumberFormatException | ArithmeticException | DateTimeException doesNotFit) {
@@ -247,11 +250,13 @@ final class LoadShapes {
     }
   }
 
-  private static Number inRange(Number number, String text) {
-    boolean isZero = new BigDecimal(text).signum() == 0;
-    return Double.isInfinite(number.doubleValue()) || (number.doubleValue() == 0) != isZero
-        ? null
-        : number;
+  private static Number exactly(Number number, String text) {
+    BigDecimal meant = new BigDecimal(text);
+    boolean isExact =
+        Double.isFinite(number.doubleValue())
+            && (meant.compareTo(new BigDecimal(number.toString())) == 0
+                || meant.compareTo(new BigDecimal(number.doubleValue())) == 0);
+    return isExact ? number : null;
   }
 
   private static LocalDateTime local(String text) {

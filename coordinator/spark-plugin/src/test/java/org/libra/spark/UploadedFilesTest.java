@@ -77,7 +77,7 @@ class UploadedFilesTest {
           csv  | a/2026-02-28                     | [date,2026-02-28]
           csv  | a/2026-02-30                     | [string,2026-02-30]
           csv  | a/2026-02-28T10:30:00            | [timestamp,2026-02-28 10:30:00]
-          csv  | \ufeffa;"b,c,d"/1,5;2            | [string,1,5]
+          csv  | \ufeffa;"b,c,d"/1,5;2            | [double,1.5]
           csv  | ,a//0,"x,""ä""/y"/1,""           | [string,][string,x,"ä"/y]
           tsv  | a/x,y                            | [string,x,y]
           csv  | a                                | ''
@@ -118,7 +118,6 @@ class UploadedFilesTest {
           csv     | a,A                  | line 1 of f.csv: the header has the column `A` twice
           csv     | a,c/1,2              | f.csv has the column `c`, which the table lacks; the table's columns are: a, b
           csv     | ''                   | f.csv has no columns
-          csv     | a;b, net/1;1,5       | line 1 of f.csv: the header has ',' as often as ';'
           json    | {"a": 5}/{"A": 6}    | line 2 of f.json: `A` differs from the earlier key `a` only in its case
           json    | {"b": "\\ud800"}    | line 1 of f.json: a string has half of a surrogate pair
           json    | {"a": 1}/{"a": 2/{}  | line 2 of f.json
@@ -127,7 +126,7 @@ class UploadedFilesTest {
           json    | {"a": 1}/{"a": "x"}  | line 2 of f.json
           json    | {"a": 1}/7           | line 2 of f.json: a row must be a JSON object
           parquet | only some text       | Spark cannot read f.parquet: the file is not a Parquet file
-          xlsx    | a                    | f.xlsx must end with
+          xls     | a                    | f.xls must end with
           """)
   void aBadLineIsNamedAndChangesNoTable(String format, String text, String error) {
     var file =
@@ -318,6 +317,35 @@ class UploadedFilesTest {
     }
   }
 
+  /**
+   * Each row has a column of a table, a number that it rounds, one that it holds, and both as
+   * stored.
+   */
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      textBlock =
+          """
+          DECIMAL(18,2)        | 1.999            | 1.990  | [1.99][2.00]
+          ARRAY<DECIMAL(3,0)>  | [15e-1]          | [15e1] | [[150]][[2]]
+          DOUBLE               | 9007199254740993 | 0.1    | [0.1][9.007199254740992E15]
+          FLOAT                | 16777217         | 0.1    | [0.1][1.6777216E7]
+          """)
+  void aNumberIsRoundedOnlyToATypeThatItsLoadNames(
+      String type, String number, String exact, String rows) {
+    alice.run(
+        "DROP TABLE IF EXISTS rounded", "CREATE TABLE rounded (a " + type + ") USING parquet");
+    String insert = "INSERT INTO rounded BY NAME SELECT * FROM uploaded_file('staged~1~f.csv'%s)";
+    var file = new StagedFile("f.csv", "a\n" + number);
+    for (String declaration : List.of("", ", 'a STRING'")) {
+      assertHas(
+          "add --column 'a " + type + "'", file.attempt(alice, insert.formatted(declaration)));
+    }
+    assertEquals("", file.attempt(alice, insert.formatted(", 'A " + type + "'")));
+    assertEquals("", new StagedFile("f.csv", "a\n" + exact).attempt(alice, insert.formatted("")));
+    assertEquals(rows, alice.run("SELECT string(a) FROM rounded"));
+  }
+
   @Test
   void anExistingTableDecidesTheTypes() {
     alice.run("CREATE TABLE typed (v VARCHAR(5), d DECIMAL(30,2)) USING parquet");
@@ -389,6 +417,20 @@ class UploadedFilesTest {
     assertHas(
         ServerWithAuthorization.DENIED,
         new StagedFile("f.csv", "a\nx").attempt(server.session("bob"), insert));
+  }
+
+  @Test
+  void explainFindsTheErrorsOfATablesNameOnlyForItsPossibleCreator() {
+    var file = new StagedFile("f.csv", "a\n1");
+    String explain = "EXPLAIN CREATE TABLE %s AS SELECT * FROM $file";
+    assertHas("TABLE_OR_VIEW_ALREADY_EXISTS", file.attempt(alice, explain.formatted("kept")));
+    assertHas("INVALID_SCHEMA_OR_RELATION_NAME", file.attempt(alice, explain.formatted("`a-b`")));
+    assertHas("SCHEMA_NOT_FOUND", file.attempt(server.session("admin"), explain.formatted("no.t")));
+    for (String table : List.of("kept", "free", "no.t")) {
+      assertHas(
+          ServerWithAuthorization.DENIED,
+          file.attempt(server.session("bob"), explain.formatted(table)));
+    }
   }
 
   @Test

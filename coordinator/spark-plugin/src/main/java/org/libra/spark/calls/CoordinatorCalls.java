@@ -42,6 +42,7 @@ import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.usage.ProfileCollector;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.formats.LostCommits;
+import org.libra.spark.write.load.Load;
 import org.libra.spark.write.load.Transfers;
 import org.sparkproject.connect.grpc.Metadata;
 
@@ -74,6 +75,10 @@ public final class CoordinatorCalls {
               key ->
                   WriteAttempts.of(Operations.find(key.session(), key.operation()))
                       .cancelAndGetStatus()),
+          call(
+              "load-notes",
+              OperationKey.class,
+              key -> Load.notesOf(key.session(), key.operation())),
           call(
               "cache-report",
               OperationKey.class,

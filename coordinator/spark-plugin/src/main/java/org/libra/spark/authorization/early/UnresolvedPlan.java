@@ -43,6 +43,7 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.HomeDirectories;
 import org.libra.spark.grants.RequiredPrivilege;
 import org.libra.spark.request.Caller;
+import org.libra.spark.write.load.UploadedFiles;
 import scala.Some;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
@@ -64,10 +65,11 @@ final class UnresolvedPlan {
     functions = new FunctionArguments(user, session);
     add(plan, Privilege.SELECT);
     // If a CREATE is refused anyway, also name the privilege that the later check would require.
+    // A load is checked now, because its analysis says whether the table exists.
     if (plan instanceof V2CreateTablePlan create
         && create.name() instanceof UnresolvedIdentifier table
         && Grants.current().isEnforcedFor(user)
-        && !missing().isEmpty()
+        && (!missing().isEmpty() || UploadedFiles.isCalledIn(plan))
         && !names.addIfDirectory(CollectionConverters.asJava(table.nameParts()))) {
       needs.addCreation(CollectionConverters.asJava(table.nameParts()), user);
     }

@@ -14,11 +14,13 @@ import java.util.function.UnaryOperator;
 import org.apache.spark.sql.catalyst.expressions.GenericInternalRow;
 import org.apache.spark.sql.catalyst.util.ArrayBasedMapData;
 import org.apache.spark.sql.catalyst.util.GenericArrayData;
+import org.apache.spark.sql.catalyst.util.QuotingUtils;
 import org.apache.spark.sql.types.AnsiIntervalType;
 import org.apache.spark.sql.types.ArrayType;
 import org.apache.spark.sql.types.CharType;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.DataTypes;
+import org.apache.spark.sql.types.FractionalType;
 import org.apache.spark.sql.types.MapType;
 import org.apache.spark.sql.types.NumericType;
 import org.apache.spark.sql.types.StringType;
@@ -28,9 +30,14 @@ import org.apache.spark.sql.types.VarcharType;
 import org.apache.spark.types.variant.VariantBuilder;
 import org.apache.spark.unsafe.types.UTF8String;
 import org.apache.spark.unsafe.types.VariantVal;
-import org.libra.spark.write.load.FileValues.Atom;
-import org.libra.spark.write.load.FileValues.JsonString;
-import org.libra.spark.write.load.FileValues.Text;
+import org.libra.spark.write.load.formats.ExactParsers;
+import org.libra.spark.write.load.formats.FileRows;
+import org.libra.spark.write.load.formats.FileValues;
+import org.libra.spark.write.load.formats.FileValues.Atom;
+import org.libra.spark.write.load.formats.FileValues.JsonString;
+import org.libra.spark.write.load.formats.FileValues.Text;
+import org.libra.spark.write.load.formats.Misfit;
+import org.libra.spark.write.load.formats.StoredValue;
 
 /**
  * The one rule of loads (I36), for all formats and at each depth: fields match by name, and a value
@@ -38,8 +45,24 @@ import org.libra.spark.write.load.FileValues.Text;
  *
  * <p>A conversion takes one of the {@link FileValues}, and returns Spark's internal value. It
  * throws {@link Misfit} otherwise.
+ *
+ * @param exactColumn the declaration that would allow the rounding of numbers; null if it is
+ *     allowed
  */
-record Conversions(StorageLimits limits) {
+record Conversions(StorageLimits limits, String exactColumn) {
+  /** Returns a conversion that replaces each value of a file's row with that of its column. */
+  static UnaryOperator<Object[]> ofColumns(StructType columns, TargetColumns target) {
+    Set<String> unrounded = target.unrounded();
+    return toFields(
+        columns,
+        column ->
+            new Conversions(
+                target.limits().of(column.name()),
+                unrounded.contains(column.name())
+                    ? QuotingUtils.quoteIfNeeded(column.name()) + " " + column.dataType().sql()
+                    : null));
+  }
+
   /** Returns the conversion to a type, which may have CHAR and VARCHAR. */
   UnaryOperator<Object> to(DataType type, boolean isNullable) {
     UnaryOperator<Object> conversion = ofValues(type);
@@ -102,11 +125,12 @@ record Conversions(StorageLimits limits) {
 
   private UnaryOperator<Object> toStruct(StructType type) {
     StructField[] fields = type.fields();
-    Map<String, Integer> positions = new TreeMap<>(TargetColumns.orderOfNames());
+    Map<String, Integer> positions = new TreeMap<>(FileRows.orderOfNames());
     for (StructField field : fields) {
       positions.put(field.name(), positions.size());
     }
-    UnaryOperator<Object[]> conversion = toFields(type);
+    UnaryOperator<Object[]> conversion =
+        toFields(type, field -> new Conversions(limits.of(field.name()), exactColumn));
     return object -> {
       Object[] values = new Object[fields.length];
       boolean[] isGiven = new boolean[fields.length];
@@ -125,12 +149,12 @@ record Conversions(StorageLimits limits) {
     };
   }
 
-  /** Returns a conversion that replaces each value of an array with that of its field. */
-  UnaryOperator<Object[]> toFields(StructType type) {
+  private static UnaryOperator<Object[]> toFields(
+      StructType type, Function<StructField, Conversions> ofField) {
     StructField[] fields = type.fields();
     List<UnaryOperator<Object>> conversions =
         List.of(fields).stream()
-            .map(it -> new Conversions(limits.of(it.name())).to(it.dataType(), it.nullable()))
+            .map(it -> ofField.apply(it).to(it.dataType(), it.nullable()))
             .toList();
     return values -> {
       for (int i = 0; i < values.length; i++) {
@@ -184,7 +208,7 @@ record Conversions(StorageLimits limits) {
   }
 
   /** Returns a function that returns null if the type does not hold a value. */
-  private static Function<Object, Object> toAtom(DataType type) {
+  private Function<Object, Object> toAtom(DataType type) {
     if (type instanceof StringType) {
       int maxLength =
           type instanceof VarcharType varchar
@@ -199,7 +223,7 @@ record Conversions(StorageLimits limits) {
     } else if (type.equals(DataTypes.VariantType)) {
       return Conversions::variant;
     }
-    Function<String, Object> parser = ExactParsers.of(type);
+    Function<String, Object> parser = parserOf(type);
     return value -> {
       if (value instanceof StoredValue stored) {
         // Spark and pandas store durations as numbers, and only their own metadata has the unit.
@@ -208,6 +232,22 @@ record Conversions(StorageLimits limits) {
         return lacksUnit ? null : parser.apply(stored.textFor(type));
       }
       return value instanceof Atom atom ? parser.apply(atom.text().trim()) : null;
+    };
+  }
+
+  private Function<String, Object> parserOf(DataType type) {
+    Function<String, Object> parser = ExactParsers.of(type);
+    if (exactColumn == null || !(type instanceof FractionalType)) {
+      return parser;
+    }
+    return text -> {
+      Object number = parser.apply(text);
+      if (ExactParsers.isRounded(text, number)) {
+        throw Misfit.of(
+            new Text(text),
+            "%s would round. To allow that, add --column '%s'".formatted(type.sql(), exactColumn));
+      }
+      return number;
     };
   }
 

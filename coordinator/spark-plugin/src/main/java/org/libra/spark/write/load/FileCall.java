@@ -1,7 +1,11 @@
 package org.libra.spark.write.load;
 
+import java.util.ArrayList;
 import java.util.List;
+import java.util.Locale;
+import java.util.Map;
 import java.util.Set;
+import java.util.TreeMap;
 import java.util.TreeSet;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedTableValuedFunction;
 import org.apache.spark.sql.catalyst.expressions.Expression;
@@ -11,14 +15,16 @@ import org.apache.spark.sql.catalyst.parser.CatalystSqlParser$;
 import org.apache.spark.sql.types.StringType;
 import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.write.load.formats.FileOptions;
+import org.libra.spark.write.load.formats.FileRows;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * The arguments of {@code uploaded_file('NAME', 'COLUMN TYPE', …, replace_all_rows => true)}.
+ * The arguments of {@code uploaded_file('NAME', 'COLUMN TYPE', …, OPTION => VALUE, …)}.
  *
  * @param columns the declared columns; the file may have more
  */
-record FileCall(String name, StructType columns, boolean replacesAllRows) {
+record FileCall(String name, StructType columns, FileOptions options, boolean replacesAllRows) {
   private static final String REPLACE_ALL_ROWS = "replace_all_rows";
 
   /**
@@ -32,13 +38,23 @@ record FileCall(String name, StructType columns, boolean replacesAllRows) {
       throw invalidArguments();
     }
     StructType columns = new StructType();
-    Set<String> names = new TreeSet<>(TargetColumns.orderOfNames());
+    Set<String> names = new TreeSet<>(FileRows.orderOfNames());
+    Map<String, List<String>> options = new TreeMap<>();
     boolean replacesAllRows = false;
     for (Expression argument : arguments.subList(1, arguments.size())) {
       if (argument instanceof NamedArgumentExpression named
           && named.key().equalsIgnoreCase(REPLACE_ALL_ROWS)
           && named.value().equals(Literal.TrueLiteral())) {
         replacesAllRows = true;
+        continue;
+      } else if (argument instanceof NamedArgumentExpression named) {
+        String value =
+            named.value() instanceof Literal number && number.value() instanceof Integer
+                ? number.toString()
+                : textOf(named.value());
+        options
+            .computeIfAbsent(named.key().toLowerCase(Locale.ROOT), key -> new ArrayList<>())
+            .add(value);
         continue;
       }
       for (StructField column : columnsIn(textOf(argument))) {
@@ -54,7 +70,8 @@ record FileCall(String name, StructType columns, boolean replacesAllRows) {
               + " is only for INSERT OVERWRITE … BY NAME SELECT * FROM uploaded_file(…), without"
               + " PARTITION");
     }
-    return new FileCall(textOf(arguments.get(0)), columns, replacesAllRows);
+    return new FileCall(
+        textOf(arguments.get(0)), columns, new FileOptions(options), replacesAllRows);
   }
 
   private static StructField[] columnsIn(String declaration) {
@@ -76,7 +93,7 @@ record FileCall(String name, StructType columns, boolean replacesAllRows) {
 
   private static RuntimeException invalidArguments() {
     return FileRows.invalid(
-        "uploaded_file() takes a string literal that begins with staged~, and then only string literals such as 'price DECIMAL(10,2)', or %s => true"
+        "uploaded_file() takes a string literal that begins with staged~, and then only string literals such as 'price DECIMAL(10,2)', options such as skip_rows => 2, or %s => true"
             .formatted(REPLACE_ALL_ROWS));
   }
 }

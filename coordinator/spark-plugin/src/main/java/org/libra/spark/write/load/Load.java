@@ -10,14 +10,17 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
+import java.util.concurrent.CopyOnWriteArraySet;
 import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
+import org.apache.commons.lang3.StringUtils;
 import org.apache.spark.rdd.RDD;
 import org.apache.spark.sql.catalyst.InternalRow;
 import org.apache.spark.sql.catalyst.expressions.GenericInternalRow;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.util.CharVarcharUtils;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.StructType;
 import org.apache.spark.storage.BlockId;
 import org.libra.spark.common.DriverContext;
@@ -29,10 +32,22 @@ import org.libra.spark.common.operations.Operations;
 import org.libra.spark.common.operations.StoredRows;
 import org.libra.spark.registry.LockWaits;
 import org.libra.spark.request.RequestContext;
+import org.libra.spark.write.load.formats.FileOptions;
+import org.libra.spark.write.load.formats.FileRows;
+import org.libra.spark.write.load.formats.JsonRows;
+import org.libra.spark.write.load.formats.Misfit;
+import org.libra.spark.write.load.formats.ParquetRows;
+import org.libra.spark.write.load.sheets.SheetRows;
 
 /** Reads the files of one operation, and keeps their rows as {@link StoredRows}. */
-final class Load {
+public final class Load {
   private static final Attachment<Load> LOAD = Attachment.whileRunning();
+
+  /** A coordinator asks for the notes when the operation has ended. */
+  private static final Attachment<Set<String>> NOTES = Attachment.keptFor(1_000);
+
+  private static final int MAX_NOTES = 20;
+  private static final int MAX_NOTE_CHARACTERS = 400;
 
   private record Stored(StructType schema, List<BlockId> blocks) {}
 
@@ -40,7 +55,8 @@ final class Load {
   private final StoredRows disk;
 
   /**
-   * The files already read, by name and column types. Spark can analyze a statement more than once.
+   * The files already read, by name, options and column types. Spark can analyze a statement more
+   * than once.
    */
   private final Map<List<?>, Stored> files = new HashMap<>();
 
@@ -62,34 +78,50 @@ final class Load {
     return operation.getOrAttach(LOAD, () -> fresh);
   }
 
-  /** Returns the rows of a file. See {@link FullOverwrite} for {@code replacesAllRows}. */
-  synchronized LogicalPlan relation(String name, TargetColumns target, boolean replacesAllRows) {
-    List<?> key = List.of(name, target);
+  /** Returns what an operation has skipped in its files, or has kept as text. */
+  public static List<String> notesOf(String session, String operation) {
+    Set<String> notes = Operations.find(session, operation).get(NOTES);
+    return notes == null ? List.of() : List.copyOf(notes);
+  }
+
+  /** Adds a sentence for the user of this thread's operation. */
+  static void note(String sentence) {
+    Set<String> notes = Operations.ofThread().getOrAttach(NOTES, CopyOnWriteArraySet::new);
+    notes.add(
+        notes.size() < MAX_NOTES
+            ? StringUtils.abbreviate(sentence.replaceAll("\\p{Cc}", " "), MAX_NOTE_CHARACTERS)
+            : "there are more notes");
+  }
+
+  /** Returns the rows of a file. */
+  synchronized LogicalPlan relation(FileCall call, TargetColumns target) {
+    List<?> key = List.of(call.name(), call.options(), target);
     if (!files.containsKey(key)) {
-      Errors.orThrow(() -> LockWaits.awaitCancellably(() -> files.put(key, read(name, target))));
+      Errors.orThrow(() -> LockWaits.awaitCancellably(() -> files.put(key, read(call, target))));
     }
     Stored file = files.get(key);
     RDD<InternalRow> rows = disk.rddOf(file.blocks());
-    if (replacesAllRows) {
+    if (call.replacesAllRows()) {
       FullOverwrite.mark(rows);
     }
     return session.internalCreateDataFrame(rows, file.schema(), false).logicalPlan();
   }
 
-  private Stored read(String name, TargetColumns target) throws Exception {
+  private Stored read(FileCall call, TargetColumns target) throws Exception {
+    String name = call.name();
     var directories = session.sparkContext().env().blockManager().diskBlockManager();
     Path copy = directories.createTempLocalBlock()._2().toPath();
     try {
       Transfers.download(name, copy, disk::reserve);
       String shown = name.substring(name.lastIndexOf('~') + 1);
-      try (FileRows rows = open(copy, shown, target.names())) {
+      try (FileRows rows = open(copy, shown, call.options(), target.types())) {
         if (rows.schema().isEmpty()) {
           throw FileRows.invalid(shown + " has no columns");
         }
         StructType columns = target.applyTo(rows.schema(), shown);
         StructType schema =
             CharVarcharUtils.replaceCharVarcharWithStringInSchema(columns.asNullable());
-        UnaryOperator<Object[]> conversion = new Conversions(target.limits()).toFields(columns);
+        UnaryOperator<Object[]> conversion = Conversions.ofColumns(columns, target);
         Iterator<InternalRow> converted =
             Stream.generate(() -> next(rows, conversion)).takeWhile(Objects::nonNull).iterator();
         return new Stored(schema, disk.store(converted, schema));
@@ -99,14 +131,22 @@ final class Load {
     }
   }
 
-  private FileRows open(Path file, String name, Set<String> known) throws IOException {
+  private FileRows open(Path file, String name, FileOptions options, Map<String, DataType> known)
+      throws IOException {
     return switch (name.substring(name.lastIndexOf('.') + 1).toLowerCase(Locale.ROOT)) {
-      case "csv", "tsv" -> new CsvRows(file, name, known);
-      case "json", "jsonl", "ndjson" -> new JsonRows(file, name, known);
-      case "parquet" -> new ParquetRows(file, name, session);
+      case "csv", "tsv" -> SheetRows.ofCsv(file, name, options, known, Load::note);
+      case "xlsx" -> SheetRows.ofWorkbook(file, name, options, known, Load::note);
+      case "json", "jsonl", "ndjson" -> {
+        options.allowOnly(name, FileOptions.ENCODING);
+        yield new JsonRows(file, name, options.encoding(), known.keySet());
+      }
+      case "parquet" -> {
+        options.allowOnly(name);
+        yield new ParquetRows(file, name, session);
+      }
       default ->
           throw FileRows.invalid(
-              name + " must end with .csv, .tsv, .json, .jsonl, .ndjson or .parquet");
+              name + " must end with .csv, .tsv, .xlsx, .json, .jsonl, .ndjson or .parquet");
     };
   }
 

@@ -21,6 +21,7 @@ import org.apache.spark.sql.types.DataTypes;
 import org.apache.spark.sql.types.StringType;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.apache.spark.unsafe.types.UTF8String;
+import org.libra.spark.write.load.formats.FileRows;
 
 /**
  * Knows the values that a column's type holds, but that the table's files would change.
@@ -54,7 +55,7 @@ record StorageLimits(
   }
 
   static StorageLimits of(String format, Map<String, String> options, List<String> partitions) {
-    Set<String> directoryColumns = new TreeSet<>(TargetColumns.orderOfNames());
+    Set<String> directoryColumns = new TreeSet<>(FileRows.orderOfNames());
     if (!format.equalsIgnoreCase("iceberg")) {
       directoryColumns.addAll(partitions);
     }

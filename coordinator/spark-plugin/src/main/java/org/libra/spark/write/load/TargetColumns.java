@@ -2,12 +2,10 @@ package org.libra.spark.write.load;
 
 import java.util.ArrayList;
 import java.util.Arrays;
-import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.TreeMap;
-import java.util.TreeSet;
 import java.util.regex.Pattern;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.util.CharVarcharUtils;
@@ -15,9 +13,10 @@ import org.apache.spark.sql.connector.catalog.CatalogV2Util;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.V1Table;
-import org.apache.spark.sql.internal.SQLConf;
+import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.write.load.formats.FileRows;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -25,8 +24,9 @@ import scala.jdk.javaapi.CollectionConverters;
  * is loaded by name, or those that the user has declared. All other types are inferred.
  *
  * @param columns may have CHAR and VARCHAR
+ * @param declared the columns that the user has declared
  */
-record TargetColumns(StructType columns, Origin origin, StorageLimits limits) {
+record TargetColumns(StructType columns, Origin origin, StorageLimits limits, StructType declared) {
   enum Origin {
     /** The user has declared the columns. The file must have them, and may have more. */
     DECLARATION,
@@ -57,14 +57,29 @@ record TargetColumns(StructType columns, Origin origin, StorageLimits limits) {
             .filter(transform -> transform.name().equals("identity"))
             .map(transform -> transform.references()[0].fieldNames()[0])
             .toList();
-    return new TargetColumns(columns, origin, StorageLimits.of(format, options, partitions));
+    return new TargetColumns(
+        columns, origin, StorageLimits.of(format, options, partitions), new StructType());
   }
 
-  /** Returns the order in which two names are equal if Spark takes them for the same name. */
-  static Comparator<String> orderOfNames() {
-    return SQLConf.get().caseSensitiveAnalysis()
-        ? Comparator.naturalOrder()
-        : String.CASE_INSENSITIVE_ORDER;
+  /** Returns the same columns of a table, with the declarations of a load. */
+  TargetColumns declaring(StructType declared) {
+    return new TargetColumns(columns, origin, limits, declared);
+  }
+
+  /**
+   * Returns the known columns whose numbers must not be rounded. A table cannot tell a type that
+   * somebody has chosen from an inferred one, so only the load itself can allow that.
+   */
+  Set<String> unrounded() {
+    Map<String, DataType> types = types();
+    for (StructField column : declared.fields()) {
+      DataType type = types.get(column.name());
+      if (type != null
+          && type.catalogString().equalsIgnoreCase(column.dataType().catalogString())) {
+        types.remove(column.name());
+      }
+    }
+    return types.keySet();
   }
 
   /** Ignores the columns' metadata, because an identity column keeps its counter there. */
@@ -73,15 +88,15 @@ record TargetColumns(StructType columns, Origin origin, StorageLimits limits) {
         && limits.equals(other.limits);
   }
 
-  Set<String> names() {
-    Set<String> names = new TreeSet<>(orderOfNames());
-    names.addAll(List.of(columns.fieldNames()));
-    return names;
+  Map<String, DataType> types() {
+    Map<String, DataType> types = new TreeMap<>(FileRows.orderOfNames());
+    Arrays.stream(columns.fields()).forEach(field -> types.put(field.name(), field.dataType()));
+    return types;
   }
 
   /** Returns the columns of a file, with the known types in place of the file's own. */
   StructType applyTo(StructType ofFile, String fileName) {
-    Map<String, StructField> unused = new TreeMap<>(orderOfNames());
+    Map<String, StructField> unused = new TreeMap<>(FileRows.orderOfNames());
     Arrays.stream(columns.fields()).forEach(column -> unused.put(column.name(), column));
     List<StructField> all = new ArrayList<>();
     for (StructField field : ofFile.fields()) {

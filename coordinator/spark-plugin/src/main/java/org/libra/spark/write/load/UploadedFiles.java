@@ -3,6 +3,7 @@ package org.libra.spark.write.load;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.regex.Pattern;
 import org.apache.spark.sql.catalyst.analysis.AnalysisContext;
 import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
@@ -25,6 +26,7 @@ import org.apache.spark.sql.execution.command.CreateSQLFunctionCommand;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.internal.SQLConf;
+import org.apache.spark.sql.types.StructType;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.objects.ObjectNames;
 import org.libra.spark.common.Errors;
@@ -35,6 +37,7 @@ import org.libra.spark.common.Plans;
 import org.libra.spark.compat.Reflection;
 import org.libra.spark.write.conflicts.WriteConflict;
 import org.libra.spark.write.load.TargetColumns.Origin;
+import org.libra.spark.write.load.formats.FileRows;
 import scala.collection.Iterable;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
@@ -47,8 +50,7 @@ public record UploadedFiles(SparkSession session) implements PlanRule {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
     // Spark runs this rule again for each subquery, but does not say which statement has it.
-    if (!plan.containsPattern(TreePattern$.MODULE$.UNRESOLVED_TABLE_VALUED_FUNCTION())
-        || Plans.allNodes(plan).stream().noneMatch(UploadedFiles::isCall)) {
+    if (!isCalledIn(plan)) {
       return plan;
     }
     if (definesView(plan) || AnalysisContext.get().nestedViewDepth() > 0) {
@@ -64,7 +66,9 @@ public record UploadedFiles(SparkSession session) implements PlanRule {
             && !NodeField.WITH_SCHEMA_EVOLUTION.isSetIn(plan)
             && NodeField.PARTITION_SPEC.of(plan) instanceof Iterable<?> partitions
             && partitions.isEmpty();
+    NewTable.requireFreeName(plan, session);
     List<FileCall> calls = new ArrayList<>();
+    List<StructType> schemas = new ArrayList<>();
     LogicalPlan withRows =
         plan.resolveOperatorsUp(
             new PlanRewrite<>(
@@ -74,8 +78,10 @@ public record UploadedFiles(SparkSession session) implements PlanRule {
                   }
                   FileCall call = FileCall.parse((UnresolvedTableValuedFunction) node, isOverwrite);
                   calls.add(call);
-                  return Load.ofThread(session)
-                      .relation(call.name(), targetOf(call, plan, table), call.replacesAllRows());
+                  LogicalPlan rows =
+                      Load.ofThread(session).relation(call, targetOf(call, plan, table));
+                  schemas.add(rows.schema());
+                  return rows;
                 }));
     // Reading a file can take minutes, and Spark resolves the table only afterwards. It would cast
     // the values to the types of a changed table by its own rules.
@@ -85,15 +91,20 @@ public record UploadedFiles(SparkSession session) implements PlanRule {
     }
     return calls.stream().anyMatch(FileCall::replacesAllRows)
         ? FullOverwrite.beforeAnalysis(withRows, table)
-        : withRows;
+        : NewTable.allowingNames(withRows, schemas);
   }
 
   private static TargetColumns targetOf(FileCall call, LogicalPlan plan, Table table) {
-    if (table != null && call.columns().nonEmpty()) {
-      throw FileRows.invalid(
-          "uploaded_file() takes no columns in an INSERT BY NAME, because the table has its own");
-    } else if (table != null) {
-      return columnsOf(table, plan);
+    if (table != null) {
+      TargetColumns target = columnsOf(table, plan).declaring(call.columns());
+      Set<String> unrounded = target.unrounded();
+      Set<String> present = target.types().keySet();
+      for (String column : call.columns().fieldNames()) {
+        if (unrounded.contains(column) || !present.contains(column)) {
+          Load.note("the table keeps its own types, so --column had no effect on `" + column + "`");
+        }
+      }
+      return target;
     }
     // The statement of `libra load` names no format.
     boolean createsDefaultTable =
@@ -108,7 +119,8 @@ public record UploadedFiles(SparkSession session) implements PlanRule {
     return new TargetColumns(
         call.columns(),
         Origin.DECLARATION,
-        StorageLimits.of(createsDefaultTable ? format : "", Map.of(), List.of()));
+        StorageLimits.of(createsDefaultTable ? format : "", Map.of(), List.of()),
+        call.columns());
   }
 
   private static TargetColumns columnsOf(Table table, LogicalPlan insert) {
@@ -152,6 +164,12 @@ public record UploadedFiles(SparkSession session) implements PlanRule {
   private static RuntimeException refuse(String definition) {
     return FileRows.invalid(
         definition + " cannot read an uploaded file. Load the file into a table");
+  }
+
+  /** Returns whether a parsed plan or one of its subqueries calls the function. */
+  public static boolean isCalledIn(LogicalPlan plan) {
+    return plan.containsPattern(TreePattern$.MODULE$.UNRESOLVED_TABLE_VALUED_FUNCTION())
+        && Plans.allNodes(plan).stream().anyMatch(UploadedFiles::isCall);
   }
 
   /** Returns whether a node of a parsed plan is a call of the function. */

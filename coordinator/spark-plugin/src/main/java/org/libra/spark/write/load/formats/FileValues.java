@@ -1,4 +1,4 @@
-package org.libra.spark.write.load;
+package org.libra.spark.write.load.formats;
 
 import com.fasterxml.jackson.core.JsonFactory;
 import com.fasterxml.jackson.core.JsonGenerator;
@@ -20,16 +20,16 @@ import org.libra.spark.common.Errors;
  * Atom}, a {@code List} of values, or a {@code Map} from atoms to values for a JSON object, a
  * struct or a map.
  */
-final class FileValues {
+public final class FileValues {
   /** Accepts what Spark's reader of JSON accepts by default, except duplicate keys. */
-  static final JsonFactory JSON =
+  public static final JsonFactory JSON =
       JsonFactory.builder()
           .enable(JsonReadFeature.ALLOW_SINGLE_QUOTES, JsonReadFeature.ALLOW_NON_NUMERIC_NUMBERS)
           .enable(StreamReadFeature.STRICT_DUPLICATE_DETECTION)
           .build();
 
   /** A value without parts. */
-  interface Atom {
+  public interface Atom {
     /** Returns the value without any loss. Throws {@link Misfit} if the value has no text. */
     String text();
 
@@ -40,12 +40,12 @@ final class FileValues {
   }
 
   /** A field of a CSV file, or the name of a struct's field. */
-  record Text(String text) implements Atom {}
+  public record Text(String text) implements Atom {}
 
-  record JsonString(String text) implements Atom {}
+  public record JsonString(String text) implements Atom {}
 
   /** A number with all its digits, {@code true} or {@code false}. */
-  record JsonLiteral(String text) implements Atom {
+  public record JsonLiteral(String text) implements Atom {
     @Override
     public boolean isLiteralInJson() {
       return true;
@@ -55,7 +55,7 @@ final class FileValues {
   private FileValues() {}
 
   /** Reads the value that begins with the parser's current token. */
-  static Object readJson(JsonParser tokens) throws IOException {
+  public static Object readJson(JsonParser tokens) throws IOException {
     switch (tokens.currentToken()) {
       case START_OBJECT:
         Map<Atom, Object> fields = new LinkedHashMap<>();
@@ -81,7 +81,7 @@ final class FileValues {
   }
 
   /** Returns the value of a JSON text. Throws {@link IOException} if the text is no JSON. */
-  static Object parseJson(String text) throws IOException {
+  public static Object parseJson(String text) throws IOException {
     try (JsonParser tokens = JSON.createParser(text)) {
       if (tokens.nextToken() != null) {
         Object value = readJson(tokens);
@@ -102,11 +102,11 @@ final class FileValues {
   }
 
   /** Returns the text of an atom, and JSON for any other value but null. */
-  static String textOf(Object value) {
+  public static String textOf(Object value) {
     return value instanceof Atom atom ? atom.text() : toJson(value);
   }
 
-  static String toJson(Object value) {
+  public static String toJson(Object value) {
     StringWriter text = new StringWriter();
     Errors.orThrow(
         () -> {

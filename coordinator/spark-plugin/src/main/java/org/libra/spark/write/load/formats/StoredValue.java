@@ -1,5 +1,6 @@
-package org.libra.spark.write.load;
+package org.libra.spark.write.load.formats;
 
+import com.fasterxml.jackson.core.io.NumberOutput;
 import java.math.BigDecimal;
 import java.time.Instant;
 import java.time.LocalDateTime;
@@ -28,8 +29,8 @@ import org.apache.spark.sql.types.NumericType;
 import org.apache.spark.sql.types.StructType;
 import org.apache.spark.sql.types.TimeType;
 import org.apache.spark.unsafe.types.UTF8String;
-import org.libra.spark.write.load.FileValues.Atom;
-import org.libra.spark.write.load.FileValues.Text;
+import org.libra.spark.write.load.formats.FileValues.Atom;
+import org.libra.spark.write.load.formats.FileValues.Text;
 import scala.Option;
 
 /**
@@ -37,7 +38,7 @@ import scala.Option;
  *
  * @param value Spark's internal value; an {@link Instant} for a timestamp that Spark cannot hold
  */
-record StoredValue(Object value, DataType type) implements Atom {
+public record StoredValue(Object value, DataType type) implements Atom {
   /**
    * Returns the {@link FileValues} of a row or struct.
    *
@@ -106,7 +107,7 @@ record StoredValue(Object value, DataType type) implements Atom {
   }
 
   /** Returns whether {@link #value} is a value of a type. */
-  boolean hasType(DataType other) {
+  public boolean hasType(DataType other) {
     return type.equals(other) && !(value instanceof Instant);
   }
 
@@ -114,13 +115,13 @@ record StoredValue(Object value, DataType type) implements Atom {
    * Returns the text for another type. The shortest text of a floating-point number is only near
    * its value, so a double and an integer get the exact one.
    */
-  String textFor(DataType other) {
+  public String textFor(DataType other) {
     if ((value instanceof Float || value instanceof Double)
         && (other.equals(DataTypes.DoubleType) || other instanceof IntegralType)) {
       double number = ((Number) value).doubleValue();
       return other instanceof IntegralType && Double.isFinite(number)
           ? new BigDecimal(number).toString()
-          : String.valueOf(number);
+          : NumberOutput.toString(number, true);
     }
     return text().trim();
   }

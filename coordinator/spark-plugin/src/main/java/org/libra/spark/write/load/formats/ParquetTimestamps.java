@@ -1,4 +1,4 @@
-package org.libra.spark.write.load;
+package org.libra.spark.write.load.formats;
 
 import java.io.IOException;
 import java.nio.ByteOrder;

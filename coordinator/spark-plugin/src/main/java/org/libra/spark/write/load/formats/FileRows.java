@@ -1,12 +1,14 @@
-package org.libra.spark.write.load;
+package org.libra.spark.write.load.formats;
 
 import java.io.Closeable;
 import java.io.IOException;
+import java.util.Comparator;
+import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.common.Errors;
 
 /** Reads a local file of one format. */
-interface FileRows extends Closeable {
+public interface FileRows extends Closeable {
   int MAX_COLUMNS = 10_000;
   String INVALID_FILE = "LIBRA_INVALID_FILE";
 
@@ -18,6 +20,13 @@ interface FileRows extends Closeable {
 
   /** Throws an error that says where the last row is in the file. */
   RuntimeException invalidRow(String problem);
+
+  /** Returns the order in which two names are equal if Spark takes them for the same name. */
+  static Comparator<String> orderOfNames() {
+    return SQLConf.get().caseSensitiveAnalysis()
+        ? Comparator.naturalOrder()
+        : String.CASE_INSENSITIVE_ORDER;
+  }
 
   static RuntimeException invalid(String message) {
     return Errors.raise(INVALID_FILE, "22000", message);

@@ -1,4 +1,4 @@
-package org.libra.spark.write.load;
+package org.libra.spark.write.load.formats;
 
 import java.io.Closeable;
 import java.io.IOException;
@@ -30,7 +30,7 @@ import scala.collection.immutable.Map$;
 import scala.runtime.AbstractPartialFunction;
 
 /** Reads a Parquet file with Spark's reader. */
-final class ParquetRows implements FileRows {
+public final class ParquetRows implements FileRows {
   private final String name;
 
   /** The types with which Spark reads. They have BIGINT for a timestamp with nanoseconds. */
@@ -40,7 +40,7 @@ final class ParquetRows implements FileRows {
   private final scala.collection.Iterator<InternalRow> rows;
   private long rowNumber;
 
-  ParquetRows(Path file, String name, SparkSession session) {
+  public ParquetRows(Path file, String name, SparkSession session) {
     this.name = name;
     try (var footer = ParquetFileReader.open(new LocalInputFile(file))) {
       SparkSession reading = session.newSession();

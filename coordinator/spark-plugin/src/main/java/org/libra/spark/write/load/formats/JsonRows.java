@@ -1,34 +1,35 @@
-package org.libra.spark.write.load;
+package org.libra.spark.write.load.formats;
 
 import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.core.JsonToken;
 import java.io.IOException;
+import java.nio.charset.Charset;
 import java.nio.file.Path;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import org.apache.spark.sql.types.StructType;
-import org.libra.spark.write.load.FileValues.Text;
+import org.libra.spark.write.load.formats.FileValues.Text;
 
 /**
  * Reads JSON objects, one after the other or in an array. Spark's own reader passes numbers through
  * a double, drops unknown keys, and takes a number for a date.
  */
-final class JsonRows implements FileRows {
+public final class JsonRows implements FileRows {
   private final TextFile text;
   private final JsonParser tokens;
   private final StructType schema;
   private final List<Text> keys;
 
   /** Opens a file. It infers no type for the columns in {@code known}. */
-  JsonRows(Path file, String name, Set<String> known) throws IOException {
-    try (TextFile all = new TextFile(file, name)) {
+  public JsonRows(Path file, String name, Charset encoding, Set<String> known) throws IOException {
+    try (TextFile all = new TextFile(file, name, encoding)) {
       schema = infer(all, known);
     }
     keys = Arrays.stream(schema.fieldNames()).map(Text::new).toList();
-    text = new TextFile(file, name);
+    text = new TextFile(file, name, encoding);
     tokens = FileValues.JSON.createParser(text);
   }
 

@@ -1,4 +1,4 @@
-package org.libra.spark.write.load;
+package org.libra.spark.write.load.formats;
 
 import com.fasterxml.jackson.core.io.NumberInput;
 import com.fasterxml.jackson.core.io.NumberOutput;
@@ -31,9 +31,14 @@ import scala.Option;
  * Parses numbers, dates and times only if the type holds them. Spark's casts complete, cut and
  * shift such values. The only rounding here is that to a floating-point type or a decimal's scale.
  */
-final class ExactParsers {
+public final class ExactParsers {
   /** Java needs quadratic time for a decimal number. The smallest double has 1,074 digits. */
   private static final int MAX_NUMBER_CHARACTERS = 1_100;
+
+  /** Each number with so many digits comes back from the type. */
+  static final int DIGITS_OF_DOUBLE = 15;
+
+  private static final int DIGITS_OF_FLOAT = 6;
 
   /** No integer or decimal of Spark has a digit further from the point. */
   private static final int MAX_MAGNITUDE = 40;
@@ -46,7 +51,7 @@ final class ExactParsers {
   /** The usual form of a timestamp. A zero stands for any digit. */
   private static final String USUAL_FORM = "0000-00-00 00:00:00";
 
-  private static final int DATE_LENGTH = 10;
+  static final int DATE_LENGTH = 10;
 
   private static final Pattern PRECISION = Pattern.compile("\\((\\d)\\)");
   private static final Pattern FRACTION = Pattern.compile("[.]\\d+");
@@ -60,7 +65,7 @@ final class ExactParsers {
    * Returns a function from a text without surrounding spaces to Spark's internal value. The
    * function returns null if the type does not hold the value.
    */
-  static Function<String, Object> of(DataType type) {
+  public static Function<String, Object> of(DataType type) {
     Function<String, Object> parser = throwingParser(type, SQLConf.get().sessionLocalTimeZone());
     return text -> {
       try {
@@ -69,6 +74,36 @@ final class ExactParsers {
         return null;
       }
     };
+  }
+
+  /** Returns whether a value, which a parser has returned for a text, is only near its number. */
+  public static boolean isRounded(String text, Object value) {
+    if (value instanceof Decimal decimal) {
+      int digits = text.length() - text.indexOf('.') - 1;
+      boolean isShort =
+          !hasExponent(text) && (digits == text.length() || digits <= decimal.scale());
+      return !isShort && decimal.toJavaBigDecimal().compareTo(number(text)) != 0;
+    } else if (!(value instanceof Double || value instanceof Float)) {
+      return false;
+    }
+    double nearest = ((Number) value).doubleValue();
+    int safeDigits = value instanceof Double ? DIGITS_OF_DOUBLE : DIGITS_OF_FLOAT;
+    if (!Double.isFinite(nearest) || (text.length() <= safeDigits && !hasExponent(text))) {
+      return false;
+    }
+    String shortest =
+        value instanceof Float it
+            ? NumberOutput.toString(it, true)
+            : NumberOutput.toString(nearest, true);
+    return nearest != 0
+        && !shortest.equals(text)
+        && (text.length() > MAX_NUMBER_CHARACTERS
+            || (number(shortest).compareTo(number(text)) != 0
+                && new BigDecimal(nearest).compareTo(number(text)) != 0));
+  }
+
+  private static boolean hasExponent(String number) {
+    return number.indexOf('e') >= 0 || number.indexOf('E') >= 0;
   }
 
   private static Function<String, Object> throwingParser(DataType type, String zone) {
@@ -124,7 +159,7 @@ final class ExactParsers {
   }
 
   /** Returns whether the shortest text of the nearest double has the value of a number. */
-  static boolean isExactDouble(String number) {
+  public static boolean isExactDouble(String number) {
     String shortest = NumberOutput.toString(NumberInput.parseDouble(number, true), true);
     return shortest.equals(number)
         || (!shortest.endsWith("Infinity")

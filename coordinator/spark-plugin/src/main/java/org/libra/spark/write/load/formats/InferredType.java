@@ -1,4 +1,4 @@
-package org.libra.spark.write.load;
+package org.libra.spark.write.load.formats;
 
 import java.util.ArrayList;
 import java.util.Collections;
@@ -14,12 +14,12 @@ import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.DataTypes;
 import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
-import org.libra.spark.write.load.FileValues.Atom;
-import org.libra.spark.write.load.FileValues.JsonLiteral;
-import org.libra.spark.write.load.FileValues.Text;
+import org.libra.spark.write.load.formats.FileValues.Atom;
+import org.libra.spark.write.load.formats.FileValues.JsonLiteral;
+import org.libra.spark.write.load.formats.FileValues.Text;
 
 /** Finds a type that holds all values of a column or field. A string holds any value. */
-final class InferredType {
+public final class InferredType {
   private enum Kind {
     NUMBER,
     BOOLEAN,
@@ -30,8 +30,8 @@ final class InferredType {
     OBJECT
   }
 
-  private static final Pattern DATE = Pattern.compile("\\d{4}-\\d\\d-\\d\\d");
-  private static final Pattern TIMESTAMP = Pattern.compile(DATE + "[T ]\\d\\d:\\d\\d.*");
+  private static final Pattern TIMESTAMP =
+      Pattern.compile("\\d{4}-\\d\\d-\\d\\d[T ]\\d\\d?:\\d\\d.*");
 
   /** What all columns and fields of a file share. */
   private static final class OfFile {
@@ -44,17 +44,28 @@ final class InferredType {
   private final Set<Kind> kinds = EnumSet.noneOf(Kind.class);
   private final InferredNumber numbers = new InferredNumber();
   private final Map<String, InferredType> fields = new LinkedHashMap<>();
-  private final Map<String, String> spellings = new TreeMap<>(TargetColumns.orderOfNames());
+  private final Map<String, String> spellings = new TreeMap<>(FileRows.orderOfNames());
   private InferredType element;
   private boolean hasDayWithoutMidnight;
 
   /** Creates the type of a file's rows. */
-  InferredType() {
+  public InferredType() {
     this(new OfFile());
   }
 
   private InferredType(OfFile file) {
     this.file = file;
+  }
+
+  /** Returns a type without values, for another column of the same file. */
+  public InferredType sibling() {
+    return new InferredType(file);
+  }
+
+  /** Returns whether the values so far are text, or a mixture. */
+  public boolean isText() {
+    boolean areTimes = kinds.contains(Kind.DATE) && kinds.contains(Kind.TIMESTAMP);
+    return kinds.contains(Kind.STRING) || kinds.size() > (areTimes ? 2 : 1);
   }
 
   /** Returns the type of a field, and adds the field if it is new. Throws {@link Misfit}. */
@@ -76,7 +87,7 @@ final class InferredType {
   }
 
   /** Adds one of the {@link FileValues} of a CSV or JSON file. Throws {@link Misfit}. */
-  void add(Object value) {
+  public void add(Object value) {
     if (value == null || kinds.contains(Kind.STRING)) {
       return;
     } else if (value instanceof Text field) {
@@ -118,7 +129,9 @@ final class InferredType {
       kinds.add(Kind.NUMBER);
     } else if (isBoolean(text)) {
       kinds.add(Kind.BOOLEAN);
-    } else if (DATE.matcher(text).matches() && file.dates.apply(text) != null) {
+    } else if (text.length() == ExactParsers.DATE_LENGTH
+        && ExactParsers.hasUsualForm(text)
+        && file.dates.apply(text) != null) {
       kinds.add(Kind.DATE);
       hasDayWithoutMidnight |= file.timestamps.apply(text) == null;
     } else {
@@ -139,7 +152,7 @@ final class InferredType {
     return new StructType(all.toArray(StructField[]::new));
   }
 
-  private DataType type() {
+  public DataType type() {
     if (kinds.equals(EnumSet.of(Kind.DATE, Kind.TIMESTAMP)) && !hasDayWithoutMidnight) {
       return DataTypes.TimestampType;
     }

@@ -1,9 +1,9 @@
-package org.libra.spark.write.load;
+package org.libra.spark.write.load.formats;
 
 import org.apache.commons.lang3.StringUtils;
 
 /** Says that a column cannot hold a value of the file. The reader adds the line. */
-final class Misfit extends RuntimeException {
+public final class Misfit extends RuntimeException {
   private static final long serialVersionUID = 1;
 
   private static final int SHOWN_CHARACTERS = 80;
@@ -16,7 +16,7 @@ final class Misfit extends RuntimeException {
    *
    * @param problem continues a sentence whose subject is the column
    */
-  Misfit(String problem) {
+  public Misfit(String problem) {
     super(problem, null, false, false);
   }
 
@@ -25,17 +25,22 @@ final class Misfit extends RuntimeException {
    *
    * @param reason follows the word "which"
    */
-  static Misfit of(Object value, String reason) {
-    String text = StringUtils.abbreviate(FileValues.textOf(value), SHOWN_CHARACTERS);
-    return new Misfit("is '" + text + "', which " + reason);
+  public static Misfit of(Object value, String reason) {
+    return new Misfit("is " + shown(value) + ", which " + reason);
   }
 
-  Misfit inField(String name) {
+  /** Returns the start of a value in quotes, for a message of one line. */
+  public static String shown(Object value) {
+    String text = StringUtils.abbreviate(FileValues.textOf(value), SHOWN_CHARACTERS);
+    return "'" + text.replaceAll("\\p{Cc}", " ") + "'";
+  }
+
+  public Misfit inField(String name) {
     path = "." + StringUtils.abbreviate(name, SHOWN_CHARACTERS) + path;
     return this;
   }
 
-  Misfit inElement(int index) {
+  public Misfit inElement(int index) {
     path = "[" + index + "]" + path;
     return this;
   }

@@ -1,4 +1,6 @@
-package org.libra.spark.write.load;
+package org.libra.spark.write.load.formats;
+
+import static org.libra.spark.write.load.formats.ExactParsers.DIGITS_OF_DOUBLE;
 
 import java.math.BigInteger;
 import java.util.regex.Matcher;
@@ -19,7 +21,6 @@ final class InferredNumber {
   private static final Pattern NOT_FINITE = Pattern.compile("NaN|[-+]?(inf|INF|Infinity)");
 
   private static final int DIGITS_OF_LONG = 18;
-  private static final int DIGITS_OF_DOUBLE = 15;
 
   private boolean fitsLong = true;
   private boolean fitsDouble = true;
