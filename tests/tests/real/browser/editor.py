@@ -148,6 +148,8 @@ def sql_runs_again_for_a_download_only_if_it_was_cut(page, given):
     expect(page.locator(".sender")).to_contain_text("SQL editor")
 
     editor = Editor(page, node)
+    # The tab refuses a statement while it restores its earlier results.
+    expect(editor.cells).to_have_text(["8"])
     editor.run("SELECT '=1+2' AS text FROM range(100001)")
     expect(editor.result).to_contain_text("The query has more than these 100,000 rows.")
     expect(editor.result.get_by_role("link", name="csv")).to_have_count(0)
