@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 use arrow_ipc::reader::StreamReader;
-use libra_tests::harness::{Api, CommandOutput, State, Submit, libra, until};
+use libra_tests::harness::{Api, CommandOutput, State, Submit, Terminal, libra, until};
 use libra_tests::scene::{TIME_LIMIT, session_owned_by, stub, three_nodes};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -237,5 +237,26 @@ async fn over_http_1_0_a_download_has_a_length_or_the_status_of_its_failure() ->
         &follow("error=DIVIDE_BY_ZERO").await?,
         &[" 409 ", "DIVIDE_BY_ZERO"],
     );
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_export_shows_its_progress_at_a_terminal() -> Result<()> {
+    let (_stub, node) = one_node(&[]).await?;
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("rows.csv");
+    let name = file.to_str().context("no UTF-8")?;
+    let arguments = [
+        "sql",
+        "--url",
+        node.api.base(),
+        "--output-file",
+        name,
+        HUNDRED_ROWS,
+    ];
+    let mut terminal = Terminal::libra(&arguments, &[])?;
+    terminal.shows("B written").await?;
+    assert_eq!(terminal.ends().await?, Some(0));
+    assert_eq!(rows_in(&file)?, 100);
     Ok(())
 }

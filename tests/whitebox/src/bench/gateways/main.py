@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import os
 import statistics
+import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -34,18 +35,18 @@ def start_spark(name, main_class, ready, settings, **variables):
 
 
 class ThriftServer:
-    def __init__(self):
+    def __init__(self, settings):
         self.ports = {"thrift": free_port()}
         address = {"HIVE_SERVER2_THRIFT_BIND_HOST": "127.0.0.1", "HIVE_SERVER2_THRIFT_PORT": str(self.ports["thrift"])}
         main_class = "org.apache.spark.sql.hive.thriftserver.HiveThriftServer2"
-        self.spark = start_spark("thrift-server", main_class, "Starting ThriftBinaryCLIService on port", {}, **address)
+        self.spark = start_spark("thrift-server", main_class, "Starting ThriftBinaryCLIService on port", settings, **address)
 
     def cpu_ms(self):
         return self.spark.cpu_ms()
 
 
 class Libra:
-    def __init__(self):
+    def __init__(self, *options):
         settings = {
             "spark.driver.extraClassPath": PLUGIN,
             "spark.connect.grpc.interceptor.classes": "org.libra.spark.LibraInterceptor",
@@ -57,7 +58,7 @@ class Libra:
         }
         self.spark = start_spark("spark", "org.apache.spark.sql.connect.service.SparkConnectServer", "Spark Connect server started", settings)
         self.ports = {name: free_port() for name in ("http", "grpc", "connect", "flight", "livy", "thrift")}
-        options = [f"--set=libra.node.{name}=127.0.0.1:{port}" for name, port in self.ports.items()]
+        options += tuple(f"--set=libra.node.{name}=127.0.0.1:{port}" for name, port in self.ports.items())
         command = [LIBRA, "serve", f"--set=spark.remote=sc://127.0.0.1:{spark_port}", *options]
         watchdog = Process(SCRATCH / "libra", command).start()
         watchdog.wait_until(self.is_ready)
@@ -74,6 +75,9 @@ class Libra:
 
     def memory_mb(self):
         return int((self.coordinator / "statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") / 1e6
+
+    def peak_memory_mb(self):
+        return int((self.coordinator / "status").read_text().split("VmHWM:")[1].split()[0]) * 1024 / 1e6
 
 
 class ThriftClient:
@@ -213,8 +217,55 @@ def compare(sides, name, unit, measure):
         figure(f"{name}, {side.name}, ratio", statistics.median(values[side]) / statistics.median(values[sides[0]]))
 
 
+def export(command, file, rows):
+    """Runs a command that prints the rows. Returns its seconds, and its peak memory in MB."""
+    with file.open("wb") as out:
+        began = time.perf_counter()
+        _, status, usage = os.wait4(subprocess.Popen(command, stdout=out).pid, 0)
+        seconds = time.perf_counter() - began
+    equal(status, 0, command)
+    with file.open("rb") as saved:
+        if file.suffix == ".arrow":
+            equal(sum(it.num_rows for it in pyarrow.ipc.open_stream(saved)), rows, command)
+        else:
+            equal(sum(b"true" in line or b"false" in line for line in saved), rows, command)
+    return seconds, usage.ru_maxrss * 1024 / 1e6
+
+
+def compare_exports(rows):
+    """Most rows are beyond what Libra stores. The peer keeps all rows in its driver, so it gets more memory."""
+    peer = ThriftServer({"spark.driver.memory": "8g", "spark.driver.maxResultSize": 0})
+    libra = Libra("--set=libra.results.max-bytes=32MiB")
+    url = f"http://127.0.0.1:{libra.ports['http']}"
+    jdbc = f"jdbc:hive2://127.0.0.1:{peer.ports['thrift']}/default;fetchSize=10000"
+    beeline = ["java", "-cp", SPARK_HOME / "jars/*", "org.apache.hive.beeline.BeeLine", "-u", jdbc, "-n", "analyst"]
+
+    def with_curl(sql):
+        result = f"{url}/api/v1/statements/{Rest(url).submit(sql)['jobId']}/result?follow=true"
+        return ["curl", "--silent", "--fail", "--noproxy", "*", "--header", "Accept: text/csv", result]
+
+    clients = {
+        "beeline.csv": lambda sql: [*beeline, "--silent=true", "--incremental=true", "--outputformat=csv2", "-e", sql],
+        **{f"libra-sql.{it}": lambda sql, it=it: [LIBRA, "sql", "--url", url, "--format", it, sql] for it in ("csv", "jsonl", "arrow")},
+        "curl.csv": with_curl,
+    }
+    measured, before = {name: [] for name in clients}, libra.memory_mb()
+    for count in [rows // 10] + [rows] * OPTIONS.turns:
+        for name, command in clients.items():
+            sql = LARGE_RESULT.replace("1000000", str(count)).format(next(LITERALS))
+            measured[name].append(export(command(sql), SCRATCH / name, count))
+    seconds = {name: statistics.median(it[0] for it in turns[1:]) for name, turns in measured.items()}
+    for name, turns in measured.items():
+        figure(f"{name}, time", seconds[name], "s")
+        figure(f"{name}, ratio", seconds[name] / seconds["beeline.csv"])
+        figure(f"{name}, memory beyond that for a tenth of the rows", max(it[1] for it in turns) - turns[0][1], "MB")
+    figure("growth of the coordinator's memory", libra.peak_memory_mb() - before, "MB")
+
+
 def main():
-    peer, libra = ThriftServer(), Libra()
+    if OPTIONS.export_rows:
+        return compare_exports(OPTIONS.export_rows)
+    peer, libra = ThriftServer({}), Libra()
     ports = [("Thrift", ThriftClient), ("REST", RestClient), ("Flight SQL", FlightClient)]
     sides = [Side("Thrift Server", peer, ThriftClient), *(Side(f"Libra, {name}", libra, client) for name, client in ports)]
     for side in sides[:2]:

@@ -18,6 +18,9 @@ pub struct Options {
     /// How often each client takes each measurement. Each figure is the median of these turns.
     #[arg(long, default_value = "5")]
     pub turns: NonZeroU32,
+    /// Measures only the export of so many rows to a file: by `libra sql` and curl, beside beeline.
+    #[arg(long)]
+    pub export_rows: Option<NonZeroU32>,
 }
 
 /// Runs the benchmark. Prints each figure to standard error as soon as it is known.

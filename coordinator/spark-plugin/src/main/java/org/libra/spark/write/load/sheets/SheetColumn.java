@@ -3,8 +3,10 @@ package org.libra.spark.write.load.sheets;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
+import java.util.Objects;
 import java.util.Set;
 import java.util.function.Consumer;
+import java.util.stream.Stream;
 import org.apache.spark.sql.catalyst.util.QuotingUtils;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.DataTypes;
@@ -61,6 +63,10 @@ final class SheetColumn {
               && allSpellings().stream().anyMatch(it -> it.canonical(cell.text().strip()) != null));
     }
 
+    Context withoutChoices() {
+      return new Context(sheet, null, null, types, notes);
+    }
+
     boolean hasCommasOrTabs() {
       return sheet.separator() != null && (sheet.separator() == ',' || sheet.separator() == '\t');
     }
@@ -103,7 +109,10 @@ final class SheetColumn {
     this.known = known;
     this.context = context;
     List<Spelling> spellings = List.of();
-    if (known == null) {
+    if (known == null && context.sheet().separator() == null) {
+      // A worksheet has its numbers and dates in one spelling.
+      spellings = Stream.of(context.dates(), new PlainSpelling()).filter(Objects::nonNull).toList();
+    } else if (known == null) {
       spellings = context.allSpellings();
     } else if (known instanceof NumericType) {
       spellings = context.numberSpellings();
@@ -160,9 +169,10 @@ final class SheetColumn {
     }
   }
 
-  /** A worksheet says what its cells are. Only a known type turns one of its texts into a value. */
+  /** A text of a worksheet becomes a value only by a known type, or by the user's pattern. */
   private boolean isSpelled(Atom value) {
-    return value instanceof Text || (known != null && value instanceof JsonString);
+    return value instanceof Text
+        || (value instanceof JsonString && (known != null || context.dates() != null));
   }
 
   /** Returns the spellings that fit all values. */
@@ -310,12 +320,9 @@ final class SheetColumn {
       return value;
     }
     String reason = "is not a valid " + (known == null ? type() : known).sql();
-    boolean isOtherSpelling = new Context(context.sheet(), null, null, null, null).isValue(value);
-    boolean hasSpelling =
-        chosen.misfit != null && (chosen.misfit.line() > first.line() || readings.size() == 1);
-    throw Misfit.of(
-            value,
-            reason + (isOtherSpelling && hasSpelling ? " in the spelling of its column" : ""))
+    boolean followsOthers = chosen.misfit.line() > first.line() || readings.size() == 1;
+    boolean isOtherSpelling = followsOthers && context.withoutChoices().isValue(value);
+    throw Misfit.of(value, reason + (isOtherSpelling ? " in the spelling of its column" : ""))
         .inField(name);
   }
 }

@@ -125,19 +125,14 @@ final class SheetHeader {
     boolean isApart =
         header.line() > rows.get(next - 1).line() + 1
             || title.filled().get(0).text().startsWith("# ");
-    if (hasKnownNames(title) && !hasKnownNames(header)) {
-      return 0;
-    } else if (isHeader(next)
-        || (isApart
-            && hasOnlyText(header)
-            && header.filled().size() > 1
-            && (isShorter || header.cells().length > 2 || next == 1))) {
-      return next;
-    }
+    boolean hasTwoColumns = header.cells().length == 2 && !isShorter;
     // pandas gives its index no name.
-    boolean mayNameOneOfTwo =
-        header.cells().length == 2 && (title.at(0) == null || !hasOnlyText(header));
-    if ((mayNameOneOfTwo && !isShorter) || next == rows.size() - 1) {
+    if ((hasTwoColumns && title.at(0) == null)
+        || (hasKnownNames(title) && !hasKnownNames(header))) {
+      return 0;
+    } else if (isHeader(next) || (isApart && hasOnlyText(header))) {
+      return next;
+    } else if ((hasTwoColumns && !hasOnlyText(header)) || next == rows.size() - 1) {
       return 0;
     }
     throw askForHeader(

@@ -126,6 +126,18 @@ public final class SheetRows implements FileRows {
                     .formatted(sheet.place(all.skipped().get(0).line())));
       }
     }
+    if (totals.subtotal() != null && !isEndChosen) {
+      throw sheet.invalid(
+          totals.subtotal().line(),
+          "this looks like a subtotal. Delete such rows, or add --skip-last-rows 0 if they are"
+              + " data");
+    } else if (totals.subtotal() != null) {
+      context
+          .notes()
+          .accept(
+              "loaded %s, although it looks like a subtotal"
+                  .formatted(sheet.place(totals.subtotal().line())));
+    }
     Totals.Found found = totals.find();
     if (found != null && !isEndChosen) {
       throw sheet.invalid(

@@ -18,12 +18,14 @@ final class Totals {
           + " général|total general|итого|всего|合計|合计|总计)";
   private static final Pattern LABEL = Pattern.compile(WORD + "\\h?:?");
   private static final Pattern STARTS_WITH_LABEL = Pattern.compile(WORD + "\\h.*");
+  private static final Pattern ENDS_WITH_LABEL = Pattern.compile("(.{1,60}\\h)?" + WORD + "\\h?:?");
   private static final int KEPT_ROWS = 6;
   private static final int MAX_NUMBER_CHARACTERS = 50;
 
   private final DataRows.Layout layout;
   private final SheetColumn.Context context;
   private final Deque<Row> last = new ArrayDeque<>();
+  private Row subtotal;
 
   /**
    * Rows that may be no data.
@@ -42,7 +44,32 @@ final class Totals {
     if (last.size() == KEPT_ROWS) {
       last.remove();
     }
+    Row above = last.peekLast();
+    if (subtotal == null && above != null && isSubtotal(above) && !isRemark(row)) {
+      subtotal = above;
+    }
     last.add(row);
+  }
+
+  /**
+   * Returns the first row above the end that looks like a subtotal, such as "North Total"; or null.
+   */
+  Row subtotal() {
+    return subtotal;
+  }
+
+  /** Most rows of data have no empty cell, which saves the search for the label. */
+  private boolean isSubtotal(Row row) {
+    Atom label = null;
+    boolean hasGap = false;
+    for (Atom cell : row.cells()) {
+      hasGap |= cell == null;
+      label = label == null ? cell : label;
+    }
+    return hasGap
+        && label != null
+        && Character.isLetter(label.text().isEmpty() ? ' ' : label.text().charAt(0))
+        && ENDS_WITH_LABEL.matcher(label.text()).matches();
   }
 
   /** Returns null if the sheet ends with data. */
