@@ -137,7 +137,7 @@ def check_drawn_file(number):
     options = ["--mode", "overwrite"]
     while (ended := load(file, *options)).returncode:
         asked = [it for it in answers if it in ended.stderr and it not in options]
-        assert asked and "nothing was written" in ended.stderr.lower(), f"file {number} of {country}, {lines}: {ended}"
+        assert asked and "(written: no)" in ended.stderr, f"file {number} of {country}, {lines}: {ended}"
         options += [asked[0], answers[asked[0]]]
     equal(stored_rows(), rows, f"file {number} of {country}, {lines}")
     if number % 4 == 0:

@@ -119,7 +119,7 @@ impl Follower {
                     changed = self.waiter.changed() => {
                         changed?;
                         if let Err(error) = self.refresh_source().await {
-                            return Ok(Some(self.fail(error)));
+                            return self.fail(error);
                         }
                         continue;
                     }
@@ -129,7 +129,7 @@ impl Follower {
                 self.has_received = true;
                 let is_last = segment.is_last;
                 if let Err(error) = self.memory.reserve(download.bytes_for(&segment)).await {
-                    return self.refuse(error);
+                    return self.fail(error);
                 }
                 let chunks = download.take(segment);
                 let chunks = chunks.map_err(|error| unreadable(self.job, error))?;
@@ -147,7 +147,7 @@ impl Follower {
                 self.waiter.changed().await?;
             }
             if let Err(error) = self.refresh_source().await {
-                return Ok(Some(self.fail(error)));
+                return self.fail(error);
             }
         }
     }
@@ -208,22 +208,17 @@ impl Follower {
         Ok(())
     }
 
-    /// Ends the stream for lack of memory. Before the first bytes, the error can still become the response's status.
-    fn refuse(&mut self, error: ServiceError) -> Result<Option<Vec<Bytes>>, ServiceError> {
-        if self.has_sent {
-            return Ok(Some(self.fail(error)));
-        }
-        Err(error)
-    }
-
     /// Ends the stream with an error. Returns the last bytes for the client: they make an Arrow stream visibly
-    /// incomplete.
-    fn fail(&mut self, error: ServiceError) -> Vec<Bytes> {
+    /// incomplete. A limit that is reached before the first bytes can still become the response's status.
+    fn fail(&mut self, error: ServiceError) -> Result<Option<Vec<Bytes>>, ServiceError> {
+        if error.limit.is_some() && !self.has_sent {
+            return Err(error);
+        }
         self.source = Source::Failed(error);
-        match self.format {
+        Ok(Some(match self.format {
             DownloadFormat::Arrow => vec![Bytes::from_static(BROKEN_ARROW)],
             DownloadFormat::Lines(_) => Vec::new(),
-        }
+        }))
     }
 }
 

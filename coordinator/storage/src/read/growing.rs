@@ -71,14 +71,16 @@ impl GrowingDownload {
         }
     }
 
-    /// The memory that [`Self::take`] needs for these records: their batches, and the output.
+    /// The memory that [`Self::take`] needs for these records: their batches, and the output. After a large batch, it
+    /// also covers [`ResultReader::stream_bytes`], so the download is not refused at the statement's end.
     pub fn bytes_for(&self, segment: &Segment) -> u64 {
         let buffered = match &self.progress {
             Some(Progress::Arrow(it)) => it.cursor.buffered_bytes(),
             Some(Progress::Lines(it)) => it.rows.cursor.buffered_bytes(),
             None => 0,
         };
-        2 * (buffered + segment.byte_len())
+        let bytes = buffered + segment.byte_len();
+        2 * (bytes + bytes.min(arrow::STEP_BYTES as u64))
     }
 
     /// Renders the next records of the result.

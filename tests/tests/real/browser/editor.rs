@@ -22,7 +22,7 @@ async fn real_autocompletion_works_while_all_slots_are_busy() -> Result<()> {
 }
 
 #[tokio::test]
-async fn real_the_editor_shows_the_columns_of_a_file_before_it_loads_it() -> Result<()> {
+async fn real_the_editor_shows_a_file_and_asks_about_it_before_it_loads_it() -> Result<()> {
     browse_with_one_slot("editor", "a_file_is_previewed_and_loaded").await
 }
 
