@@ -207,7 +207,7 @@ def libreoffice_sums_our_numbers_and_evaluates_no_text():
         numbers = [float(it.split('"')[0]) for it in cells.split('office:value-type="float" office:value="')[1:]]
         equal((len(numbers), sum(numbers)), (len(texts), 0.125), extension)
         saved = libreoffice("en-US", file, "csv:Text - txt - csv (StarCalc):44,34,76").read_text()
-        equal([row[0].lstrip("'").strip() for row in csv.reader(io.StringIO(saved))][1:], [it.strip() for it in texts], extension)
+        equal([row[0].replace("'", "").strip() for row in csv.reader(io.StringIO(saved))][1:], [it.strip() for it in texts], extension)
 
 
 admin.sql("CREATE SCHEMA sheets")

@@ -35,24 +35,25 @@ def start_spark(name, main_class, ready, settings, **variables):
 
 
 class ThriftServer:
-    def __init__(self, settings):
+    def __init__(self):
         self.ports = {"thrift": free_port()}
         address = {"HIVE_SERVER2_THRIFT_BIND_HOST": "127.0.0.1", "HIVE_SERVER2_THRIFT_PORT": str(self.ports["thrift"])}
         main_class = "org.apache.spark.sql.hive.thriftserver.HiveThriftServer2"
-        self.spark = start_spark("thrift-server", main_class, "Starting ThriftBinaryCLIService on port", settings, **address)
+        self.spark = start_spark("thrift-server", main_class, "Starting ThriftBinaryCLIService on port", {}, **address)
 
     def cpu_ms(self):
         return self.spark.cpu_ms()
 
 
 class Libra:
-    def __init__(self, *options):
+    def __init__(self, *options, driver_memory="1g"):
         settings = {
             "spark.driver.extraClassPath": PLUGIN,
             "spark.connect.grpc.interceptor.classes": "org.libra.spark.LibraInterceptor",
             "spark.connect.grpc.binding.address": "127.0.0.1",
             "spark.connect.grpc.binding.port": (spark_port := free_port()),
             "spark.scheduler.mode": "FAIR",
+            "spark.driver.memory": driver_memory,
             # The Thrift Server always uses Hive's catalog.
             "spark.sql.catalogImplementation": "hive",
         }
@@ -221,7 +222,7 @@ def export(command, file, rows):
     """Runs a command that prints the rows. Returns its seconds, and its peak memory in MB."""
     with file.open("wb") as out:
         began = time.perf_counter()
-        _, status, usage = os.wait4(subprocess.Popen(command, stdout=out).pid, 0)
+        _, status, usage = os.wait4(subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out).pid, 0)
         seconds = time.perf_counter() - began
     equal(status, 0, command)
     with file.open("rb") as saved:
@@ -233,9 +234,10 @@ def export(command, file, rows):
 
 
 def compare_exports(rows):
-    """Most rows are beyond what Libra stores. The peer keeps all rows in its driver, so it gets more memory."""
-    peer = ThriftServer({"spark.driver.memory": "8g", "spark.driver.maxResultSize": 0})
-    libra = Libra("--set=libra.results.max-bytes=32MiB")
+    """Most rows are beyond what Libra stores. The ratios are those of a tenth, because beeline takes a minute for a million."""
+    peer = ThriftServer()
+    # The driver holds all rows of a partition. It gets as much memory as with `libra dev`.
+    libra = Libra("--set=libra.results.max-bytes=32MiB", driver_memory="2g")
     url = f"http://127.0.0.1:{libra.ports['http']}"
     jdbc = f"jdbc:hive2://127.0.0.1:{peer.ports['thrift']}/default;fetchSize=10000"
     beeline = ["java", "-cp", SPARK_HOME / "jars/*", "org.apache.hive.beeline.BeeLine", "-u", jdbc, "-n", "analyst"]
@@ -245,27 +247,33 @@ def compare_exports(rows):
         return ["curl", "--silent", "--fail", "--noproxy", "*", "--header", "Accept: text/csv", result]
 
     clients = {
-        "beeline.csv": lambda sql: [*beeline, "--silent=true", "--incremental=true", "--outputformat=csv2", "-e", sql],
+        "beeline.csv": lambda sql: [*beeline, "--silent=true", "--outputformat=csv2", "-e", sql],
         **{f"libra-sql.{it}": lambda sql, it=it: [LIBRA, "sql", "--url", url, "--format", it, sql] for it in ("csv", "jsonl", "arrow")},
         "curl.csv": with_curl,
     }
-    measured, before = {name: [] for name in clients}, libra.memory_mb()
-    for count in [rows // 10] + [rows] * OPTIONS.turns:
-        for name, command in clients.items():
-            sql = LARGE_RESULT.replace("1000000", str(count)).format(next(LITERALS))
-            measured[name].append(export(command(sql), SCRATCH / name, count))
-    seconds = {name: statistics.median(it[0] for it in turns[1:]) for name, turns in measured.items()}
-    for name, turns in measured.items():
-        figure(f"{name}, time", seconds[name], "s")
-        figure(f"{name}, ratio", seconds[name] / seconds["beeline.csv"])
-        figure(f"{name}, memory beyond that for a tenth of the rows", max(it[1] for it in turns) - turns[0][1], "MB")
-    figure("growth of the coordinator's memory", libra.peak_memory_mb() - before, "MB")
+
+    def measure(name, count):
+        sql = LARGE_RESULT.replace("1000000", str(count)).format(next(LITERALS))
+        return export(clients[name](sql), SCRATCH / name, count)
+
+    before = libra.memory_mb()
+    for name in clients:
+        measure(name, rows // 100)
+    turns = [{name: measure(name, rows // 10) for name in clients} for _ in range(OPTIONS.turns)]
+    seconds = {name: statistics.median(turn[name][0] for turn in turns) for name in clients}
+    figure("beeline.csv, a tenth of the rows", seconds["beeline.csv"], "s")
+    for name in list(clients)[1:]:
+        figure(f"{name}, a tenth of the rows, ratio", seconds[name] / seconds["beeline.csv"], at_most=0.5)
+        all_seconds, memory = measure(name, rows)
+        figure(f"{name}, all rows", all_seconds, "s")
+        figure(f"{name}, memory", memory, "MB", at_most=200)
+    figure("growth of the coordinator's memory", libra.peak_memory_mb() - before, "MB", at_most=200)
 
 
 def main():
     if OPTIONS.export_rows:
         return compare_exports(OPTIONS.export_rows)
-    peer, libra = ThriftServer({}), Libra()
+    peer, libra = ThriftServer(), Libra()
     ports = [("Thrift", ThriftClient), ("REST", RestClient), ("Flight SQL", FlightClient)]
     sides = [Side("Thrift Server", peer, ThriftClient), *(Side(f"Libra, {name}", libra, client) for name, client in ports)]
     for side in sides[:2]:

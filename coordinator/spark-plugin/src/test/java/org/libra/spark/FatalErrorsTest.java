@@ -1,15 +1,22 @@
 package org.libra.spark;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.ObjectInputStream;
+import java.io.Serializable;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import org.apache.spark.SparkContext;
+import org.apache.spark.api.java.JavaSparkContext;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.condition.DisabledIfEnvironmentVariable;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -101,6 +108,23 @@ class FatalErrorsTest {
     assertTrue(error.contains("StackOverflowError"), error);
     String rows = bob.sql("SELECT sum(id) FROM range(0, 9, 1, 3)");
     assertFalse(rows.startsWith("ERROR"), rows);
+  }
+
+  private static final class TooLarge implements Serializable {
+    private static final long serialVersionUID = 1;
+
+    private void readObject(ObjectInputStream unused) {
+      throw new OutOfMemoryError();
+    }
+  }
+
+  @Test
+  @Timeout(120)
+  void aJobFailsIfTheDriverHasNoMemoryForTheResultOfATask() {
+    var numbers = new JavaSparkContext(SparkContext.getOrCreate()).parallelize(List.of(1));
+    var error = assertThrows(Exception.class, () -> numbers.map(it -> new TooLarge()).collect());
+    assertTrue(error.getMessage().startsWith("[LIBRA_OUT_OF_MEMORY]"), error.getMessage());
+    assertEquals(1, numbers.count());
   }
 
   @Test

@@ -23,6 +23,7 @@ import org.libra.spark.grants.policies.IsMember;
 import org.libra.spark.scheduling.CoreScheduler;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
 import org.libra.spark.scheduling.diagnostics.FatalTaskErrors;
+import org.libra.spark.scheduling.diagnostics.OversizedResults;
 import org.libra.spark.session.SharedCode;
 import org.libra.spark.session.python.PythonSandbox;
 import org.libra.spark.session.settings.HideCatalogSettings;
@@ -129,6 +130,7 @@ public final class LibraExtensions {
     CoreScheduler.of(context).watchSharedWork();
     Diagnostics.collectLogs(context);
     FatalTaskErrors.install(context);
+    OversizedResults.install(context);
     SparkThreads.startNewThreadForEachFlow();
     IsMember.install();
     HomeDirectoryOfCaller.install();

@@ -83,7 +83,7 @@ final class NewTable {
     }
     properties.put(COLUMN_MAPPING, "name");
     Load.note(
-        "the table has Delta Lake's column mapping, because the names of its columns need it");
+        "the table gets Delta Lake's column mapping, because the names of its columns need it");
     return CaseClass.copy(
         plan, "tableSpec", CaseClass.copy(spec, "properties", Plans.map(properties)));
   }

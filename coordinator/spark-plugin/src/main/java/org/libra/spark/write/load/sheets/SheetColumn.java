@@ -79,6 +79,9 @@ final class SheetColumn {
     /** The first value that does not fit. */
     Cell misfit;
 
+    /** Whether the file has each value so far in its canonical spelling. */
+    boolean isVerbatim = true;
+
     Reading(Spelling spelling, InferredType type) {
       this.spelling = spelling;
       this.type = type;
@@ -151,9 +154,11 @@ final class SheetColumn {
     boolean hasMisfits = false;
     for (Reading reading : fitting) {
       String canonical = text == null ? value.text() : reading.spelling.canonical(text);
+      boolean isVerbatim = value.text().equals(canonical);
+      reading.isVerbatim &= isVerbatim;
       if (canonical != null && known == null) {
         reading.type.add(
-            text == null || canonical.equals(value.text()) ? value : new Text(canonical));
+            isVerbatim && (text == null || value instanceof Text) ? value : new Text(canonical));
       }
       if (canonical == null || reading.type.isText()) {
         reading.misfit = new Cell(line, value);
@@ -308,13 +313,13 @@ final class SheetColumn {
   Atom read(Atom value) {
     if (value == null) {
       return null;
-    } else if (chosen == null || !isSpelled(value) || value.text().isBlank()) {
+    } else if (chosen == null || chosen.isVerbatim || !isSpelled(value) || value.text().isBlank()) {
       // The text of a cell is not JSON's, which has bytes in Base64.
       return value instanceof JsonString text ? new Text(text.text()) : value;
     }
     String canonical = chosen.spelling.canonical(value.text().strip());
     if (canonical != null) {
-      return canonical.equals(value.text()) && value instanceof Text ? value : new Text(canonical);
+      return new Text(canonical);
     } else if (DataTypes.BooleanType.equals(known)) {
       // Spark also reads words such as yes.
       return value;
