@@ -77,9 +77,6 @@ class Libra:
     def memory_mb(self):
         return int((self.coordinator / "statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") / 1e6
 
-    def peak_memory_mb(self):
-        return int((self.coordinator / "status").read_text().split("VmHWM:")[1].split()[0]) * 1024 / 1e6
-
 
 class ThriftClient:
     """PyHive with its blocking call. impyla fetches the large result, because it decodes columns much faster."""
@@ -218,19 +215,29 @@ def compare(sides, name, unit, measure):
         figure(f"{name}, {side.name}, ratio", statistics.median(values[side]) / statistics.median(values[sides[0]]))
 
 
+def peak_memory_mb(process):
+    """0 for a process that has ended."""
+    _, found, rest = (process / "status").read_text().partition("VmHWM:")
+    return int(rest.split()[0]) * 1024 / 1e6 if found else 0
+
+
 def export(command, file, rows):
     """Runs a command that prints the rows. Returns its seconds, and its peak memory in MB."""
     with file.open("wb") as out:
-        began = time.perf_counter()
-        _, status, usage = os.wait4(subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out).pid, 0)
+        began, peak = time.perf_counter(), 0
+        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out)
+        # The peak that the kernel reports at the end includes the memory of this script before `exec`.
+        while process.poll() is None:
+            peak = max(peak, peak_memory_mb(Path(f"/proc/{process.pid}")))
+            time.sleep(0.02)
         seconds = time.perf_counter() - began
-    equal(status, 0, command)
+    equal(process.returncode, 0, command)
     with file.open("rb") as saved:
         if file.suffix == ".arrow":
             equal(sum(it.num_rows for it in pyarrow.ipc.open_stream(saved)), rows, command)
         else:
             equal(sum(b"true" in line or b"false" in line for line in saved), rows, command)
-    return seconds, usage.ru_maxrss * 1024 / 1e6
+    return seconds, peak
 
 
 def compare_exports(rows):
@@ -267,7 +274,7 @@ def compare_exports(rows):
         all_seconds, memory = measure(name, rows)
         figure(f"{name}, all rows", all_seconds, "s")
         figure(f"{name}, memory", memory, "MB", at_most=200)
-    figure("growth of the coordinator's memory", libra.peak_memory_mb() - before, "MB", at_most=200)
+    figure("growth of the coordinator's memory", peak_memory_mb(libra.coordinator) - before, "MB", at_most=200)
 
 
 def main():
