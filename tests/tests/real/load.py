@@ -117,8 +117,8 @@ def a_staged_file_is_private_and_its_rows_are_not_cached():
         bob.call("DELETE", "files/staged~own.csv")
         assert copies_of(content)
         equal(alice.sql(query), [[number]])
-    noted = alice.run(query.replace("')", "', skip_last_rows => 1)"))
-    equal([alice.current(noted).get("notes")], [["skipped everything from line 2 of own.csv on"]])
+    ended = alice.run(query.replace("')", "', skip_last_rows => 1)"))
+    equal([alice.current(ended).get("notes")], [["skipped everything from line 2 of own.csv on"]])
     fails(lambda: bob.sql(query), "LIBRA_FILE_UNAVAILABLE")
 
 

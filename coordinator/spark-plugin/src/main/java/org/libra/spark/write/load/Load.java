@@ -85,7 +85,7 @@ public final class Load {
   }
 
   /** Adds a sentence for the user of this thread's operation. */
-  static void note(String sentence) {
+  static void addNote(String sentence) {
     Set<String> notes = Operations.ofThread().getOrAttach(NOTES, CopyOnWriteArraySet::new);
     notes.add(
         notes.size() < MAX_NOTES
@@ -134,8 +134,8 @@ public final class Load {
   private FileRows open(Path file, String name, FileOptions options, Map<String, DataType> known)
       throws IOException {
     return switch (name.substring(name.lastIndexOf('.') + 1).toLowerCase(Locale.ROOT)) {
-      case "csv", "tsv" -> SheetRows.ofCsv(file, name, options, known, Load::note);
-      case "xlsx" -> SheetRows.ofWorkbook(file, name, options, known, Load::note);
+      case "csv", "tsv" -> SheetRows.ofCsv(file, name, options, known, Load::addNote);
+      case "xlsx" -> SheetRows.ofWorkbook(file, name, options, known, Load::addNote);
       case "json", "jsonl", "ndjson" -> {
         options.allowOnly(name, FileOptions.ENCODING);
         yield new JsonRows(file, name, options.encoding(), known.keySet());

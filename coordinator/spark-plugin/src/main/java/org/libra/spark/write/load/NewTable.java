@@ -82,7 +82,7 @@ final class NewTable {
       return plan;
     }
     properties.put(COLUMN_MAPPING, "name");
-    Load.note(
+    Load.addNote(
         "the table gets Delta Lake's column mapping, because the names of its columns need it");
     return CaseClass.copy(
         plan, "tableSpec", CaseClass.copy(spec, "properties", Plans.map(properties)));

@@ -101,7 +101,8 @@ public record UploadedFiles(SparkSession session) implements PlanRule {
       Set<String> present = target.types().keySet();
       for (String column : call.columns().fieldNames()) {
         if (unrounded.contains(column) || !present.contains(column)) {
-          Load.note("the table keeps its own types, so --column had no effect on `" + column + "`");
+          Load.addNote(
+              "the table keeps its own types, so --column had no effect on `" + column + "`");
         }
       }
       return target;

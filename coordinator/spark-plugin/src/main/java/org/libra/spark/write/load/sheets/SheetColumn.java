@@ -219,7 +219,7 @@ final class SheetColumn {
       if (known != null) {
         chosen = longest;
       } else if (longest != null) {
-        noteText(longest.misfit);
+        explainText(longest.misfit);
       }
       return;
     }
@@ -238,7 +238,7 @@ final class SheetColumn {
     if (chosen != null
         && chosen.spelling instanceof NumberSpelling numbers
         && !numbers.unit().isEmpty()) {
-      noteReading(first);
+      explainReading(first);
     }
   }
 
@@ -248,7 +248,7 @@ final class SheetColumn {
     } else if (marks.size() == 1) {
       chosen = all.get(marks.contains('.') ? 0 : 1);
       if (marks.contains(',') || !context.hasCommasOrTabs()) {
-        noteReading(unclear);
+        explainReading(unclear);
       }
       return chosen;
     } else if (context.hasCommasOrTabs() && !withPoint.hasCommas()) {
@@ -274,7 +274,7 @@ final class SheetColumn {
         .invalid(cell.line(), problem + ". Add " + String.join(", or ", answers) + asText);
   }
 
-  private void noteReading(Cell cell) {
+  private void explainReading(Cell cell) {
     context
         .notes()
         .accept(
@@ -286,7 +286,7 @@ final class SheetColumn {
                     read(cell.value()).text()));
   }
 
-  private void noteText(Cell misfit) {
+  private void explainText(Cell misfit) {
     // A column that begins with 01067 has codes.
     boolean beginsWithCode = misfit.line() == first.line() && context.isValue(misfit.value());
     if (sampledValues * 2 >= sampled && !beginsWithCode) {
