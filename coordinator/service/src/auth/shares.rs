@@ -163,15 +163,16 @@ impl Held {
         Ok(())
     }
 
-    /// Grows to `amount`, or to the most that one request may hold: half of the limit, and at most the caller's share.
-    /// It leaves as much free as it takes, up to a quarter of the limit. So large requests cannot shut out small ones.
+    /// Grows to `amount`, or to the most that one request may hold: 3/8 of the limit, and at most the caller's share.
+    /// Requests of more than 1/16 can fill only half of the limit. Their unsent bytes add up to a quarter, and the rest
+    /// stays for smaller requests.
     ///
     /// # Errors
     /// When there is no room now. Then nothing more is taken.
     pub(crate) fn grow_fairly_to(&self, amount: u64) -> Result<(), ServiceError> {
         let holder = &self.holder;
         let value = holder.value(self.limit);
-        let amount = amount.min(holder.share_of(value)).min(value / 2);
+        let amount = amount.min(holder.share_of(value)).min(value / 8 * 3);
         let mut shares = holder.shares.0.lock();
         let more = amount.saturating_sub(self.amount.load(Ordering::Relaxed));
         if more == 0 {
@@ -179,7 +180,7 @@ impl Held {
         }
         let taken = shares.entry(self.limit).or_default();
         holder.check(self.limit, taken, more)?;
-        if taken.total + more + amount.min(value / 4) > value {
+        if amount > value / 16 && taken.total + more > value / 2 {
             return Err(ServiceError::limit_reached(self.limit, value));
         }
         self.add(taken, more);
@@ -290,12 +291,13 @@ mod tests {
                 .map_err(|it| it.code)
         };
         let huge = read("ann", 9_000).unwrap();
+        let own = caller(Some("ann")).count_response(125);
         assert_eq!(read("ann", 1).unwrap_err(), ErrorCode::QuotaExceeded);
-        assert_eq!(read("bob", 300).unwrap_err(), ErrorCode::TooManyRequests);
-        read("bob", 200).unwrap();
+        assert_eq!(read("bob", 100).unwrap_err(), ErrorCode::TooManyRequests);
+        read("bob", 60).unwrap();
         let unsent = caller(Some("cleo")).count_response(450);
-        assert_eq!(read("bob", 30).unwrap_err(), ErrorCode::TooManyRequests);
-        drop((huge, unsent));
+        assert_eq!(read("bob", 60).unwrap_err(), ErrorCode::TooManyRequests);
+        drop((huge, own, unsent));
         read("bob", 500).unwrap();
     }
 
