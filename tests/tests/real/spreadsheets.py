@@ -43,7 +43,8 @@ def load(file, *options):
 
 def stored_rows():
     """A value that was stored as text fails here, or differs from the expected one."""
-    rows = admin.sql("SELECT id, Name, unix_date(`Order date`), if(typeof(amount) = 'string', NULL, string(amount)), pieces, paid, zip FROM sheets.t ORDER BY id")
+    number = "if(typeof(amount) = 'string', NULL, string(amount))"
+    rows = admin.sql(f"SELECT id, Name, unix_date(`Order date`), {number}, pieces, paid, zip FROM sheets.t ORDER BY id")
     first_day = datetime.date(1970, 1, 1)
     return [[id, name, first_day + datetime.timedelta(days), amount and Decimal(amount), *rest] for id, name, days, amount, *rest in rows]
 
@@ -133,7 +134,8 @@ def check_drawn_file(number):
     if number % 4 == 0:
         admin.sql("DROP TABLE IF EXISTS sheets.t")
     else:
-        admin.sql("CREATE TABLE IF NOT EXISTS sheets.t (id INT, Name STRING, `Order date` DATE, amount DECIMAL(12,3), pieces INT, paid BOOLEAN, zip STRING)")
+        columns = "id INT, Name STRING, `Order date` DATE, amount DECIMAL(12,3), pieces INT, paid BOOLEAN, zip STRING"
+        admin.sql(f"CREATE TABLE IF NOT EXISTS sheets.t ({columns})")
     options = ["--mode", "overwrite"]
     while (ended := load(file, *options)).returncode:
         asked = [it for it in answers if it in ended.stderr and it not in options]

@@ -104,7 +104,6 @@ class SheetRowsTest {
           a, b¶1, x¶2,y                     ~                        ~ a bigint,b string¶1, x¶2,y
           ^#,a¶1,x^                         ~                        ~ # bigint,a string¶1,x
           ,a¶x,y¶u,v                        ~                        ~ _c0 string,a string¶x,y¶u,v
-          ,a¶¶x,y¶¶u,true¶¶v,true           ~                        ~ _c0 string,a string¶x,y¶u,true¶v,true¶`a` is text, because line 3 of f.csv has 'y'. If that means NULL, name it with --null
           tags¶a|b¶c¶d|e                    ~                        ~ tags string¶a|b¶c¶d|e
           Towns¶¶a,b¶x,y                    ~                        ~ a string,b string¶x,y¶the header is in line 3 of f.csv; skipped what is above it, beginning with 'Towns'
           a,n¶5" nails,1                    ~                        ~ a string,n bigint¶5" nails,1
@@ -131,6 +130,7 @@ class SheetRowsTest {
           a,n¶1,5¶2,6¶All of 2026,11¶by Al, ~              ~ line 4 of f.csv: this looks like a row of totals. Add --skip-last-rows 2
           a,b,n¶x,y,1¶u,v,2¶,,¶by Al,,      ~              ~ line 5 of f.csv: this looks like a footer
           a,b,n¶N,x,1¶N Total,,1¶S,y,2      ~              ~ line 3 of f.csv: this looks like a subtotal
+          ,a¶¶x,y¶¶u,true¶¶v,true           ~              ~ line 3 of f.csv: this looks like the header
           Who,,What¶a,b,n¶1,x,2¶2,y,3       ~              ~ line 2 of f.csv: this looks like the header. Add --skip-rows 1 if it is, or --skip-rows 0 if line 1 is
           From:,2026-01-01¶¶a,b,n¶1,x,2     ~              ~ line 3 of f.csv: this looks like the header. Add --skip-rows 2
           a,b,n¶,,$¶1,x,2¶2,y,3             ~              ~ line 2 of f.csv: it has only text such as '$' above values
