@@ -15,6 +15,8 @@ final class DataRows implements Sheet.Rows {
     }
   }
 
+  private static final int MAX_WAITING_ROWS = 100_000;
+
   private final Layout layout;
   private final Sheet.Rows all;
   private final Deque<Row> ahead = new ArrayDeque<>();
@@ -42,6 +44,9 @@ final class DataRows implements Sheet.Rows {
       }
       filledAhead += row.isEmpty() ? 0 : 1;
       ahead.add(row);
+      if (ahead.size() > MAX_WAITING_ROWS) {
+        throw layout.sheet().invalid(row.line(), "too many lines are empty for --skip-last-rows");
+      }
     }
     Row row = ahead.remove();
     filledAhead -= row.isEmpty() ? 0 : 1;

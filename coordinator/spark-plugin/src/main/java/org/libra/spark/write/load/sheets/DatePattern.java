@@ -18,7 +18,7 @@ import org.libra.spark.write.load.formats.FileOptions;
 
 /** Dates with the pattern that the user has named. A time of day can follow a date. */
 record DatePattern(String pattern, DateTimeFormatter format) implements Spelling {
-  /** Its parts all differ, so a pattern that mixes them up does not give it back. */
+  /** A valid pattern formats this time, and parses it to the same date. */
   private static final ZonedDateTime EXAMPLE =
       ZonedDateTime.of(2026, 11, 23, 14, 45, 0, 0, ZoneOffset.UTC);
 

@@ -33,7 +33,7 @@ final class SheetColumn {
       DatePattern dates,
       InferredType types,
       Consumer<String> notes) {
-    /** Countries with semicolons between fields have the day first where a date has points. */
+    /** In a file with semicolons, 01.02.2026 is 1 February, as in the countries that use them. */
     List<Spelling> dateSpellings() {
       boolean hasSemicolons = Character.valueOf(';').equals(sheet.separator());
       return dates != null

@@ -58,7 +58,7 @@ final class Totals {
     return subtotal;
   }
 
-  /** Most rows of data have no empty cell, which saves the search for the label. */
+  /** Looks for an empty cell first, because that is cheaper than matching the label. */
   private boolean isSubtotal(Row row) {
     Atom label = null;
     boolean hasGap = false;

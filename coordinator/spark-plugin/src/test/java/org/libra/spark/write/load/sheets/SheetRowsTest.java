@@ -160,6 +160,12 @@ class SheetRowsTest {
   }
 
   @Test
+  void theSearchForTheLastRowsKeepsFewEmptyLinesInMemory() throws IOException {
+    String outcome = read("a¶1" + "¶".repeat(100_002), "skip_last_rows=1");
+    assertTrue(outcome.contains("too many lines are empty"), outcome);
+  }
+
+  @Test
   void aWorksheetKeepsTheTypesOfItsCells() throws IOException {
     byte[] cells =
         """
