@@ -304,6 +304,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".libra.registry.v1.StatementRecord.cache_entry")
         .boxed(".libra.registry.v1.Submit.cache")
         .boxed(".libra.registry.v1.Finish.cache")
+        .boxed(".libra.registry.v1.Finish.usage")
         .boxed(".libra.registry.v1.NoteRangerPoll.copy")
         .message_attribute(".libra.registry.v1.ServerGroupSettings", "#[derive(Eq)]")
         .message_attribute(".libra.registry.v1.PoolRecord", "#[derive(Eq)]")

@@ -37,6 +37,7 @@ mod sender;
 mod session;
 mod session_messages;
 mod session_state;
+mod statement_end;
 mod stream;
 mod streaming;
 mod system_tables;
@@ -75,6 +76,7 @@ pub use session::{
     USER_HEADER,
 };
 pub use session_state::{Restored, unknown_changes};
+pub use statement_end::{EndPart, EndQuestions, EndReport};
 pub use stream::{Body, Response, ResponseStream};
 pub use streaming::{StreamState, started};
 pub use system_tables::{ColumnCondition, RowsAnswer, RowsRequest};

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use libra_proto::admin::GuaranteeState;
-use libra_proto::registry::{CacheReport, LifecycleChange, StatementAccess, StreamProgress};
+use libra_proto::registry::{LifecycleChange, StatementAccess, StreamProgress, Usage};
 use libra_proto::types::{CommitLookup, CommitQuery, LockAnswer, LockReport, PLUGIN_PROTOCOL};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -48,8 +48,6 @@ const CALL_LIMIT: Duration = Duration::from_secs(3);
 const RANGER_PUSH_LIMIT: Duration = Duration::from_secs(20);
 /// Timeout for checking a policy. The check loads its tables, and may be the first use of their catalog.
 const BIND_LIMIT: Duration = Duration::from_secs(60);
-/// Timeout for a result key, for which the plug-in may have to list all partitions of a large table.
-const CACHE_REPORT_LIMIT: Duration = Duration::from_secs(30);
 /// Timeout for finding what a user owns, for which the plug-in reads all tables of all catalogs.
 const OWNED_LIMIT: Duration = Duration::from_secs(25);
 /// Timeout for sending a part of a file, which can exceed a megabyte.
@@ -111,6 +109,32 @@ pub struct SparkOperation {
     pub streams: Vec<StreamProgress>,
     /// Privileges that the operation lacked.
     pub missing_privileges: Vec<GrantMessage>,
+}
+
+impl SparkOperation {
+    /// What the operation has consumed, without the counts that a policy hides.
+    #[must_use]
+    pub fn visible_usage(&self) -> Usage {
+        let usage = Usage {
+            core_ms: self.core_ms,
+            read_bytes: self.read_bytes,
+            written_bytes: self.written_bytes,
+            written_files: self.written_files,
+            shuffle_bytes: self.shuffle_bytes,
+            spill_bytes: self.spill_bytes,
+            tasks: self.tasks,
+            failed_tasks: self.failed_tasks,
+            core_wait_ms: self.core_wait_ms,
+            preempted_tasks: self.preempted_tasks,
+            preempted_core_ms: self.preempted_core_ms,
+            ..Usage::default()
+        };
+        if self.policies.is_empty() {
+            usage
+        } else {
+            usage.with_counts_hidden()
+        }
+    }
 }
 
 /// A GRANT, a REVOKE or a change of a policy or owner that runs in Spark, and waits until Libra has committed it.
@@ -376,25 +400,6 @@ impl Client {
     ) -> Result<Vec<OperationName>, SparkError> {
         let waiting = self.call_plugin(Call::AllowLongWork(allowed), CALL_LIMIT);
         Ok(waiting.await?.unwrap_or_default())
-    }
-
-    /// The result key of a query that has sent its last response, or why it has none.
-    pub(super) async fn cache_report(&self, session: &str, operation: &str) -> CacheReport {
-        let call = Call::CacheReport(OperationKey { session, operation });
-        match self.call_plugin(call, CACHE_REPORT_LIMIT).await {
-            Ok(Some(Some(report))) => report,
-            Ok(None) => CacheReport::refused("Spark has no plug-in of Libra"),
-            Ok(Some(None)) | Err(_) => CacheReport::refused("Spark did not report its key"),
-        }
-    }
-
-    /// The notes of a load. It has succeeded also if Spark does not report them, so that is only one more note.
-    pub(super) async fn load_notes(&self, session: &str, operation: &str) -> Vec<String> {
-        let call = Call::LoadNotes(OperationKey { session, operation });
-        match self.call_plugin(call, FILE_PART_LIMIT).await {
-            Ok(notes) => notes.unwrap_or_default(),
-            Err(_) => vec!["Spark did not report whether the load has skipped lines".to_owned()],
-        }
     }
 
     /// Whether Spark may still run tasks of an operation. Generated code can ignore an interrupt, so tasks can run for
@@ -759,6 +764,7 @@ mod tests {
         STATEMENT_HEADER, USER_HEADER,
     };
     use super::super::session_messages as session;
+    use super::super::statement_end::{EndAnswer, EndRequest};
     use super::*;
 
     /// The plug-in's tests read the same files.
@@ -799,7 +805,8 @@ mod tests {
         check::<CommitLookup>("commit-lookup");
         check::<GuaranteeReport>("guarantee");
         check::<StoppedWrite>("stopped-write");
-        check::<CacheReport>("cache-report");
+        check::<EndRequest>("statement-end");
+        check::<EndAnswer>("end-report");
         check::<libra_proto::types::CacheRequest>("cache-request");
         check::<Operations>("operations");
         check::<GrantRequest>("grant-request");
@@ -846,11 +853,9 @@ mod tests {
             Call::Operations(0),
             Call::RunningTasks,
             Call::Profile(""),
-            Call::ErrorCauses(statement),
+            Call::StatementEnd(&read("statement-end")),
             Call::StatementLog(statement),
             Call::StoppedWrite(key),
-            Call::CacheReport(key),
-            Call::LoadNotes(key),
             Call::AllowLongWork(&[]),
             Call::NextGrantRequest,
             Call::AnswerGrant { id, answer },

@@ -21,6 +21,7 @@ use super::files::FileExchange;
 use super::probe_request::ProbeRequest;
 use super::pushed_state::{GrantMessage, PolicyMessage, PoolSettings, PushedState, Sender};
 use super::session_messages::{ChangesRequest, Open};
+use super::statement_end::EndRequest;
 use super::system_tables::RowsAnswer;
 
 /// Id of the Spark session for calls that are about the server. All nodes use the same id, so that these calls leave
@@ -55,11 +56,9 @@ pub(super) enum Call<'a> {
     RunningTasks,
     /// With the id of an operation.
     Profile(&'a str),
-    ErrorCauses(StatementKey<'a>),
+    StatementEnd(&'a EndRequest),
     StatementLog(StatementKey<'a>),
     StoppedWrite(OperationKey<'a>),
-    CacheReport(OperationKey<'a>),
-    LoadNotes(OperationKey<'a>),
     AllowLongWork(&'a [OperationName]),
     NextGrantRequest,
     AnswerGrant {

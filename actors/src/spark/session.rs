@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use libra_proto::registry::CacheReport;
 use libra_proto::registry::Incarnation;
 use libra_proto::spark::get_status_request::OperationStatusRequest;
 use libra_proto::spark::get_status_response::operation_status::OperationState;
@@ -128,7 +127,7 @@ impl SparkSession {
     }
 
     /// Whether Spark may still run tasks of an operation that has ended. Also true if Spark does not answer.
-    pub async fn may_have_tasks(&self, operation_id: &str) -> bool {
+    pub(crate) async fn may_have_tasks(&self, operation_id: &str) -> bool {
         self.client.may_have_tasks(operation_id).await
     }
 
@@ -155,20 +154,6 @@ impl SparkSession {
             part,
         };
         self.client.exchange_file(&exchange).await
-    }
-
-    /// The result key of a query that has sent its last response, or why it has none.
-    pub(crate) async fn cache_report(&self, operation_id: &str) -> CacheReport {
-        self.client
-            .cache_report(&self.session_id(), operation_id)
-            .await
-    }
-
-    /// What a load has skipped in its files, or has kept as text.
-    pub(crate) async fn load_notes(&self, operation_id: &str) -> Vec<String> {
-        self.client
-            .load_notes(&self.session_id(), operation_id)
-            .await
     }
 
     /// Removes an operation and all its responses from Spark. An operation that still runs is interrupted. It

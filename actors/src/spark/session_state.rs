@@ -19,7 +19,7 @@ use super::session_messages::{Changes, ChangesRequest, ObjectMessage, Open, Open
 const RESTORE_LIMIT: Duration = Duration::from_secs(60);
 /// Timeout for the plug-in's report of changes, after which the statement fails. The plug-in stores uploads and keys
 /// during this call, and the first such call takes seconds on a new server.
-const CHANGES_LIMIT: Duration = Duration::from_secs(60);
+pub(super) const CHANGES_LIMIT: Duration = Duration::from_secs(60);
 /// Timeout for that report during a move. It is short, because the session's calls are refused meanwhile. A failed move
 /// is tried again.
 const HANDOFF_LIMIT: Duration = Duration::from_secs(3);
@@ -142,21 +142,37 @@ impl SparkSession {
         known: Option<&SessionStateRecord>,
         handoff: Option<bool>,
     ) -> Result<SessionStateChange, SparkError> {
-        let since = known.filter(|known| !known.too_large);
-        let since = since.map_or(0, |known| known.last);
-        let request = ChangesRequest {
-            user: self.user_id().to_owned(),
-            session: self.session_id(),
-            since,
-            handoff,
-        };
+        let request = self.changes_request(known, handoff);
         let limit = handoff.map_or(CHANGES_LIMIT, |_| HANDOFF_LIMIT);
         let call = Call::SessionChanges(&request);
         let changes = self.client().call_plugin(call, limit).await?;
-        let changes: Changes = changes.flatten().ok_or_else(|| self.is_gone())?;
+        self.change_of(&request, changes.flatten())
+    }
+
+    pub(super) fn changes_request(
+        &self,
+        known: Option<&SessionStateRecord>,
+        handoff: Option<bool>,
+    ) -> ChangesRequest {
+        let since = known.filter(|known| !known.too_large);
+        ChangesRequest {
+            user: self.user_id().to_owned(),
+            session: self.session_id(),
+            since: since.map_or(0, |known| known.last),
+            handoff,
+        }
+    }
+
+    /// Converts the plug-in's answer. It has none if it does not know the session.
+    pub(super) fn change_of(
+        &self,
+        request: &ChangesRequest,
+        changes: Option<Changes>,
+    ) -> Result<SessionStateChange, SparkError> {
+        let changes = changes.ok_or_else(|| self.is_gone())?;
         let mut change = SessionStateChange {
             spark_session_id: self.session_id(),
-            since,
+            since: request.since,
             last: changes.last,
             kept: changes.kept,
             objects: changes.entries.into_iter().map(object_of).collect(),

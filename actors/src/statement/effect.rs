@@ -8,7 +8,7 @@ use libra_proto::registry::{StatementError, StatementRecord, StatementState, Wri
 use libra_proto::sql::{Effects, Steps, Writes, classify};
 use libra_proto::types::ErrorClass;
 
-use crate::spark::{SparkSession, VisibleChanges};
+use crate::spark::{EndPart, EndReport, SparkSession, VisibleChanges};
 
 use super::machine::{MAY_HAVE_WRITTEN, Stopped};
 
@@ -83,42 +83,65 @@ pub async fn end_of_cancelled(
     }
 }
 
-/// What a failed statement has written, and the error with its causes. Call this only after the operation has ended in Spark.
+/// What the plug-in must report about a statement that has not succeeded. `error` is absent after a cancellation.
+#[must_use]
+pub fn parts_of_failed(
+    statement: &StatementRecord,
+    error: Option<&StatementError>,
+) -> Vec<EndPart> {
+    let mut parts = vec![EndPart::Tasks];
+    if let Some(error) = error {
+        parts.extend(has_causes(error).then_some(EndPart::Causes));
+        parts.extend(evident_outcome(statement, error).map_or(Some(EndPart::Write), |_| None));
+    }
+    parts
+}
+
+fn has_causes(error: &StatementError) -> bool {
+    ErrorClass::of_name(&error.error_class).is_none() || !error.causes.is_empty()
+}
+
+/// What a failed statement has written, if that is known without the plug-in.
+fn evident_outcome(statement: &StatementRecord, error: &StatementError) -> Option<Written> {
+    match ErrorClass::of_name(&error.error_class) {
+        _ if !statement.can_write() => Some(Written::Unspecified),
+        Some(ErrorClass::OutcomeUnknown) => Some(Written::Unknown),
+        Some(ErrorClass::ClientLost | ErrorClass::Interrupted) => Some(Written::No),
+        _ => None,
+    }
+}
+
+/// What a failed statement has written, and the error with its causes. `report` has the [`parts_of_failed`], and was
+/// requested after the operation had ended in Spark.
 ///
 /// After a failure in the middle of a commit the error becomes `LIBRA_OUTCOME_UNKNOWN`, because Spark's own error would
 /// invite a retry.
-pub async fn end_of_failed(
-    spark: &SparkSession,
+#[must_use]
+pub fn end_of_failed(
+    report: &EndReport,
     statement: &StatementRecord,
     mut error: StatementError,
 ) -> (Written, StatementError) {
-    let fetched = std::mem::take(&mut error.causes);
-    let is_of_libra = ErrorClass::of_name(&error.error_class).is_some();
-    let (written, mut error) = outcome_of_failed(spark, statement, error).await;
-    if !is_of_libra || !fetched.is_empty() {
-        let (user, operation) = (&statement.user, &statement.operation_id);
-        error.causes = spark.visible_causes(user, operation, fetched).await;
+    let fetched = has_causes(&error).then(|| std::mem::take(&mut error.causes));
+    let (written, mut error) = outcome_of_failed(report, statement, error);
+    if let Some(fetched) = fetched {
+        error.causes = report.visible_causes(fetched);
     }
     (written, error)
 }
 
-async fn outcome_of_failed(
-    spark: &SparkSession,
+fn outcome_of_failed(
+    report: &EndReport,
     statement: &StatementRecord,
     error: StatementError,
 ) -> (Written, StatementError) {
-    if !statement.can_write() {
-        return (Written::Unspecified, error);
+    if let Some(written) = evident_outcome(statement, &error) {
+        return (written, error);
     }
-    match ErrorClass::of_name(&error.error_class) {
-        Some(ErrorClass::OutcomeUnknown) => return (Written::Unknown, error),
-        Some(ErrorClass::ClientLost | ErrorClass::Interrupted) => return (Written::No, error),
-        _ => {}
-    }
-    let Ok(Some(write)) = spark.stopped_write(&statement.operation_id).await else {
+    if !report.is_answered() {
         return (Written::Unknown, error);
-    };
-    let changes = write.map(|it| it.changes);
+    }
+    let changes = report.write().map(|it| it.changes);
     if changes == Some(VisibleChanges::InCommit) {
         let message = format!(
             "the write failed after its commit had begun: {}",

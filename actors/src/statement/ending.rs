@@ -6,8 +6,7 @@
 use std::time::Duration;
 
 use libra_proto::registry::{
-    Finish, RejectionCode, ResultManifest, SessionStateChange, StatementError, StatementState,
-    Written, command,
+    Finish, RejectionCode, ResultManifest, StatementError, StatementState, Written, command,
 };
 use libra_proto::sql::classify;
 use libra_proto::types::ErrorClass;
@@ -17,9 +16,9 @@ use tracing::{Instrument as _, Span};
 use crate::failpoint;
 use crate::lease::Owner;
 use crate::ports::{Proposed, ResultWriter, StoreError};
-use crate::spark::unknown_changes;
+use crate::spark::{EndPart, EndQuestions, EndReport, unknown_changes};
 
-use super::effect::end_of_failed;
+use super::effect::{end_of_failed, parts_of_failed};
 use super::machine::End;
 use super::runner::{CONTESTED_PAUSE, Outcome, Runner};
 use super::spans;
@@ -27,16 +26,35 @@ use super::spans;
 /// How long the release of an operation may take.
 const RELEASE_LIMIT: Duration = Duration::from_secs(5);
 
+/// What has become of a statement's operation when the statement ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum InSpark {
+    NotSent,
+    /// Spark has ended the operation. Unless it has succeeded, some of its tasks may still run.
+    Ended,
+    MayRun,
+}
+
 impl Runner {
     /// Commits the end of the statement, with retries until this succeeds. Then releases the operation in Spark.
     pub(super) async fn finish(
         &self,
         end: End,
         writer: Option<&mut dyn ResultWriter>,
-        leaves_orphan: bool,
+        in_spark: InSpark,
     ) -> Outcome {
         let span = spans::finish(&self.statement, self.epoch);
-        let committed = self.commit_end(end, writer, leaves_orphan);
+        let mut leaves_orphan = in_spark == InSpark::MayRun;
+        let committed = async {
+            if self.fence.pass().await == Owner::Another {
+                return Outcome::NotOurs;
+            }
+            let is_whole = writer.as_ref().is_some_and(|it| !it.stored().truncated);
+            let parts = self.parts_of(&end, is_whole, in_spark);
+            let report = Box::pin(self.end_report(parts.clone())).await;
+            leaves_orphan |= parts.contains(&EndPart::Tasks) && report.may_have_tasks();
+            Box::pin(self.commit_end(end, writer, (report, &parts), leaves_orphan)).await
+        };
         let outcome = committed.instrument(span).await;
         failpoint::hit("committed-not-released");
         // The registry's answer may arrive long after the commit, when the session may have another owner. So check
@@ -52,30 +70,26 @@ impl Runner {
         &self,
         end: End,
         mut writer: Option<&mut dyn ResultWriter>,
+        (mut report, parts): (EndReport, &[EndPart]),
         leaves_orphan: bool,
     ) -> Outcome {
-        if self.fence.pass().await == Owner::Another {
-            return Outcome::NotOurs;
-        }
-        let (end, session_state) = match self.session_changes().await {
+        let (end, session_state) = match report.take_changes() {
             Ok(changes) => (end, changes),
-            Err(_) if end != End::Succeeded => (end, None),
-            Err(reason) => (
-                End::Failed(unknown_changes(&reason), Written::Unknown),
-                None,
-            ),
+            Err(error) => {
+                let reason = error.error.message;
+                tracing::debug!(job_id = %self.job(), reason, "cannot read the session's state from Spark");
+                match end {
+                    End::Succeeded => (
+                        End::Failed(unknown_changes(&reason), Written::Unknown),
+                        None,
+                    ),
+                    other => (other, None),
+                }
+            }
         };
-        let is_whole =
-            end == End::Succeeded && writer.as_ref().is_some_and(|it| !it.stored().truncated);
-        let mut cache = None;
-        if is_whole && self.statement.active_lookup().is_some() {
-            let report = Box::pin(self.spark.cache_report(&self.statement.operation_id));
-            cache = Some(Box::new(report.await));
-        }
-        let mut notes = Vec::new();
-        if end == End::Succeeded && self.names_staged_file() {
-            notes = Box::pin(self.spark.load_notes(&self.statement.operation_id)).await;
-        }
+        let has = |part| end == End::Succeeded && parts.contains(&part);
+        let cache = has(EndPart::Cache).then(|| Box::new(report.cache()));
+        let notes = has(EndPart::Notes).then(|| report.notes());
         // A statement that has succeeded in Spark has written, even if its result is lost here.
         let mut written = Written::Yes;
         let (state, result, error) = match (end, &mut writer) {
@@ -115,7 +129,7 @@ impl Runner {
                 (StatementState::Failed, None, Some(error))
             }
             (End::FailedInSpark(error), _) => {
-                let end = Box::pin(end_of_failed(&self.spark, &self.statement, error)).await;
+                let end = end_of_failed(&report, &self.statement, error);
                 written = end.0;
                 (StatementState::Failed, None, Some(end.1))
             }
@@ -135,7 +149,8 @@ impl Runner {
             leaves_orphan,
             session_state,
             cache,
-            notes,
+            notes: notes.unwrap_or_default(),
+            usage: report.usage(),
             written: written.into(),
             ..Finish::default()
         };
@@ -147,23 +162,37 @@ impl Runner {
         result.truncated && result.streamed_rows == 0 && self.statement.max_rows == 0
     }
 
-    /// What the statement has changed in its session. `None` if the statement cannot change the session, or if no
-    /// plug-in records the changes. An error says why Spark did not report the changes.
-    async fn session_changes(&self) -> Result<Option<SessionStateChange>, String> {
-        if !classify(&self.statement.code).may_change_session() {
-            return Ok(None);
-        }
-        let id = self.statement.session_id.parse().ok();
-        let view = id.and_then(|id| self.ports.registry.session(&id));
-        let Some(view) = view.filter(|view| view.session.keeps_state) else {
-            return Ok(None);
+    /// What the plug-in must report about this end. `is_whole` tells whether all rows are stored.
+    fn parts_of(&self, end: &End, is_whole: bool, in_spark: InSpark) -> Vec<EndPart> {
+        let mut parts = match end {
+            End::Succeeded => vec![EndPart::Usage],
+            End::FailedInSpark(error) => parts_of_failed(&self.statement, Some(error)),
+            End::Cancelled | End::Failed(..) => parts_of_failed(&self.statement, None),
         };
-        let changes = self.spark.state_changes(view.state.as_deref());
-        let changes = changes.await.map_err(|error| error.error.message);
-        if let Err(reason) = &changes {
-            tracing::debug!(job_id = %self.job(), reason, "cannot read the session's state from Spark");
+        if *end == End::Succeeded {
+            let is_cacheable = is_whole && self.statement.active_lookup().is_some();
+            parts.extend(is_cacheable.then_some(EndPart::Cache));
+            parts.extend(self.names_staged_file().then_some(EndPart::Notes));
         }
-        changes.map(Some)
+        if in_spark != InSpark::Ended {
+            parts.retain(|it| !matches!(it, EndPart::Tasks | EndPart::Usage));
+        }
+        parts
+    }
+
+    /// Also asks for the changes of the session, if the statement can make any and a plug-in records them.
+    async fn end_report(&self, parts: Vec<EndPart>) -> EndReport {
+        let statement = &self.statement;
+        let id = statement.session_id.parse().ok();
+        let id = id.filter(|_| classify(&statement.code).may_change_session());
+        let view = id.and_then(|id| self.ports.registry.session(&id));
+        let view = view.filter(|view| view.session.keeps_state);
+        let questions = EndQuestions {
+            wants_changes: view.is_some(),
+            known_state: view.as_ref().and_then(|it| it.state.as_deref()),
+            ..EndQuestions::new(&statement.user, &statement.operation_id, parts)
+        };
+        self.spark.end_report(questions).await
     }
 
     /// Proposes a command about this statement until the registry answers.

@@ -15,6 +15,7 @@ use crate::handoff::{move_session_away, new_owner};
 use crate::lease::Owner;
 use crate::ports::Proposed;
 
+use super::ending::InSpark;
 use super::machine::End;
 use super::runner::{Outcome, Runner};
 
@@ -32,7 +33,7 @@ impl Runner {
             return outcome;
         }
         let end = End::Failed(ErrorClass::ResultLost.error(cause), Written::Unknown);
-        self.finish(end, None, true).await
+        self.finish(end, None, InSpark::MayRun).await
     }
 
     /// Moves the session to a node that may be able to store the result, with retries until the outcome is

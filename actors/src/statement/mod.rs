@@ -25,7 +25,7 @@ pub(crate) mod spans;
 mod stop;
 mod watcher;
 
-pub use effect::{end_of_cancelled, end_of_failed};
+pub use effect::{end_of_cancelled, end_of_failed, parts_of_failed};
 pub use files::STAGED_PREFIX;
 pub(crate) use orphans::{Cleaned, clean_up};
 pub(crate) use runner::{Outcome, Ports, Runner};

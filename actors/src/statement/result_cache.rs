@@ -7,7 +7,7 @@ use crate::failpoint;
 use crate::lease::Owner;
 use crate::ports::ResultPart;
 use crate::spark::poison::is_skipped;
-use crate::spark::{Body, Response};
+use crate::spark::{Body, EndPart, EndQuestions, Response};
 
 impl Runner {
     /// Whether the response says that the plug-in has skipped the query. Such a response is never stored, so a later
@@ -21,7 +21,9 @@ impl Runner {
     pub(super) async fn report_skip(&self) -> Outcome {
         // Ask the plug-in for the key: the response could be forged, because users choose column names. Without a key,
         // the query runs.
-        let report = self.spark.cache_report(&self.statement.operation_id).await;
+        let (user, operation) = (&self.statement.user, &self.statement.operation_id);
+        let questions = EndQuestions::new(user, operation, vec![EndPart::Cache]);
+        let report = self.spark.end_report(questions).await.cache();
         let mut unreadable_job = 0;
         if let Some((job, manifest)) = self
             .ports

@@ -28,6 +28,7 @@ use crate::spark::{
 };
 
 use super::effect::{Evidence, ask_spark, when_stopped};
+use super::ending::InSpark;
 use super::failure::{failure_of, known, not_stored};
 use super::machine::{
     Action, End, Event, Failure, Intents, Limits, Machine, Now, RecoveryState, Stopped,
@@ -198,7 +199,7 @@ impl Runner {
             }
             Err(cause) => {
                 let end = End::Failed(ErrorClass::ResultLost.error(cause), Written::Unknown);
-                self.finish(end, None, true).await
+                self.finish(end, None, InSpark::MayRun).await
             }
         })
     }
@@ -274,10 +275,14 @@ impl Runner {
             let action = machine.on(event, self.now(begun));
             event = match action {
                 Action::Finish { end, leaves_orphan } => {
-                    let goes_on = leaves_orphan
-                        || writer.stored().truncated
-                        || (machine.has_sent() && self.leaves_tasks(&end).await);
-                    return self.finish(end, Some(writer), goes_on).await;
+                    let progress = if leaves_orphan || writer.stored().truncated {
+                        InSpark::MayRun
+                    } else if machine.has_sent() {
+                        InSpark::Ended
+                    } else {
+                        InSpark::NotSent
+                    };
+                    return self.finish(end, Some(writer), progress).await;
                 }
                 Action::SessionLost { reason, never_sent } => {
                     return Outcome::SessionLost { reason, never_sent };
@@ -302,13 +307,6 @@ impl Runner {
                 }
             };
         }
-    }
-
-    /// Whether tasks may still run, although Spark has ended the operation with `end`. A successful operation leaves no
-    /// tasks, so Spark is not asked in that case.
-    async fn leaves_tasks(&self, end: &End) -> bool {
-        let operation = &self.statement.operation_id;
-        *end != End::Succeeded && Box::pin(self.spark.may_have_tasks(operation)).await
     }
 
     fn now(&self, begun: Instant) -> Now {

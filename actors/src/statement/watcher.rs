@@ -17,9 +17,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::lease::{Fence, Owner};
 use crate::ports::{Proposed, ResultPart};
-use crate::spark::{Body, OperationState, SparkError, SparkErrorKind, SparkSession, StreamState};
+use crate::spark::{
+    Body, EndQuestions, OperationState, SparkError, SparkErrorKind, SparkSession, StreamState,
+};
 
-use super::effect::{end_of_cancelled, end_of_failed};
+use super::effect::{end_of_cancelled, end_of_failed, parts_of_failed};
 use super::machine::{Intents, Limits};
 use super::orphans::{Cleaned, end_operation};
 use super::runner::{Outcome, Ports};
@@ -323,14 +325,16 @@ impl Watcher {
         error: Option<StatementError>,
     ) -> Option<Outcome> {
         // After a success, an operation has no tasks left.
-        let leaves_orphan = state != StatementState::Succeeded
-            && self
-                .spark
-                .may_have_tasks(&self.statement.operation_id)
-                .await;
+        let parts = match state {
+            StatementState::Succeeded => Vec::new(),
+            _ => parts_of_failed(&self.statement, error.as_ref()),
+        };
+        let questions =
+            EndQuestions::new(&self.statement.user, &self.statement.operation_id, parts);
+        let report = self.spark.end_report(questions).await;
         let (written, error) = match error {
             Some(error) => {
-                let (written, error) = end_of_failed(&self.spark, &self.statement, error).await;
+                let (written, error) = end_of_failed(&report, &self.statement, error);
                 (written, Some(error))
             }
             None => (Written::Unspecified, None),
@@ -341,7 +345,7 @@ impl Watcher {
             epoch: self.epoch.0,
             state: state.into(),
             error,
-            leaves_orphan,
+            leaves_orphan: report.may_have_tasks(),
             ..Finish::default()
         };
         match self

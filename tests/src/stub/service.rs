@@ -22,7 +22,7 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Request, Response, Status};
 
 use super::convert::{self, caller};
-use super::engine::{Attached, Engine, Millis, RpcError, plug_in_call, plug_in_result};
+use super::engine::{Attached, Engine, Millis, RpcError, plug_in_call, plug_in_result, result_in};
 use super::faults::{Lose, Method};
 use super::lake::{self, Process};
 use super::shared::Shared;
@@ -335,9 +335,13 @@ impl SparkConnectService for Service {
                 .with(|engine, now| engine.call_plug_in(now, &operation));
             if let Some(process) = self.process()
                 && let Some(call) = plug_in_call(&operation)
-                && let Some(result) = process.result_of(&call).await
             {
-                pairs = plug_in_result(&result);
+                if let Some(result) = process.result_of(&call).await {
+                    pairs = plug_in_result(&result);
+                } else if let Some(mut result) = result_in(&pairs) {
+                    process.complete_end_report(&call, &mut result);
+                    pairs = plug_in_result(&result);
+                }
             }
             return Ok(Response::new(ConfigResponse {
                 pairs,

@@ -9,7 +9,8 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use http_body_util::BodyExt as _;
 use libra_actors::spark::{
-    MAX_OPERATION_START_TIME, NEEDS_STATEMENT_TRAILER, SparkError, SparkErrorKind, classify,
+    EndPart, EndQuestions, MAX_OPERATION_START_TIME, NEEDS_STATEMENT_TRAILER, SparkError,
+    SparkErrorKind, classify,
 };
 use libra_middleware::{Failure, named_pool, statement_tags};
 use libra_proto::registry::{StatementRecord, StatementState, Written};
@@ -703,7 +704,8 @@ impl Listener for Analysis {
         let (asking, asked) = oneshot::channel::<()>();
         tokio::spawn(async move {
             let (spark, id) = (upstream.spark(), &operation.operation_id);
-            error.causes = spark.visible_causes(&upstream.user, id, Vec::new()).await;
+            let questions = EndQuestions::new(&upstream.user, id, vec![EndPart::Causes]);
+            error.causes = spark.end_report(questions).await.visible_causes(Vec::new());
             drop(asking);
             operation.failed = Some(error);
             if let Err(error) = services

@@ -11,7 +11,7 @@ use futures::FutureExt as _;
 use libra_actors::ports::ProgressReporter as _;
 use libra_actors::probes::Prober;
 use libra_actors::spark::{OperationState, SparkError, unknown_changes};
-use libra_actors::statement::{end_of_cancelled, end_of_failed};
+use libra_actors::statement::{end_of_cancelled, end_of_failed, parts_of_failed};
 use libra_proto::registry::{StatementError, StatementRecord, StatementState, Written};
 use libra_proto::types::{ErrorClass, JobId, SessionId};
 use libra_storage::live::LiveStatuses;
@@ -386,12 +386,19 @@ impl OperationStream {
                 }
                 is_superseded
             };
-            let changes = if may_change_session {
-                upstream.state_changes().await.map(Some)
+            let (state, error) = if is_cancelled {
+                end_of_cancelled(&upstream.spark(), &record, error.as_ref()).await
             } else {
-                Ok(None)
+                (state, error)
             };
-            let changes = match changes {
+            let parts = match state {
+                StatementState::Succeeded => Vec::new(),
+                _ => parts_of_failed(&record, error.as_ref()),
+            };
+            let mut report = upstream
+                .end_report(&record, parts, may_change_session)
+                .await;
+            let changes = match report.take_changes() {
                 Ok(changes) => changes,
                 Err(_) if has_no_changes || state != StatementState::Succeeded => None,
                 Err(lost) => {
@@ -418,19 +425,12 @@ impl OperationStream {
                     .await;
                 return is_superseded().then(status::session_moves);
             }
-            let spark = upstream.spark();
-            let (state, error) = if is_cancelled {
-                end_of_cancelled(&spark, &record, error.as_ref()).await
-            } else {
-                (state, error)
-            };
-            let failure = async { Some(end_of_failed(&spark, &record, error?).await) };
-            let (failure, keeps_slot) = tokio::join!(Box::pin(failure), spark.may_have_tasks(id));
+            let failure = error.map(|error| end_of_failed(&report, &record, error));
             let status = status.map(|it| operations.error_for_client(&it, failure.as_ref()));
             let is_unknown = matches!(failure, Some((Written::Unknown, _)));
             services
                 .operations
-                .end_operation(attempt, state, failure, keeps_slot, changes)
+                .end_operation(attempt, state, failure, report.may_have_tasks(), changes)
                 .await;
             if is_superseded() {
                 return Some(status::session_moves());

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_actors::spark::{
-    Client, ClientOptions, SparkError, SparkSession, supports_operation_status,
+    Client, ClientOptions, EndPart, EndQuestions, EndReport, SparkError, SparkSession,
+    supports_operation_status,
 };
 use libra_middleware::Failure;
 use libra_proto::registry::{
@@ -83,6 +84,22 @@ impl Upstream {
     pub(super) async fn state_changes(&self) -> Result<SessionStateChange, SparkError> {
         let known = self.services.sessions.session_state(&self.id);
         self.spark().state_changes(known.as_deref()).await
+    }
+
+    /// Asks the plug-in about a statement that has ended, and perhaps for the changes that the registry does not have.
+    pub(super) async fn end_report(
+        &self,
+        statement: &StatementRecord,
+        parts: Vec<EndPart>,
+        wants_changes: bool,
+    ) -> EndReport {
+        let known = self.services.sessions.session_state(&self.id);
+        let questions = EndQuestions {
+            wants_changes,
+            known_state: known.as_deref(),
+            ..EndQuestions::new(&statement.user, &statement.operation_id, parts)
+        };
+        self.spark().end_report(questions).await
     }
 
     pub(super) fn spark_user(&self) -> SparkUser<'_> {

@@ -49,27 +49,11 @@ impl StatementService {
     /// plug-in.
     pub(crate) fn measured_usage(&self, server: &str, operation_id: &str) -> Option<MeasuredUsage> {
         let operation = self.servers.spark_operation(server, operation_id)?;
-        let mut measured = MeasuredUsage {
-            usage: Usage {
-                core_ms: operation.core_ms,
-                read_bytes: operation.read_bytes,
-                written_bytes: operation.written_bytes,
-                written_files: operation.written_files,
-                shuffle_bytes: operation.shuffle_bytes,
-                spill_bytes: operation.spill_bytes,
-                tasks: operation.tasks,
-                failed_tasks: operation.failed_tasks,
-                core_wait_ms: operation.core_wait_ms,
-                preempted_tasks: operation.preempted_tasks,
-                preempted_core_ms: operation.preempted_core_ms,
-                ..Usage::default()
-            },
+        let measured = MeasuredUsage {
+            usage: operation.visible_usage(),
             has_tasks: operation.running_tasks > 0,
             is_bound: !operation.policies.is_empty(),
         };
-        if measured.is_bound {
-            measured.usage = measured.usage.with_counts_hidden();
-        }
         let uses_tables = !(operation.reads.is_empty() && operation.writes.is_empty());
         (measured.has_tasks
             || measured.usage != Usage::default()

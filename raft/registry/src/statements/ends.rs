@@ -102,6 +102,11 @@ impl Step<'_> {
             self.registry
                 .update_statement(job, |it| it.notes.clone_from(&command.notes));
         }
+        if let Some(usage) = &command.usage
+            && self.registry.feature_level() >= FOURTH_LEVEL
+        {
+            self.record_usage_at_end(job, usage);
+        }
         self.confirm_at_end(job, command);
         self.record_state_report(job, is_reported);
         self.end_in_epoch(command.epoch, job, end);

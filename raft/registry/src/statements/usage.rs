@@ -1,12 +1,29 @@
 //! Records what statements have consumed, and the progress of their streaming queries.
 
-use libra_proto::registry::{RecordUsage, StatementState, Usage};
+use libra_proto::registry::{RecordUsage, StatementState, StatementUsage, Usage};
 use libra_proto::types::{JobId, SECOND_LEVEL, THIRD_LEVEL};
 
 use super::streams::record_running_total;
 use crate::apply::{Outcome, Step, done};
 
 impl Step<'_> {
+    /// Records what Spark has reported at a statement's end, so that each node shows it together with the rows.
+    pub(crate) fn record_usage_at_end(&mut self, job: JobId, entry: &StatementUsage) {
+        let usage = self.registry.storable_usage(entry.usage);
+        self.registry
+            .charge_statement(job, usage.unwrap_or_default().core_ms, self.now);
+        self.registry.update_statement(job, |statement| {
+            for policy in &entry.policies {
+                if !statement.policies.contains(policy) {
+                    statement.policies.push(policy.clone());
+                }
+            }
+            let is_free = statement.policies.is_empty();
+            statement.usage = usage.map(|it| if is_free { it } else { it.with_counts_hidden() });
+            statement.small_query = entry.small_query && is_free;
+        });
+    }
+
     /// Records the final usage of each ended statement once, and the interim usage of running statements. All other
     /// entries are left out. Charges the pools for the new core time.
     pub(crate) fn record_usage(&mut self, command: &RecordUsage) -> Outcome {

@@ -39,7 +39,7 @@ pub use caller::{Caller, SessionKey};
 pub use error::{QueryContext, RpcError, SparkError};
 pub use execute::{Attached, Execute};
 pub use ledger::{Execution, Ledger, Outcome, Probe, Written};
-pub(super) use plug_in::{plug_in_call, plug_in_result};
+pub(super) use plug_in::{plug_in_call, plug_in_result, result_in};
 pub use response::{Kind, Outgoing, StreamId};
 pub use script::{Ending, Script, Writes};
 pub use settings::{Profile, Settings};

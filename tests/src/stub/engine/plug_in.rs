@@ -28,6 +28,12 @@ pub(in crate::stub) fn plug_in_result(result: &Value) -> Vec<KeyValue> {
     }]
 }
 
+/// The result that a response carries.
+pub(in crate::stub) fn result_in(pairs: &[KeyValue]) -> Option<Value> {
+    let result = pairs.iter().find(|it| it.key == RESULT_KEY)?;
+    serde_json::from_str(result.value.as_deref()?).ok()
+}
+
 impl Engine {
     /// Answers a call of Libra to its plug-in. Without a result, it returns the default value of the key, as a Spark without
     /// the plug-in does.
@@ -59,7 +65,7 @@ impl Engine {
             "statement-log" if self.has_run(argument["operation"].as_str()?) => {
                 Some(self.settings.log.clone())
             }
-            "error-causes" => self.settings.causes.clone(),
+            "statement-end" => Some(self.end_report(argument)),
             "open-session" if self.settings.keeps_state => Some(self.open_state(argument)),
             "open-session" => {
                 Some(json!({"isTracked": false, "notRestored": [], "environment": ""}))
@@ -93,6 +99,20 @@ impl Engine {
             }
             _ => None,
         }
+    }
+
+    /// The stub has no result cache and reads no files, so these parts are missing.
+    fn end_report(&self, request: &Value) -> Value {
+        let operation = request["operation"].as_str().unwrap_or_default();
+        let parts = request["parts"].as_array();
+        let wants_usage = parts.is_some_and(|it| it.contains(&json!("usage")));
+        let operations = self.settings.operations.as_ref().filter(|_| wants_usage);
+        json!({
+            "changes": request.get("changes").and_then(|it| self.state_changes(it)),
+            "causes": self.settings.causes.clone().unwrap_or(json!([])),
+            "hasTasks": self.running_tasks().contains_key(operation),
+            "usage": operations.map(|it| &it["operations"][operation]),
+        })
     }
 
     /// The operations that have a task in Spark's scheduler: each has one.

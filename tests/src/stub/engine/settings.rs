@@ -93,7 +93,7 @@ pub struct Settings {
     pub plans: Value,
     /// What Libra's plug-in reports as the log of each statement.
     pub log: Value,
-    /// What Libra's plug-in reports as the causes of each error. `None` = it does not answer.
+    /// What Libra's plug-in reports as the causes of each error.
     pub causes: Option<Value>,
     /// What Libra's plug-in reports about all operations. `None` = it does not know them, and runs statements without a
     /// pushed state.

@@ -114,16 +114,23 @@ impl Process {
             ),
             "find-commit" => json!(self.lake.find_commit(&from_value(argument).ok()?)?),
             "block-commit" => json!(self.lake.block_commit(&from_value(argument).ok()?)?),
-            "stopped-write" => {
-                let it = self.stopped(
-                    argument["session"].as_str()?,
-                    argument["operation"].as_str()?,
-                )?;
-                let changes = if it.is_in_commit { "in-commit" } else { "none" };
-                json!({"changes": changes, "isEnding": !it.has_ended})
-            }
+            "stopped-write" => self.stopped_write(&argument)?,
             _ => return None,
         })
+    }
+
+    /// Adds the state of a write to the engine's report about the end of a statement.
+    pub(in crate::stub) fn complete_end_report(&self, call: &Value, report: &mut Value) {
+        let parts = call["argument"]["parts"].as_array();
+        if call["call"] == "statement-end" && parts.is_some_and(|it| it.contains(&json!("write"))) {
+            report["write"] = json!(self.stopped_write(&call["argument"]));
+        }
+    }
+
+    fn stopped_write(&self, key: &Value) -> Option<Value> {
+        let it = self.stopped(key["session"].as_str()?, key["operation"].as_str()?)?;
+        let changes = if it.is_in_commit { "in-commit" } else { "none" };
+        Some(json!({"changes": changes, "isEnding": !it.has_ended}))
     }
 
     async fn exchange(&self, answer: LockAnswer) -> LockReport {

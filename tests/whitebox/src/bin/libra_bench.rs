@@ -11,7 +11,7 @@ use clap::{Parser, Subcommand};
 use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
 use libra_whitebox::bench::{
-    apply, catalog_identity, cluster, failover, gateways, insights, mixed, policies, python,
+    apply, catalog_identity, cluster, everyday, failover, insights, mixed, policies, python,
     reservations, result_cache, scale, small_queries, start, system_tables, thrift, warehouse,
 };
 use tokio::runtime::Runtime;
@@ -46,8 +46,8 @@ enum Benchmark {
     Insights(insights::Options),
     /// Hive's JDBC driver on Libra and on Spark's Thrift Server. Needs SPARK_HOME and Maven.
     Thrift,
-    /// Latency and throughput of three ports beside Spark's Thrift Server, with default settings.
-    Gateways(gateways::Options),
+    /// Everyday work through each port, and a dbt project, beside plain Spark Connect and Spark's Thrift Server.
+    Everyday(everyday::Options),
     /// From the launch of a Spark server to its first answer, with and without the class archive.
     Start(start::Options),
     /// `libra admin apply` with 20,000 grants beside 200 single grants, on three nodes and the stub.
@@ -87,7 +87,7 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
         Benchmark::Failover(options) => failover::run(options).boxed_local(),
         Benchmark::Apply => apply::run().boxed_local(),
         Benchmark::Thrift => thrift::run().boxed_local(),
-        Benchmark::Gateways(options) => gateways::run(options).boxed_local(),
+        Benchmark::Everyday(options) => everyday::run(options).boxed_local(),
         Benchmark::ResultCache(options) => result_cache::run(options).boxed_local(),
         Benchmark::Policies(options) => policies::run(options).boxed_local(),
         Benchmark::Python(options) => python::run(options).boxed_local(),

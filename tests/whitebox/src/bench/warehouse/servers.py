@@ -1,18 +1,16 @@
 """The servers that are compared, and their clients. Each server starts when a case first needs it."""
 
 import os
-import socket
 import subprocess
-import time
 from collections import Counter
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager
 from functools import cache
-from threading import Thread
 
 import data
 from host import ask, is_selected
 from libra_kit import Rest, fetch_json, spark_session
 from libra_kit.benchmark import Jvm
+from libra_kit.metastore_proxy import MetastoreProxy
 from pyhive import hive
 
 CATALOG_CALL_SECONDS = 0.005
@@ -33,37 +31,6 @@ FORMAT_SETTINGS = {
 }
 
 
-class CatalogProxy:
-    """Delays the calls of one Spark server to the metastore, and appends their names to `calls`."""
-
-    # A call in Thrift's binary protocol begins with these bytes, the length of its name, and the name.
-    CALL = b"\x80\x01\x00\x01"
-
-    def __init__(self, metastore_port, calls):
-        self.metastore_port, self.calls = metastore_port, calls
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.uri = f"thrift://127.0.0.1:{self.listener.getsockname()[1]}"
-        Thread(target=self.accept, daemon=True).start()
-
-    def accept(self):
-        while True:
-            ends = [self.listener.accept()[0], socket.create_connection(("127.0.0.1", self.metastore_port))]
-            for direction in (ends, ends[::-1]):
-                Thread(target=self.forward, args=direction, daemon=True).start()
-
-    def forward(self, source, target):
-        with suppress(OSError):
-            target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            # A client waits for each answer, so a call never begins inside a chunk.
-            while chunk := source.recv(1 << 16):
-                if chunk.startswith(self.CALL):
-                    self.calls.append(chunk[8 : 8 + int.from_bytes(chunk[4:8], "big")].decode())
-                    time.sleep(CATALOG_CALL_SECONDS)
-                target.sendall(chunk)
-        with suppress(OSError):
-            target.shutdown(socket.SHUT_RDWR)
-
-
 class Spark(Jvm):
     """A server of a `SparkKind`. Without the warehouse, it has its catalog in memory, and no delays."""
 
@@ -71,7 +38,7 @@ class Spark(Jvm):
         self.name, self.catalog_calls = name, []
         settings, class_path = dict(SETTINGS), data.classes()
         if has_warehouse:
-            hadoop = data.HADOOP_SETTINGS | {"hive.metastore.uris": CatalogProxy(data.metastore(), self.catalog_calls).uri}
+            hadoop = data.HADOOP_SETTINGS | {"hive.metastore.uris": MetastoreProxy(data.metastore(), CATALOG_CALL_SECONDS, self.catalog_calls).uri}
             settings |= {f"spark.hadoop.{key}": value for key, value in hadoop.items()}
             settings |= {"spark.sql.catalogImplementation": "hive", "spark.sql.warehouse.dir": data.url(data.ROOT)}
             if is_selected("delta") or is_selected("iceberg"):

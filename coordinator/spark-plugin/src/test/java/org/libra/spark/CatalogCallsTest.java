@@ -1,5 +1,13 @@
 package org.libra.spark;
 
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
+import java.util.UUID;
+import java.util.function.Function;
+import org.apache.spark.sql.api.java.UDF0;
+import org.apache.spark.sql.catalyst.catalog.ExternalCatalogWithListener;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.libra.spark.compat.HiveClients;
 import static org.junit.jupiter.api.Assertions.assertAll;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
@@ -35,7 +43,7 @@ import org.sparkproject.connect.grpc.Context;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
-/** The calls to a Hive metastore that authorization adds to those of plain Spark. */
+/** The calls to a Hive metastore, beside those of plain Spark. */
 class CatalogCallsTest {
   /** The number of tables in each schema. */
   private static final Map<String, Integer> SIZES = Map.of("small", 4, "large", 10);
@@ -261,6 +269,68 @@ class CatalogCallsTest {
                   });
             });
     assertAll(checks);
+  }
+
+  @Test
+  void aStatementAsksEachQuestionOnceBetweenItsLocks() {
+    assumeTrue(RemoteWarehouse.HAS_HIVE);
+    Session admin = user("admin");
+    String totals = " AS SELECT id, count(*) n FROM model GROUP BY id";
+    admin.run("CREATE VIEW replaced" + totals);
+    List<Executable> checks = new ArrayList<>();
+    Map.of(
+            "SELECT * FROM model JOIN model USING (id)",
+            2,
+            "DESCRIBE model",
+            2,
+            "SHOW TABLE EXTENDED IN large LIKE '*'",
+            3,
+            "CREATE OR REPLACE VIEW replaced" + totals,
+            8,
+            "CREATE TABLE totals USING parquet" + totals,
+            8)
+        .forEach(
+            (sql, limit) -> {
+              Calls calls = server.inMode("OFF", () -> Calls.of(() -> admin.run(sql)));
+              checks.add(() -> assertTrue(calls.count("catalog.") <= limit, sql + ": " + calls));
+            });
+    assertAll(checks);
+  }
+
+  @Test
+  void aListOfTheCatalogApiLoadsItsTablesTogether() {
+    assumeTrue(RemoteWarehouse.HAS_HIVE);
+    Function<Session, Object> list =
+        it -> it.as(() -> Errors.orThrow(() -> it.spark().catalog().listTables("large")).toJSON().collectAsList());
+    Object expected = list.apply(plain);
+    Calls calls = Calls.of(() -> assertEquals(expected, list.apply(user("admin"))));
+    assertTrue(calls.count("catalog.") <= 4, calls.toString());
+    String extended = "SHOW TABLE EXTENDED IN large LIKE '*'";
+    assertEquals(plain.run(extended), user("admin").run(extended));
+  }
+
+  /** The function drops a table as another program would: no part of the plug-in sees it. */
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      textBlock =
+          """
+          BEGIN TABLE gone; SELECT drop_it(); TABLE gone; END | TABLE_OR_VIEW_NOT_FOUND
+          INSERT INTO gone SELECT drop_it() FROM range(1)     | dropped, renamed or changed
+          """)
+  void theNextPartOfAScriptAndACommitAskAnew(String sql, String error) {
+    assumeTrue(RemoteWarehouse.HAS_HIVE);
+    plain.run("CREATE TABLE gone (id INT) USING parquet LOCATION '" + UUID.randomUUID() + "'");
+    Session admin = server.session("admin");
+    UDF0<Integer> dropIt =
+        () -> {
+          new HiveClients(((ExternalCatalogWithListener) metastore).unwrapped())
+              .dropKeepingFiles(metastore.getTable("default", "gone"));
+          return 1;
+        };
+    admin.spark().udf().register("drop_it", dropIt, DataTypes.IntegerType);
+    String answer = admin.attempt(sql);
+    assertTrue(answer.contains(error), answer);
   }
 
   @Test

@@ -336,6 +336,19 @@ class LakeSmallQueriesTest {
   }
 
   @Test
+  void aSmallWriteHasOneOrdinaryJob() {
+    String totals = " SELECT day, sum(id) total FROM d GROUP BY day";
+    for (String table : List.of("totals USING delta", "ice.s.totals USING iceberg")) {
+      String name = table.split(" ")[0];
+      for (String write : List.of("CREATE OR REPLACE TABLE " + table + " AS", "INSERT INTO " + name)) {
+        Run run = server.collect(admin, write + totals);
+        assertTrue(run.otherJobs() == 1 && !run.rows().contains("ERROR"), write + ": " + run);
+      }
+      assertEquals(plain.run(totals + " UNION ALL" + totals), plain.run("TABLE " + name));
+    }
+  }
+
+  @Test
   void aUsersOwnWorkOnTheLogIsNoSmallJob() {
     Run costly = server.collect(admin, "SELECT sum(id) FROM d WHERE size(sequence(0, day)) = 2");
     assertEquals("[145]", costly.rows());

@@ -55,7 +55,7 @@ class LibraInterceptorTest {
         List.of("java.lang.IllegalArgumentException: unknown call: other"), ask(VERSION, "other"));
     assertEquals(
         List.of("java.io.IOException: expected OperationKey, but got null"),
-        ask(VERSION, "cache-report"));
+        ask(VERSION, "stopped-write"));
   }
 
   /**

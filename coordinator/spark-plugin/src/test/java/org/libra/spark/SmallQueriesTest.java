@@ -143,7 +143,8 @@ class SmallQueriesTest {
       quoteCharacter = '"',
       textBlock =
           """
-          1 | SELECT 1
+          0 | SELECT 1, array(named_struct('a', NULL)), 1.50, version() UNION ALL SELECT 2, NULL, 10.125, 'b'
+          1 | SELECT explode(array(1, 2))
           1 | SELECT shop, sum(price), count(DISTINCT item), sort_array(collect_set(day)) FROM cheap GROUP BY ROLLUP (shop) ORDER BY 1
           1 | SELECT city, count(*), max(name), avg(item) FILTER (WHERE id > 9) FROM sales JOIN shops USING (shop) WHERE day = 1 GROUP BY 1 ORDER BY 1
           1 | SELECT count(*) FROM sales s JOIN shops ON s.day = shops.shop WHERE city = 'c1'
@@ -232,6 +233,7 @@ class SmallQueriesTest {
             "EXPLAIN " + sql,
             "CREATE TABLE copy USING parquet AS SELECT * FROM shops WHERE shop < (SELECT count(*)"
                 + " FROM notes)",
+            "EXPLAIN INSERT INTO copy SELECT max(shop), city FROM shops GROUP BY city",
             "CACHE TABLE copy")) {
       Run run = server.sendSql(client, command);
       assertEquals(0, run.smallJobs(), command);

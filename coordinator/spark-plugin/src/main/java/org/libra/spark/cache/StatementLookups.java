@@ -1,5 +1,11 @@
 package org.libra.spark.cache;
 
+import org.apache.spark.sql.catalyst.SqlScriptingContextManager$;
+import org.apache.spark.sql.catalyst.analysis.UnresolvedTableOrView;
+import org.apache.spark.sql.catalyst.plans.logical.ShowTables;
+import org.apache.spark.sql.catalyst.plans.logical.ShowTablesExtended;
+import org.libra.spark.catalog.CatalogAdapter;
+import org.libra.spark.compat.SparkClasses;
 import com.google.common.collect.MapMaker;
 import java.util.Collection;
 import java.util.Collections;
@@ -67,6 +73,12 @@ public final class StatementLookups {
   private long ownerChanges = OWNER_CHANGES.get();
   private String executionId;
 
+  /** These outlive the inner plans of a command. Null once something else may change tables. */
+  private MetastoreAnswers.Kept ofMetastore = new MetastoreAnswers.Kept(false);
+
+  /** Whether a plan has passed its checks since {@link #ofMetastore} was created. */
+  private boolean hasRunPlan;
+
   /** Whether the statement has passed its checks. */
   private boolean isRunning;
 
@@ -130,8 +142,49 @@ public final class StatementLookups {
       lookups.hasEffects |= plan instanceof Call;
       lookups.hasAnalyzed = true;
       lookups.mayChange |= plan.exists(StatementLookups::mayBeCommand);
+      lookups.renewMetastoreAnswers(plan, session);
       return plan;
     };
+  }
+
+  private void renewMetastoreAnswers(LogicalPlan plan, SparkSession session) {
+    if (ofMetastore == null || isRowOfListing(plan)) {
+      return;
+    }
+    // Iceberg changes the metastore with a client of its own, which nobody observes.
+    CatalogAdapter catalog = CatalogAdapter.withoutLoading(Catalogs.SESSION_CATALOG, session);
+    boolean isObserved = catalog == CatalogAdapter.HIVE || catalog == CatalogAdapter.DELTA;
+    boolean isListing = loadsEachTable(plan);
+    if (plan instanceof Call || (mayChange && !isObserved && !isListing)) {
+      ofMetastore = null;
+      return;
+    }
+    boolean isNextStatement =
+        hasRunPlan && (executionId == null || SqlScriptingContextManager$.MODULE$.get().isDefined());
+    if (isNextStatement || isListing || (ofMetastore.isListing() && executionId == null)) {
+      ofMetastore = new MetastoreAnswers.Kept(isListing);
+      hasRunPlan = false;
+    }
+  }
+
+  /** Returns whether a command lists tables, and Spark then loads each of them. */
+  public static boolean loadsEachTable(LogicalPlan list) {
+    // catalog.listTables() builds a SHOW TABLES without the parser.
+    return list instanceof ShowTablesExtended
+        || (list instanceof ShowTables && list.origin().line().isEmpty());
+  }
+
+  private static boolean isRowOfListing(LogicalPlan plan) {
+    return plan instanceof UnresolvedTableOrView it && it.commandName().equals("Catalog.makeTable");
+  }
+
+  private static MetastoreAnswers.Kept metastoreAnswers() {
+    StatementLookups lookups = current();
+    return lookups.hasAnalyzed ? lookups.ofMetastore : null;
+  }
+
+  static long ownerChanges() {
+    return OWNER_CHANGES.get();
   }
 
   /** Returns whether a node of a parsed plan is a command, or may become one. */
@@ -180,6 +233,11 @@ public final class StatementLookups {
     stopIfCancelled();
     StatementLookups lookups = current();
     lookups.isRunning = true;
+    lookups.hasRunPlan = true;
+    if (plan.exists(
+        it -> it instanceof Command && CommandTable.of(it).changes() == CommandEffects.Changes.ANY)) {
+      lookups.ofMetastore = null;
+    }
     lookups.hasEffects |=
         plan.exists(
             it ->
@@ -187,7 +245,7 @@ public final class StatementLookups {
                     && CommandTable.of(it).changes() != CommandEffects.Changes.NONE);
   }
 
-  /** Makes all running statements see a change of owner. */
+  /** Makes all running statements see a change of owner, or one that Spark's client has not made. */
   public static void forgetAll() {
     OWNER_CHANGES.incrementAndGet();
   }
@@ -257,6 +315,9 @@ public final class StatementLookups {
   private static final class ObservedMetastore extends ExternalCatalogWithListener {
     ObservedMetastore(ExternalCatalog metastore) {
       super(metastore);
+      if (unwrapped().getClass().getName().equals(SparkClasses.HIVE_CATALOG)) {
+        MetastoreAnswers.install(unwrapped(), StatementLookups::metastoreAnswers);
+      }
     }
 
     @Override
@@ -278,8 +339,8 @@ public final class StatementLookups {
       StatementLookups lookups = current();
       Map<Object, Object> answers = lookups.answers;
       MetastoreName name = new MetastoreName(schema, table);
-      // Reuse a view's record, so that Spark resolves the view that was checked. Always reload a
-      // table's record, which must not be older than the table's version or lock.
+      // Reuse a view's record, so that Spark resolves the view that was checked. A table's record
+      // must not be older than the table's version or lock, which only MetastoreAnswers knows.
       CatalogTable record =
           answers.remove(name) instanceof CatalogTable known
                   && known.viewText().isDefined()

@@ -67,7 +67,7 @@ public final class CoordinatorCalls {
           call("operations", Long.class, CoordinatorCalls::operationsSince),
           call("running-tasks", () -> OperationTracker.runningTasks(context())),
           call("profile", String.class, id -> ProfileCollector.reportFor(id, context())),
-          call("error-causes", Diagnostics.Key.class, Diagnostics::causesOf),
+          call("statement-end", StatementEnd.class, it -> it.report(context())),
           call("statement-log", Diagnostics.Key.class, Diagnostics::logOf),
           call(
               "stopped-write",
@@ -75,14 +75,6 @@ public final class CoordinatorCalls {
               key ->
                   WriteAttempts.of(Operations.find(key.session(), key.operation()))
                       .cancelAndGetStatus()),
-          call(
-              "load-notes",
-              OperationKey.class,
-              key -> Load.notesOf(key.session(), key.operation())),
-          call(
-              "cache-report",
-              OperationKey.class,
-              key -> ResultCache.reportFor(key.session(), key.operation())),
           call("allow-long-work", OperationKey[].class, CoordinatorCalls::allowLongWork),
           call("next-grant-request", () -> GrantRequest.pollNext().orElse(null)),
           call("answer-grant", GrantMessages.Answer.class, CoordinatorCalls::answerGrant),

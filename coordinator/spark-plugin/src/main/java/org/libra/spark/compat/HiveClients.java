@@ -1,5 +1,14 @@
 package org.libra.spark.compat;
 
+import java.util.regex.Pattern;
+import java.util.function.Supplier;
+import com.google.common.base.Suppliers;
+import org.apache.spark.sql.catalyst.catalog.CatalogDatabase;
+import org.apache.spark.sql.catalyst.analysis.NoSuchDatabaseException;
+import org.libra.spark.compat.hive.EmbeddedStore;
+import scala.jdk.javaapi.OptionConverters;
+import scala.jdk.javaapi.CollectionConverters;
+import scala.collection.immutable.Seq;
 import java.lang.invoke.MethodHandles;
 import java.lang.reflect.Field;
 import java.lang.reflect.Method;
@@ -35,9 +44,17 @@ public final class HiveClients {
   private static final String THRIFT_BASED_CLIENT =
       "org.apache.hadoop.hive.ql.metadata.SessionHiveMetaStoreClient";
 
+  /** The methods of Spark's client that change nothing. */
+  private static final Pattern READING_CALLS =
+      Pattern.compile(
+          "(get|list|validate).*|.*Exists|set(CurrentDatabase|Out|Info|Error)"
+              + "|addJar|newSession|userName|version|withHiveState");
+
   /** Javassist defines a proxy class in the package of its superclass. */
   static class ProxyBase {
     HiveClient original;
+    HiveClient next;
+    Handler callHandler;
   }
 
   private final HiveExternalCatalog catalog;
@@ -53,22 +70,82 @@ public final class HiveClients {
     loader = (IsolatedClientLoader) field(client, "clientLoader").get(client);
   }
 
+  /** Returns whether a method of Spark's client changes nothing. An unknown one may. */
+  public static boolean onlyReads(String call) {
+    return READING_CALLS.matcher(call).matches();
+  }
+
   /**
-   * Sends each later call to the handler. A proxy of the JDK cannot do that: it would wrap the
-   * checked exceptions that Scala does not declare, and users would get other errors.
+   * Sends each later call to the handler, unless a handler of the same class gets them. A proxy of
+   * the JDK cannot do that: it would wrap the checked exceptions that Scala does not declare, and
+   * users would get other errors.
    */
   public void interceptCalls(Handler handler) throws ReflectiveOperationException {
+    // Without a lock, a new session does not wait for a slow call of another one.
+    if (hasHandler(handler.getClass())) {
+      return;
+    }
     ProxyFactory factory = new ProxyFactory();
     factory.setSuperclass(ProxyBase.class);
     factory.setInterfaces(new Class<?>[] {HiveClient.class});
     factory.setFilter(method -> Modifier.isAbstract(method.getModifiers()));
     Class<?> type = factory.createClass(MethodHandles.lookup());
-    ProxyObject proxy = (ProxyObject) type.getDeclaredConstructor().newInstance();
-    proxy.setHandler(
-        (self, method, inherited, arguments) ->
-            handler.handle(method, arguments, () -> Reflection.invoke(method, client, arguments)));
-    ((ProxyBase) proxy).original = client;
-    field(catalog, "client").set(catalog, proxy);
+    ProxyBase proxy = (ProxyBase) type.getDeclaredConstructor().newInstance();
+    ((ProxyObject) proxy)
+        .setHandler(
+            (self, method, inherited, arguments) ->
+                handler.handle(
+                    method, arguments, () -> Reflection.invoke(method, proxy.next, arguments)));
+    proxy.original = client;
+    proxy.callHandler = handler;
+    synchronized (catalog) {
+      if (!hasHandler(handler.getClass())) {
+        proxy.next = catalog.client();
+        field(catalog, "client").set(catalog, proxy);
+      }
+    }
+  }
+
+  private boolean hasHandler(Class<?> type) {
+    for (Object it = catalog.client(); it instanceof ProxyBase proxy; it = proxy.next) {
+      if (proxy.callHandler.getClass() == type) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  /** Returns null if the metastore is remote. Hold {@link #connectionLock} to use the result. */
+  public EmbeddedStore newEmbeddedStore() {
+    boolean isRemote = !client.getConf("hive.metastore.uris", "").isBlank();
+    return isRemote ? null : new EmbeddedStore(loader.classLoader());
+  }
+
+  /** Asks for a schema. No handler sees this call. */
+  public Optional<CatalogDatabase> findSchema(String name) {
+    try {
+      return Optional.of(client.getDatabase(name));
+    } catch (Exception error) {
+      if (error instanceof NoSuchDatabaseException) {
+        return Optional.empty();
+      }
+      throw error;
+    }
+  }
+
+  /**
+   * Asks for a table. No handler sees this call. The record is converted only on demand, because a
+   * table also exists if Spark cannot read its types or find its SerDe.
+   */
+  public Optional<Supplier<CatalogTable>> findTable(String schema, String name) {
+    return OptionConverters.toJava(client.getRawHiveTableOption(schema, name))
+        .map(raw -> Suppliers.memoize(() -> client.withHiveState(raw::toCatalogTable)));
+  }
+
+  /** Asks for several tables at once. No handler sees this call. */
+  public List<CatalogTable> findTables(String schema, List<String> names) {
+    Seq<String> wanted = CollectionConverters.asScala(names).toSeq();
+    return CollectionConverters.asJava(client.getTablesByName(schema, wanted));
   }
 
   /**

@@ -1,5 +1,8 @@
 package org.libra.spark.compat;
 
+import org.apache.spark.SparkContext;
+import org.apache.spark.scheduler.AsyncEventQueue;
+import org.apache.spark.scheduler.SparkListenerEvent;
 import java.lang.reflect.Field;
 import java.lang.reflect.Method;
 import java.util.List;
@@ -288,6 +291,24 @@ public final class PrivateMembers {
         throw Reflection.unknownVersion(SessionCatalog.class, error);
       }
     }
+  }
+
+  /**
+   * Makes the Hadoop configuration that sessions copy forget which file each setting is from. Each
+   * job serializes a copy, and compresses each of these thousand names separately. That is a
+   * seventh of a small INSERT. Hadoop adds the names again when it reloads its files.
+   */
+  public static void forgetSourcesOfHadoopSettings(SharedState server) {
+    Map<?, ?> sources = Reflection.read(server.hadoopConf(), "updatingResource");
+    if (sources != null && !sources.isEmpty()) {
+      sources.clear();
+    }
+  }
+
+  /** Posts an event to only one queue of Spark's listeners. */
+  public static void postToQueue(SparkContext context, String queue, SparkListenerEvent event) {
+    List<AsyncEventQueue> queues = Reflection.read(context.listenerBus(), "queues");
+    queues.stream().filter(it -> it.name().equals(queue)).forEach(it -> it.post(event));
   }
 
   /** Returns a server's store of global temporary views, or null if Spark has not created it. */

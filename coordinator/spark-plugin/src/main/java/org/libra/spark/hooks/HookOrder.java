@@ -1,5 +1,6 @@
 package org.libra.spark.hooks;
 
+import org.libra.spark.compat.PrivateMembers;
 import static org.libra.spark.common.Hook.adaptivePlan;
 import static org.libra.spark.common.Hook.afterAnalysis;
 import static org.libra.spark.common.Hook.afterOptimization;
@@ -219,6 +220,9 @@ public final class HookOrder {
         beforeAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
         beforeAnalysis("CatalogGate", CatalogGate::new),
         beforeAnalysis("StatementLookups", StatementLookups::beforeAnalysis),
+        beforeAnalysis(
+            "HadoopSettings",
+            it -> observer(plan -> PrivateMembers.forgetSourcesOfHadoopSettings(it.sharedState()))),
         beforeAnalysis("KeptViews", session -> KeptViews::beforeAnalysis),
         beforeAnalysis("ResolveSystemTables", ResolveSystemTables::new),
         beforeAnalysis("EarlyCheck", EarlyCheck::new),

@@ -57,7 +57,7 @@ import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Finds the catalogs, schemas and tables that a {@link Listing} selects, for all ports. The names
- * of tables come from SHOW statements, so users get only those that their privileges let them see.
+ * of tables are those of SHOW statements, so users get only what their privileges let them see.
  */
 final class CatalogSearch {
 
@@ -403,10 +403,10 @@ final class CatalogSearch {
   }
 
   private List<Relation> fromEachSchema(Lister<Schema, Relation> lister) {
+    Lister<Schema, Relation> fastest =
+        schema -> namesItsTables(schema) ? lookUpIn(schema) : lister.list(schema);
     List<Relation> found =
-        namesItsSchemas()
-            ? fromEach(namedSchemas(), schema -> false, namesItsTables() ? this::lookUpIn : lister)
-            : fromEach(storedSchemas(), Schema::isSystem, lister);
+        fromEach(namesItsSchemas() ? namedSchemas() : storedSchemas(), Schema::isSystem, fastest);
     return found.stream().filter(this::hasSelectedType).toList();
   }
 
@@ -421,20 +421,23 @@ final class CatalogSearch {
         && !session.sessionState().conf().caseSensitiveAnalysis()
         && !isLibra(listing.catalog())
         && (CatalogAdapter.of(listing.catalog(), session) == CatalogAdapter.ICEBERG_HIVE
-            || isOnlyMetastore());
+            || isOnlyMetastore(listing.catalog()));
   }
 
   /**
    * Returns whether one call can load the selected tables by name. Iceberg's Hive catalog has no
    * such call.
    */
-  private boolean namesItsTables() {
-    return areFewPlainNames(listing.name()) && isOnlyMetastore();
+  private boolean namesItsTables(Schema schema) {
+    return areFewPlainNames(listing.name())
+        && !schema.isSystem()
+        && !session.sessionState().conf().caseSensitiveAnalysis()
+        && isOnlyMetastore(schema.catalog());
   }
 
-  private boolean isOnlyMetastore() {
-    return listing.catalog().equals(Catalogs.SESSION_CATALOG)
-        && CatalogAdapter.isOnlyMetastore(Catalogs.get(listing.catalog(), session));
+  private boolean isOnlyMetastore(String catalog) {
+    return catalog.equals(Catalogs.SESSION_CATALOG)
+        && CatalogAdapter.isOnlyMetastore(Catalogs.get(catalog, session));
   }
 
   private static boolean areFewPlainNames(String pattern) {
@@ -537,9 +540,12 @@ final class CatalogSearch {
           .toList();
     }
     Set<String> views = new TreeSet<>();
-    Set<String> names = new TreeSet<>(unlessRefused(schema, it -> shown("TABLES", it)));
+    boolean isInMetastore = isOnlyMetastore(schema.catalog());
+    Set<String> names =
+        new TreeSet<>(
+            isInMetastore ? shownInMetastore(schema) : unlessRefused(schema, it -> shown("TABLES", it)));
     try {
-      if (!CatalogAdapter.isOnlyMetastore(Catalogs.get(schema.catalog(), session))) {
+      if (!isInMetastore) {
         views.addAll(unlessRefused(schema, it -> shown("VIEWS", it)));
       } else if (!names.isEmpty()) {
         // A metastore lists its views among the tables, so the privileges have been checked.
@@ -616,6 +622,17 @@ final class CatalogSearch {
         isView,
         table.comment().getOrElse(() -> ""),
         table.schema());
+  }
+
+  /** Returns what SHOW TABLES would, without the cost of planning it. */
+  private List<String> shownInMetastore(Schema schema) {
+    StatementLookups.stopIfCancelled();
+    String stored = Catalogs.schemaInMetastore(schema.name(), session);
+    return new FilterTableLists(session)
+        .shownAmong(
+            Catalogs.get(schema.catalog(), session),
+            matching(sessionCatalog.externalCatalog().listTables(stored)),
+            name -> Identifier.of(schema.namespace(), name));
   }
 
   /** The analysis checks the SHOW. An execution of its own would make the statement a command. */

@@ -1,5 +1,9 @@
 package org.libra.spark.metadata;
 
+import org.apache.spark.sql.catalyst.expressions.Attribute;
+import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
+import org.apache.spark.sql.catalyst.types.DataTypeUtils;
+import org.libra.spark.common.Plans;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Comparator;
@@ -133,7 +137,9 @@ public final class JdbcMetadata {
                   List.of(session.sessionState().catalogManager().currentNamespace())));
       default -> {} // Spark enforces no keys.
     }
-    return session.createDataFrame(rows, columns).queryExecution().analyzed();
+    List<Attribute> output =
+        List.copyOf(CollectionConverters.asJava(DataTypeUtils.toAttributes(columns)));
+    return LocalRelation.fromExternalRows(Plans.seq(output), Plans.seq(rows));
   }
 
   /** Adds a row. Its remaining columns are null. */

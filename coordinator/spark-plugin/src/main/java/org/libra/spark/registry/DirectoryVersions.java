@@ -31,6 +31,7 @@ public final class DirectoryVersions {
   private long latest;
   private long latestLearnedAt = System.nanoTime();
   private long listingEpoch;
+  private long lastNewsAt = System.nanoTime();
   private long epochLearnedAt;
 
   DirectoryVersions(String registryId) {
@@ -44,6 +45,7 @@ public final class DirectoryVersions {
   void update(RegistryResponse answer) {
     long now = System.nanoTime();
     long known = latest;
+    List<Object> before = List.of(latest, floor, changing, listingEpoch);
     answer
         .versions()
         .forEach(
@@ -63,6 +65,14 @@ public final class DirectoryVersions {
       listingEpoch = answer.listingEpoch();
       epochLearnedAt = now;
     }
+    if (!before.equals(List.of(latest, floor, changing, listingEpoch))) {
+      lastNewsAt = System.nanoTime();
+    }
+  }
+
+  /** Returns the {@link System#nanoTime} of the last update that has changed anything. */
+  long lastNewsAt() {
+    return lastNewsAt;
   }
 
   List<String> changing() {

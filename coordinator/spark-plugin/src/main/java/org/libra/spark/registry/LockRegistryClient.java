@@ -169,6 +169,11 @@ public final class LockRegistryClient {
     return versions.coverAllWriters();
   }
 
+  /** Returns whether any version has changed since a {@link System#nanoTime}. Asks nobody. */
+  public synchronized boolean hasHeardOfWriteSince(long time) {
+    return versions.lastNewsAt() - time >= 0;
+  }
+
   /**
    * Returns the commits that may have left their table incomplete. If no coordinator answers in
    * time, returns the last known ones. Throws if none has ever answered.

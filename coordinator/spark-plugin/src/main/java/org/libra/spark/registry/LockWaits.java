@@ -12,7 +12,14 @@ public final class LockWaits {
   /** The threads that wait for a lock, each with the id of its operation. */
   private static final Map<Thread, String> WAITING = new ConcurrentHashMap<>();
 
+  private static final ThreadLocal<Long> ENDED = ThreadLocal.withInitial(() -> 0L);
+
   private LockWaits() {}
+
+  /** Returns how often this thread has asked for a lock, a turn or a grant. */
+  public static long countOfThread() {
+    return ENDED.get();
+  }
 
   /** Runs the action. If the operation is cancelled meanwhile, this fails like a cancelled job. */
   public static void awaitCancellably(Errors.Action action) throws IOException {
@@ -24,6 +31,7 @@ public final class LockWaits {
     } catch (Exception error) {
       failure = error;
     }
+    ENDED.set(ENDED.get() + 1);
     if (WAITING.remove(thread) == null) {
       // The interrupt flag is still set if the cancellation came just after the wait had ended.
       Thread.interrupted();

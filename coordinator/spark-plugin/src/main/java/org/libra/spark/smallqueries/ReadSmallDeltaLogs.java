@@ -92,7 +92,7 @@ public record ReadSmallDeltaLogs(SparkSession session) implements PlanRule {
    */
   private boolean mayTakeSmallPath(LogicalPlan plan) {
     return DriverContext.localProperty(DriverContext.STREAM_ID_PROPERTY) == null
-        && NotSmall.reasonOf(() -> Settings.requireEnabled(session)).isEmpty()
+        && Settings.isEnabled(session)
         && !plan.containsPattern(TreePattern$.MODULE$.CURRENT_LIKE())
         && !plan.exists(node -> !node.expressions().forall(ReadSmallDeltaLogs::isBounded));
   }

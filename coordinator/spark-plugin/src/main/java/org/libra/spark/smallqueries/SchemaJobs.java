@@ -69,7 +69,7 @@ public final class SchemaJobs {
       return false;
     }
     SparkSession session = SparkSession.active();
-    if (NotSmall.reasonOf(() -> Settings.requireEnabled(session)).isPresent()) {
+    if (!Settings.isEnabled(session)) {
       return false;
     }
     Optional<List<Object>> results;

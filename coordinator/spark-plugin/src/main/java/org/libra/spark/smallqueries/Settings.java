@@ -19,6 +19,10 @@ final class Settings {
 
   private Settings() {}
 
+  static boolean isEnabled(SparkSession session) {
+    return NotSmall.reasonOf(() -> requireEnabled(session)).isEmpty();
+  }
+
   /** Throws {@link NotSmall} if the small path is off in a session. */
   static void requireEnabled(SparkSession session) {
     if (!Boolean.parseBoolean(get(session, SWITCH_KEY, "true"))) {

@@ -160,13 +160,52 @@ public final class SmallQueries {
 
     @Override
     public Seq<SparkPlan> apply(LogicalPlan plan) {
+      if (WrittenQueries.takeMark(plan)) {
+        return Plans.seq(List.of(planWritten(plan, session)));
+      }
       CollectedQueries queries = plan instanceof ReturnAnswer ? CollectedQueries.ofThread() : null;
-      Receiver receiver = queries == null ? null : queries.take(plan);
-      if (receiver == null) {
+      if (queries == null) {
         return Plans.seq(List.of());
       }
-      SparkPlan normal = planNormally(plan.children().head(), session);
+      LogicalPlan query = plan.children().head();
+      Receiver receiver = queries.take(plan);
+      if (receiver == null) {
+        if (queries.hasCommand() && Settings.isEnabled(session)) {
+          WrittenQueries.mark(query);
+        }
+        return Plans.seq(List.of());
+      }
+      SparkPlan normal =
+          planNormally(Settings.isEnabled(session) ? Constants.asLocalData(query) : query, session);
       return Plans.seq(List.of(new Query(normal, receiver, queries, session).choosePlan()));
+    }
+  }
+
+  /** Returns the rows of a write's query if it is small, and otherwise its normal plan. */
+  private SparkPlan planWritten(LogicalPlan query, SparkSession session) {
+    SparkPlan normal = session.sessionState().planner().plan(query).next();
+    // The plan and the number of files would reveal the size of rows that a policy hides.
+    if (!WrittenQueries.needsExchange(normal)
+        || OperationTracker.hasPolicies(DriverContext.operationId())) {
+      return normal;
+    }
+    Shape shape = null;
+    try {
+      PlanCheck check = check(normal, session);
+      shape = shapeOf(check);
+      SparkPlan prepared = plannerFor(check, session).prepare(normal);
+      List<InternalRow> rows = SmallQueryExec.collect(prepared);
+      largeShapes.recordSuccess(shape);
+      return WrittenQueries.scanOf(rows, normal, session);
+    } catch (NotSmall objection) {
+      return normal;
+    } catch (Exception | StackOverflowError | AssertionError | LinkageError error) {
+      // The normal run reports the error, if it has the same one.
+      GiveUp.Reason reason = SmallJob.reasonOf(error);
+      if (shape != null) {
+        largeShapes.recordFailure(shape, reason);
+      }
+      return normal;
     }
   }
 
@@ -193,7 +232,7 @@ public final class SmallQueries {
         // local data too.
         boolean isSkipped =
             normal.output().exists(it -> it.name().startsWith(Protocol.SKIPPED_COLUMN_PREFIX));
-        if (StatementPath.of(statement) == null && !isSkipped && isEnabled()) {
+        if (StatementPath.of(statement) == null && !isSkipped && Settings.isEnabled(session)) {
           record(new Outcome(true, false, NEEDS_NO_TASK));
         }
         return normal;
@@ -210,10 +249,6 @@ public final class SmallQueries {
       }
       leave(false, reason);
       return normal;
-    }
-
-    private boolean isEnabled() {
-      return NotSmall.reasonOf(() -> Settings.requireEnabled(session)).isEmpty();
     }
 
     private SparkPlan smallPlan() {

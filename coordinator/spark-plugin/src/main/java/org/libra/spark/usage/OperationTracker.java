@@ -1,5 +1,7 @@
 package org.libra.spark.usage;
 
+import org.libra.spark.compat.PrivateMembers;
+import java.util.concurrent.CountDownLatch;
 import java.time.Duration;
 import java.util.Collection;
 import java.util.HashMap;
@@ -56,6 +58,7 @@ public final class OperationTracker extends SparkListener {
   /** The maximum number of missing privileges that are recorded for one operation. */
   private static final int MAX_MISSING = 100;
 
+  private static final long MAX_WAIT_FOR_EVENTS_MS = 50;
   private static final Duration KEPT_FOR = Duration.ofMinutes(10);
 
   /** Name of the queue in which Spark's events wait for the plug-in's listeners. */
@@ -117,7 +120,9 @@ public final class OperationTracker extends SparkListener {
   @Override
   public void onOtherEvent(SparkListenerEvent event) {
     String operation = null;
-    if (event instanceof SparkListenerDriverAccumUpdates metrics) {
+    if (event instanceof Marker marker) {
+      marker.arrival.countDown();
+    } else if (event instanceof SparkListenerDriverAccumUpdates metrics) {
       operation = executions.get(String.valueOf(metrics.executionId()));
     } else if (event instanceof SparkListenerSQLExecutionEnd end) {
       operation = executions.remove(String.valueOf(end.executionId()));
@@ -232,7 +237,7 @@ public final class OperationTracker extends SparkListener {
     return usageOf(id).map(it -> it.sharedWorkWaitMs).orElse(0L);
   }
 
-  static synchronized boolean hasPolicies(String id) {
+  public static synchronized boolean hasPolicies(String id) {
     return usageOf(id).map(it -> !it.policies.isEmpty()).orElse(false);
   }
 
@@ -337,6 +342,23 @@ public final class OperationTracker extends SparkListener {
     return new OperationsReport(next, operations);
   }
 
+  /**
+   * Reports an operation that has succeeded, after the events of its last tasks. Returns null if
+   * these are late, or if the operation has no record.
+   */
+  public static OperationsReport.Operation reportOfEnded(String id, SparkContext context)
+      throws InterruptedException {
+    Marker marker = new Marker();
+    // The other queues have the listeners of Spark and of users, who must not see the marker.
+    PrivateMembers.postToQueue(context, QUEUE, marker);
+    if (!marker.arrival.await(MAX_WAIT_FOR_EVENTS_MS, TimeUnit.MILLISECONDS)) {
+      return null;
+    }
+    synchronized (OperationTracker.class) {
+      return usageOf(id).map(it -> it.report(it.runningTasks)).orElse(null);
+    }
+  }
+
   /** Counts the running tasks of each operation. Cancelled tasks count until they have ended. */
   public static Map<String, Integer> runningTasks(SparkContext context) {
     Map<String, Integer> tasks = new HashMap<>();
@@ -367,6 +389,11 @@ public final class OperationTracker extends SparkListener {
         countTasks(entry, tasks);
       }
     }
+  }
+
+  /** Shows that the listener has seen all earlier events. */
+  private static final class Marker implements SparkListenerEvent {
+    final CountDownLatch arrival = new CountDownLatch(1);
   }
 
   /** A running task, with the time when it was first seen and what it has consumed so far. */

@@ -1,5 +1,6 @@
 package org.libra.spark.protocol;
 
+import org.libra.spark.calls.StatementEnd;
 import static java.util.Map.entry;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -65,7 +66,8 @@ class ProtocolTest {
           entry("operation-key", CallRequest.OperationKey.class),
           entry("session-open", SessionMessages.RestoreRequest.class),
           entry("cache-request", CacheMessages.Request.class),
-          entry("cache-report", CacheMessages.Report.class),
+          entry("statement-end", StatementEnd.class),
+          entry("end-report", StatementEnd.Report.class),
           entry("statement-key", Diagnostics.Key.class),
           entry("statement-log", StatementLog.class),
           entry("pool-settings", SessionMessages.SettingsOfPool.class),

@@ -68,7 +68,8 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
         plan instanceof Command
             && NodeField.NAMESPACE.of(plan) instanceof ResolvedNamespace it
             && UserCatalogs.isUserCatalog(it.catalog().name());
-    if (isInUserCatalog ? !loadsEachTable(plan) : seesAll()) {
+    // A catalog with the user's identity filters its lists, but may list what it refuses to load.
+    if (isInUserCatalog ? !StatementLookups.loadsEachTable(plan) : seesAll()) {
       return plan;
     }
     if (plan instanceof ShowTables tables
@@ -112,13 +113,6 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
         && show.isExtended()
         && show.partitionSpec().isEmpty()
         && new FormatRecords(session).mayExist();
-  }
-
-  /** A catalog with the user's identity filters its lists, but may list what it refuses to load. */
-  private static boolean loadsEachTable(LogicalPlan list) {
-    // catalog.listTables() builds a SHOW TABLES without the parser, and then loads the tables.
-    return list instanceof ShowTablesExtended
-        || (list instanceof ShowTables && list.origin().line().isEmpty());
   }
 
   private static boolean mayLoad(CatalogPlugin catalog, Identifier table) {

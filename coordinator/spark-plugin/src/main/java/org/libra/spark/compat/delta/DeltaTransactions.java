@@ -22,6 +22,9 @@ public final class DeltaTransactions implements MethodHandler {
   private static final String OBSERVER =
       DeltaLogStore.DELTA_PACKAGE + "TransactionExecutionObserver";
 
+  /** Each statement has a new thread, and even Javassist's own cache takes a millisecond. */
+  private static volatile Class<?> proxyClass;
+
   private final Set<Object> begun = Collections.newSetFromMap(new MapMaker().weakKeys().makeMap());
   private final Object original;
 
@@ -52,11 +55,14 @@ public final class DeltaTransactions implements MethodHandler {
   /** A proxy of the JDK would wrap the checked exceptions that Scala does not declare. */
   private static Object proxy(Class<?> type, MethodHandler handler)
       throws ReflectiveOperationException {
-    ProxyFactory factory = new ProxyFactory();
-    factory.setInterfaces(new Class<?>[] {type});
-    factory.setFilter(method -> method.getDeclaringClass().isInterface());
-    Class<?> generated =
-        factory.createClass(MethodHandles.privateLookupIn(type, MethodHandles.lookup()));
+    Class<?> generated = proxyClass;
+    if (generated == null || !type.isAssignableFrom(generated)) {
+      ProxyFactory factory = new ProxyFactory();
+      factory.setInterfaces(new Class<?>[] {type});
+      factory.setFilter(method -> method.getDeclaringClass().isInterface());
+      generated = factory.createClass(MethodHandles.privateLookupIn(type, MethodHandles.lookup()));
+      proxyClass = generated;
+    }
     ProxyObject proxy = (ProxyObject) generated.getDeclaredConstructor().newInstance();
     proxy.setHandler(handler);
     return proxy;
@@ -73,6 +79,10 @@ public final class DeltaTransactions implements MethodHandler {
       begun.add(result);
     }
     return result;
+  }
+
+  public boolean hasBegunAny() {
+    return !begun.isEmpty();
   }
 
   /**

@@ -1,5 +1,6 @@
 package org.libra.spark.write.files;
 
+import org.libra.spark.cache.StatementLookups;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -179,7 +180,11 @@ public final class ReplacedEntry {
     WriteAttempts.beginChange();
     ExternalCatalog store = session.sharedState().externalCatalog().unwrapped();
     if (store.getClass().getName().equals(SparkClasses.HIVE_CATALOG)) {
-      Errors.orThrow(() -> new HiveClients(store)).dropKeepingFiles(table);
+      try {
+        Errors.orThrow(() -> new HiveClients(store)).dropKeepingFiles(table);
+      } finally {
+        StatementLookups.forgetAll();
+      }
     } else {
       store.alterTable(CaseClass.copy(table, "tableType", CatalogTableType.EXTERNAL()));
       store.dropTable(table.database(), table.identifier().table(), false, false);

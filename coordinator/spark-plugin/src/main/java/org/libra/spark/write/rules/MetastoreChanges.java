@@ -21,12 +21,6 @@ import org.libra.spark.write.WriteAttempts;
  * only the last error. So a CREATE TABLE can create its table, and fail with "already exists".
  */
 final class MetastoreChanges {
-  /** The methods of Spark's client that change nothing. An unknown method counts as a change. */
-  private static final Pattern READING_CALLS =
-      Pattern.compile(
-          "(get|list|validate).*|.*Exists|set(CurrentDatabase|Out|Info|Error)"
-              + "|addJar|newSession|userName|version|withHiveState");
-
   /** The requests that change nothing. An unknown request counts as a change. */
   private static final Pattern READING_REQUESTS =
       Pattern.compile("(get|list_|partition_name_).*|set_ugi|shutdown|flushCache");
@@ -76,7 +70,7 @@ final class MetastoreChanges {
   }
 
   private Object onCall(String name, Object[] arguments, OriginalCall call) throws Throwable {
-    if (READING_CALLS.matcher(name).matches()) {
+    if (HiveClients.onlyReads(name)) {
       return call.run();
     }
     if (name.equals("createDatabase") && arguments[0] instanceof CatalogDatabase schema) {

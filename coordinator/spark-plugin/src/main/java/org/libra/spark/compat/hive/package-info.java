@@ -1,0 +1,2 @@
+/** The internals of Hive's metastore. */
+package org.libra.spark.compat.hive;
