@@ -45,8 +45,7 @@ class Project:
         client.rows(f"CREATE TABLE {schema}.sales USING delta AS {SALES}")
 
     def build(self, settings):
-        """Returns the seconds of `dbt build`. The source changes first, so that no cache can answer a test."""
-        self.client.rows(f"INSERT INTO {self.schema}.sales VALUES (-1, '1', 5, DATE'2026-01-01')")
+        """Returns the seconds of `dbt build`. Each test reads a new version of its table, so no cache can answer it."""
         output = {"type": "spark", "method": "thrift", "host": "127.0.0.1", "port": self.client.port, "user": "analyst"}
         output |= {"schema": self.schema, "threads": 4, "server_side_parameters": settings}
         (self.directory / "profiles.yml").write_text(json.dumps({"shop": {"target": "it", "outputs": {"it": output}}}))

@@ -17,7 +17,8 @@ from turns import NUMBERS, Side, median_times
 
 SELECTED = [it for it in CASES if re.search(OPTIONS.cases, it.name)]
 METASTORE_CALL_SECONDS = 0.01
-TUNED = {"spark.databricks.delta.snapshotPartitions": "1", "spark.sql.shuffle.partitions": "2"}
+# The Thrift Server ignores the settings of a connection unless they have this prefix.
+TUNED = {"set:hiveconf:spark.databricks.delta.snapshotPartitions": "1", "set:hiveconf:spark.sql.shuffle.partitions": "2"}
 
 
 def ratios_of(cases, sides_of):
@@ -75,17 +76,17 @@ def count_calls(client, calls):
 
 
 def compare_dbt(peer, ours):
-    """The first build of each project is a warm-up, and creates the tables. Both peers are sessions of one server."""
-    clients = {"libra": ours, "tuned": peer, "peer": peer}
-    projects = {name: Project(SCRATCH / name, OPTIONS.models, client, f"dbt_{name}") for name, client in clients.items()}
-    for name, project in projects.items():
-        project.build({} if name == "libra" else TUNED)
-    seconds = {name: project.build(TUNED if name == "tuned" else {}) for name, project in projects.items()}
-    for name, project in projects.items():
-        equal(project.results(), projects["libra"].results(), name)
-        figure(f"dbt build, {name}", seconds[name], "s")
-    figure("dbt build, beside the Thrift Server", seconds["libra"] / seconds["peer"], at_most=0.33)
-    figure("dbt build, beside the tuned Thrift Server", seconds["libra"] / seconds["tuned"], at_most=0.6)
+    """The first build of each side is a warm-up, and creates the tables. Both peers are sessions of one server."""
+    own, other = (Project(SCRATCH / name, OPTIONS.models, client, f"dbt_{name}") for name, client in (("libra", ours), ("peer", peer)))
+    own.build({})
+    other.build(TUNED)
+    seconds = own.build({})
+    figure("dbt build, Libra", seconds, "s")
+    for name, settings, at_most in (("the tuned Thrift Server", TUNED, 0.6), ("the Thrift Server", {}, 0.33)):
+        of_peer = other.build(settings)
+        equal(own.results(), other.results(), name)
+        figure(f"dbt build, {name}", of_peer, "s")
+        figure(f"dbt build, beside {name}", seconds / of_peer, at_most=at_most)
 
 
 def large_write():

@@ -33,7 +33,11 @@ pub struct Options {
     #[arg(long, default_value = "10000000")]
     pub export_rows: NonZeroU32,
     /// More options for each JVM of all sides. On two cores, the optimizing compiler would run throughout the benchmark.
-    #[arg(long, default_value = "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m", allow_hyphen_values = true)]
+    #[arg(
+        long,
+        default_value = "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m",
+        allow_hyphen_values = true
+    )]
     pub java_options: String,
 }
 

@@ -12,6 +12,7 @@ from libra_kit.lakehouse import ADMIN_TOKEN, LIBRA, PLUGIN, SPARK_HOME
 from libra_kit.processes import Process, free_port
 
 CONNECT_SERVER = "org.apache.spark.sql.connect.service.SparkConnectServer"
+PROCESSORS = len(os.sched_getaffinity(0))
 FORMAT_JARS = ":".join(it for it in os.environ["LIBRA_TEST_LAKE"].split(":") if Path(it).name.startswith(("delta", "iceberg", "unitycatalog")))
 SETTINGS = {
     # The Thrift Server always uses Hive's catalog.
@@ -73,6 +74,9 @@ class Libra(SparkConnect):
             "spark.driver.extraClassPath": f"{FORMAT_JARS}:{PLUGIN}",
             "spark.connect.grpc.interceptor.classes": "org.libra.spark.LibraInterceptor",
             "spark.scheduler.mode": "FAIR",
+            # As `libra dev` and the image do. The further task slot is the reserved one.
+            "spark.master": f"local[{PROCESSORS + 1}]",
+            "spark.default.parallelism": PROCESSORS,
         }
         super().__init__(own | (settings or {}), "libra")
         options += (f"--set=spark.remote=sc://127.0.0.1:{self.ports['connect']}",)

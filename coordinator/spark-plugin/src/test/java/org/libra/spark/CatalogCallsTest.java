@@ -1,43 +1,44 @@
 package org.libra.spark;
 
-import static org.junit.jupiter.api.Assumptions.assumeTrue;
-import java.util.UUID;
-import java.util.function.Function;
-import org.apache.spark.sql.api.java.UDF0;
-import org.apache.spark.sql.catalyst.catalog.ExternalCatalogWithListener;
-import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.CsvSource;
-import org.libra.spark.compat.HiveClients;
 import static org.junit.jupiter.api.Assertions.assertAll;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import example.remote.RemoteCalls;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
+import java.util.function.Function;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.SparkConnectServiceGrpc;
+import org.apache.spark.sql.api.java.UDF0;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
+import org.apache.spark.sql.catalyst.catalog.ExternalCatalogWithListener;
 import org.apache.spark.sql.hive.HiveExternalCatalog;
 import org.apache.spark.sql.types.DataTypes;
+import org.apache.spark.sql.types.StructType;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.libra.spark.RemoteWarehouse.Calls;
 import org.libra.spark.ServerWithAuthorization.Session;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.CaseClass;
+import org.libra.spark.compat.HiveClients;
 import org.libra.spark.request.RequestContext;
 import org.sparkproject.connect.grpc.Context;
 import scala.Option;
@@ -298,10 +299,38 @@ class CatalogCallsTest {
   }
 
   @Test
+  void onlyChangedColumnsAreStored() {
+    assumeTrue(RemoteWarehouse.HAS_HIVE);
+    plain.run("CREATE TABLE altered (a INT) USING csv");
+    Session admin = user("admin");
+    Function<String, Calls> store =
+        columns ->
+            Calls.of(
+                () ->
+                    admin.as(
+                        () -> {
+                          admin.spark().sql("SELECT 1");
+                          metastore.alterTableDataSchema(
+                              "default", "altered", StructType.fromDDL(columns));
+                          return null;
+                        }));
+    for (String columns : List.of("a INT, b INT", "a INT, B INT", "a INT COMMENT 'new'")) {
+      store.apply(columns);
+      assertEquals(StructType.fromDDL(columns), metastore.getTable("default", "altered").schema());
+      assertEquals(Map.of("catalog.get_table", 1), store.apply(columns).byName());
+    }
+  }
+
+  @Test
   void aListOfTheCatalogApiLoadsItsTablesTogether() {
     assumeTrue(RemoteWarehouse.HAS_HIVE);
     Function<Session, Object> list =
-        it -> it.as(() -> Errors.orThrow(() -> it.spark().catalog().listTables("large")).toJSON().collectAsList());
+        it ->
+            it.as(
+                () ->
+                    Errors.orThrow(() -> it.spark().catalog().listTables("large"))
+                        .toJSON()
+                        .collectAsList());
     Object expected = list.apply(plain);
     Calls calls = Calls.of(() -> assertEquals(expected, list.apply(user("admin"))));
     assertTrue(calls.count("catalog.") <= 4, calls.toString());

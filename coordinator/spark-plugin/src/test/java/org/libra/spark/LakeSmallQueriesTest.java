@@ -340,7 +340,8 @@ class LakeSmallQueriesTest {
     String totals = " SELECT day, sum(id) total FROM d GROUP BY day";
     for (String table : List.of("totals USING delta", "ice.s.totals USING iceberg")) {
       String name = table.split(" ")[0];
-      for (String write : List.of("CREATE OR REPLACE TABLE " + table + " AS", "INSERT INTO " + name)) {
+      for (String write :
+          List.of("CREATE OR REPLACE TABLE " + table + " AS", "INSERT INTO " + name)) {
         Run run = server.collect(admin, write + totals);
         assertTrue(run.otherJobs() == 1 && !run.rows().contains("ERROR"), write + ": " + run);
       }

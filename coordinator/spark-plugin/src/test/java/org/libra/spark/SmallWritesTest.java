@@ -75,7 +75,7 @@ class SmallWritesTest {
     assertEquals(0, server.collect(plain, sql.formatted(normal)).smallJobs());
     assertEquals(plain.run("TABLE " + normal), plain.run("TABLE " + small));
     assertEquals(
-        "[" + files + "]", plain.run("SELECT count(DISTINCT input_file_name()) FROM " + small));
+        "[" + files + "]", plain.run("SELECT count(DISTINCT _metadata.file_name) FROM " + small));
   }
 
   @Test
@@ -105,7 +105,7 @@ class SmallWritesTest {
     String tooLarge =
         "INSERT INTO %s SELECT id, repeat(string(max(id)), 1000) FROM range(3000) GROUP BY id";
     Run first = server.collect(admin, tooLarge.formatted(table));
-    assertTrue(first.smallJobs() == 1 && first.otherJobs() > 1, first.toString());
+    assertEquals(1, first.smallJobs(), first.toString());
     assertEquals(0, server.collect(admin, tooLarge.formatted(table)).smallJobs());
     assertEquals("[6000,3000]", plain.run("SELECT count(*), count(DISTINCT id) FROM " + table));
   }

@@ -16,8 +16,8 @@ import java.util.function.Supplier;
 import org.apache.spark.sql.catalyst.catalog.CatalogDatabase;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
+import org.apache.spark.sql.types.StructType;
 import org.libra.spark.common.BoundedMaps;
-import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.ForwardingProxy.Handler;
 import org.libra.spark.compat.ForwardingProxy.OriginalCall;
@@ -86,6 +86,7 @@ final class MetastoreAnswers implements Handler {
 
   private final HiveClients clients;
   private final Supplier<Kept> keptOfThread;
+  private final UnchangedColumns unchangedColumns = new UnchangedColumns();
   private final AtomicLong schemaChanges = new AtomicLong();
   private final AtomicLong changesOfAnyTable = new AtomicLong();
 
@@ -119,14 +120,12 @@ final class MetastoreAnswers implements Handler {
   @Override
   public Object handle(Method method, Object[] arguments, OriginalCall call) throws Throwable {
     String name = method.getName();
-    if (!HiveClients.onlyReads(name)) {
-      try {
-        return send(call);
-      } finally {
-        countChange(name, arguments);
-      }
-    }
     Kept kept = keptOfThread.get();
+    if (!HiveClients.onlyReads(name)) {
+      return kept != null && changesNoColumn(kept, name, arguments)
+          ? null
+          : change(name, arguments, call);
+    }
     if (kept == null) {
       return send(call);
     }
@@ -162,6 +161,28 @@ final class MetastoreAnswers implements Handler {
           embedded.takeBack();
         }
       }
+    }
+  }
+
+  @SuppressWarnings("unchecked")
+  private boolean changesNoColumn(Kept kept, String call, Object[] arguments) throws Throwable {
+    if (!call.equals("alterTableDataSchema")) {
+      return false;
+    }
+    var properties = (scala.collection.immutable.Map<String, String>) arguments[3];
+    return table(kept, arguments[0], arguments[1])
+        .filter(it -> unchangedColumns.areIn(it.get(), (StructType) arguments[2], properties))
+        .isPresent();
+  }
+
+  private Object change(String name, Object[] arguments, OriginalCall call) throws Throwable {
+    try {
+      return send(call);
+    } catch (Exception error) {
+      unchangedColumns.recordFailure(error);
+      throw error;
+    } finally {
+      countChange(name, arguments);
     }
   }
 
@@ -266,7 +287,8 @@ final class MetastoreAnswers implements Handler {
       Name name = Name.of(schema, record.identifier().table());
       Optional<Supplier<CatalogTable>> value = Optional.of(() -> record);
       kept.answers.put(
-          name, new Answer(value, changes.getOrDefault(name, -1L), LockWaits.countOfThread(), askedAt));
+          name,
+          new Answer(value, changes.getOrDefault(name, -1L), LockWaits.countOfThread(), askedAt));
     }
   }
 

@@ -1,11 +1,5 @@
 package org.libra.spark.cache;
 
-import org.apache.spark.sql.catalyst.SqlScriptingContextManager$;
-import org.apache.spark.sql.catalyst.analysis.UnresolvedTableOrView;
-import org.apache.spark.sql.catalyst.plans.logical.ShowTables;
-import org.apache.spark.sql.catalyst.plans.logical.ShowTablesExtended;
-import org.libra.spark.catalog.CatalogAdapter;
-import org.libra.spark.compat.SparkClasses;
 import com.google.common.collect.MapMaker;
 import java.util.Collection;
 import java.util.Collections;
@@ -17,8 +11,10 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Function;
 import java.util.function.Supplier;
+import org.apache.spark.sql.catalyst.SqlScriptingContextManager$;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.PlanWithUnresolvedIdentifier;
+import org.apache.spark.sql.catalyst.analysis.UnresolvedTableOrView;
 import org.apache.spark.sql.catalyst.catalog.CatalogFunction;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
@@ -28,8 +24,11 @@ import org.apache.spark.sql.catalyst.plans.logical.Call;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.ParsedStatement;
+import org.apache.spark.sql.catalyst.plans.logical.ShowTables;
+import org.apache.spark.sql.catalyst.plans.logical.ShowTablesExtended;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SQLExecution;
+import org.libra.spark.catalog.CatalogAdapter;
 import org.libra.spark.catalog.Catalogs;
 import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.catalog.commands.CommandEffects;
@@ -42,6 +41,7 @@ import org.libra.spark.common.ParallelCalls;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.compat.PrivateMembers;
+import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.SparkThreads;
 import org.libra.spark.request.RequestContext;
 import org.libra.spark.request.Ticket;
@@ -160,7 +160,8 @@ public final class StatementLookups {
       return;
     }
     boolean isNextStatement =
-        hasRunPlan && (executionId == null || SqlScriptingContextManager$.MODULE$.get().isDefined());
+        hasRunPlan
+            && (executionId == null || SqlScriptingContextManager$.MODULE$.get().isDefined());
     if (isNextStatement || isListing || (ofMetastore.isListing() && executionId == null)) {
       ofMetastore = new MetastoreAnswers.Kept(isListing);
       hasRunPlan = false;
@@ -235,7 +236,8 @@ public final class StatementLookups {
     lookups.isRunning = true;
     lookups.hasRunPlan = true;
     if (plan.exists(
-        it -> it instanceof Command && CommandTable.of(it).changes() == CommandEffects.Changes.ANY)) {
+        it ->
+            it instanceof Command && CommandTable.of(it).changes() == CommandEffects.Changes.ANY)) {
       lookups.ofMetastore = null;
     }
     lookups.hasEffects |=
@@ -245,7 +247,9 @@ public final class StatementLookups {
                     && CommandTable.of(it).changes() != CommandEffects.Changes.NONE);
   }
 
-  /** Makes all running statements see a change of owner, or one that Spark's client has not made. */
+  /**
+   * Makes all running statements see a change of owner, or one that Spark's client has not made.
+   */
   public static void forgetAll() {
     OWNER_CHANGES.incrementAndGet();
   }

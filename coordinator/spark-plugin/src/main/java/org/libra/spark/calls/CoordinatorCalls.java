@@ -42,7 +42,6 @@ import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.usage.ProfileCollector;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.formats.LostCommits;
-import org.libra.spark.write.load.Load;
 import org.libra.spark.write.load.Transfers;
 import org.sparkproject.connect.grpc.Metadata;
 

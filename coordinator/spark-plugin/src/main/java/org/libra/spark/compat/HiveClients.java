@@ -1,14 +1,6 @@
 package org.libra.spark.compat;
 
-import java.util.regex.Pattern;
-import java.util.function.Supplier;
 import com.google.common.base.Suppliers;
-import org.apache.spark.sql.catalyst.catalog.CatalogDatabase;
-import org.apache.spark.sql.catalyst.analysis.NoSuchDatabaseException;
-import org.libra.spark.compat.hive.EmbeddedStore;
-import scala.jdk.javaapi.OptionConverters;
-import scala.jdk.javaapi.CollectionConverters;
-import scala.collection.immutable.Seq;
 import java.lang.invoke.MethodHandles;
 import java.lang.reflect.Field;
 import java.lang.reflect.Method;
@@ -21,9 +13,13 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
+import java.util.regex.Pattern;
 import javassist.util.proxy.ProxyFactory;
 import javassist.util.proxy.ProxyObject;
 import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.analysis.NoSuchDatabaseException;
+import org.apache.spark.sql.catalyst.catalog.CatalogDatabase;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -31,6 +27,10 @@ import org.apache.spark.sql.hive.HiveExternalCatalog;
 import org.apache.spark.sql.hive.client.HiveClient;
 import org.apache.spark.sql.hive.client.IsolatedClientLoader;
 import org.libra.spark.compat.ForwardingProxy.Handler;
+import org.libra.spark.compat.hive.EmbeddedStore;
+import scala.collection.immutable.Seq;
+import scala.jdk.javaapi.CollectionConverters;
+import scala.jdk.javaapi.OptionConverters;
 
 /**
  * Intercepts the two clients between Spark's catalog and a Hive metastore. One <i>call</i> of

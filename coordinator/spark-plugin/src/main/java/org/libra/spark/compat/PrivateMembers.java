@@ -1,8 +1,5 @@
 package org.libra.spark.compat;
 
-import org.apache.spark.SparkContext;
-import org.apache.spark.scheduler.AsyncEventQueue;
-import org.apache.spark.scheduler.SparkListenerEvent;
 import java.lang.reflect.Field;
 import java.lang.reflect.Method;
 import java.util.List;
@@ -12,11 +9,15 @@ import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
+import org.apache.hadoop.conf.Configuration;
 import org.apache.spark.JobArtifactState;
 import org.apache.spark.SparkConf;
+import org.apache.spark.SparkContext;
 import org.apache.spark.connect.proto.CommonInlineUserDefinedFunction;
 import org.apache.spark.connect.proto.CommonInlineUserDefinedTableFunction;
 import org.apache.spark.internal.config.ConfigReader;
+import org.apache.spark.scheduler.AsyncEventQueue;
+import org.apache.spark.scheduler.SparkListenerEvent;
 import org.apache.spark.sql.SparkSession;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.artifact.ArtifactManager;
@@ -294,12 +295,12 @@ public final class PrivateMembers {
   }
 
   /**
-   * Makes the Hadoop configuration that sessions copy forget which file each setting is from. Each
-   * job serializes a copy, and compresses each of these thousand names separately. That is a
-   * seventh of a small INSERT. Hadoop adds the names again when it reloads its files.
+   * Makes a Hadoop configuration forget which file each setting is from. Each job serializes a
+   * copy, and compresses each of these thousand names separately. That is a seventh of a small
+   * INSERT. Hadoop adds the names again whenever it reloads its files.
    */
-  public static void forgetSourcesOfHadoopSettings(SharedState server) {
-    Map<?, ?> sources = Reflection.read(server.hadoopConf(), "updatingResource");
+  public static void forgetSourcesOfSettings(Configuration hadoop) {
+    Map<?, ?> sources = Reflection.read(hadoop, "updatingResource");
     if (sources != null && !sources.isEmpty()) {
       sources.clear();
     }

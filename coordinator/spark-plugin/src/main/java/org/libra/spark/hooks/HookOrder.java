@@ -1,6 +1,5 @@
 package org.libra.spark.hooks;
 
-import org.libra.spark.compat.PrivateMembers;
 import static org.libra.spark.common.Hook.adaptivePlan;
 import static org.libra.spark.common.Hook.afterAnalysis;
 import static org.libra.spark.common.Hook.afterOptimization;
@@ -77,6 +76,7 @@ import org.libra.spark.catalog.system.KeepSystemTablesFresh;
 import org.libra.spark.common.Hook;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.proof.SinglePassAnalyzer;
+import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.launch.BatchListener;
 import org.libra.spark.metadata.JdbcMetadata;
@@ -220,9 +220,7 @@ public final class HookOrder {
         beforeAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
         beforeAnalysis("CatalogGate", CatalogGate::new),
         beforeAnalysis("StatementLookups", StatementLookups::beforeAnalysis),
-        beforeAnalysis(
-            "HadoopSettings",
-            it -> observer(plan -> PrivateMembers.forgetSourcesOfHadoopSettings(it.sharedState()))),
+        beforeAnalysis("HadoopSettings", HookOrder::forgetSourcesOfHadoopSettings),
         beforeAnalysis("KeptViews", session -> KeptViews::beforeAnalysis),
         beforeAnalysis("ResolveSystemTables", ResolveSystemTables::new),
         beforeAnalysis("EarlyCheck", EarlyCheck::new),
@@ -386,6 +384,12 @@ public final class HookOrder {
     return List.of(
         beforeAnalysis("GuardSchemaEvolution", session -> GuardSchemaEvolution::holdSources),
         resolution("GuardSchemaEvolution", session -> new GuardSchemaEvolution(session, check)));
+  }
+
+  private static PlanRule forgetSourcesOfHadoopSettings(SparkSession session) {
+    return observer(
+        plan ->
+            PrivateMembers.forgetSourcesOfSettings(session.sparkContext().hadoopConfiguration()));
   }
 
   private static ColumnarRule rulesForCores(SparkSession session) {

@@ -543,7 +543,9 @@ final class CatalogSearch {
     boolean isInMetastore = isOnlyMetastore(schema.catalog());
     Set<String> names =
         new TreeSet<>(
-            isInMetastore ? shownInMetastore(schema) : unlessRefused(schema, it -> shown("TABLES", it)));
+            isInMetastore
+                ? shownInMetastore(schema)
+                : unlessRefused(schema, it -> shown("TABLES", it)));
     try {
       if (!isInMetastore) {
         views.addAll(unlessRefused(schema, it -> shown("VIEWS", it)));

@@ -32,7 +32,6 @@ import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.smallqueries.expressions.BoundedExpressions;
 import org.libra.spark.smallqueries.expressions.DriverCost;
-import org.libra.spark.smallqueries.expressions.NotSmall;
 import org.libra.spark.smallqueries.expressions.SizeCheck;
 import org.libra.spark.smallqueries.task.SmallJob;
 

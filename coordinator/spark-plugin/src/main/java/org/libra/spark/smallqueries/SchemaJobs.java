@@ -25,7 +25,6 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.compat.tasks.JobFunctions;
-import org.libra.spark.smallqueries.expressions.NotSmall;
 import org.libra.spark.smallqueries.task.WholeJobRdd;
 
 /**

@@ -104,6 +104,7 @@ final class WrittenQueries {
     ClassTag<InternalRow> type = ClassTag.apply(InternalRow.class);
     var onePartition = session.sparkContext().parallelize(Plans.seq(rows), 1, type);
     return CaseClass.create(
-        RDDScanExec.class, Map.of("output", query.output(), "rdd", onePartition, "name", "SmallQuery"));
+        RDDScanExec.class,
+        Map.of("output", query.output(), "rdd", onePartition, "name", "SmallQuery"));
   }
 }

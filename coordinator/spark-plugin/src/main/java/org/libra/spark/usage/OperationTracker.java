@@ -1,7 +1,5 @@
 package org.libra.spark.usage;
 
-import org.libra.spark.compat.PrivateMembers;
-import java.util.concurrent.CountDownLatch;
 import java.time.Duration;
 import java.util.Collection;
 import java.util.HashMap;
@@ -14,6 +12,7 @@ import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.UUID;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
@@ -37,6 +36,7 @@ import org.libra.spark.common.operations.JobGate;
 import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
 import org.libra.spark.common.operations.StatementPath;
+import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredPrivilege;
 import org.libra.spark.protocol.GrantMessages;

@@ -1,6 +1,5 @@
 package org.libra.spark.protocol;
 
-import org.libra.spark.calls.StatementEnd;
 import static java.util.Map.entry;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -22,6 +21,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.MethodSource;
 import org.libra.spark.calls.CoordinatorCalls;
+import org.libra.spark.calls.StatementEnd;
 import org.libra.spark.calls.probes.ProbeMessages;
 import org.libra.spark.metadata.RowsMessages;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;

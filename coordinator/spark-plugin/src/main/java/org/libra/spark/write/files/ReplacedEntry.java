@@ -1,6 +1,5 @@
 package org.libra.spark.write.files;
 
-import org.libra.spark.cache.StatementLookups;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -21,6 +20,7 @@ import org.apache.spark.sql.catalyst.catalog.ExternalCatalogUtils;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.internal.SQLConf;
+import org.libra.spark.cache.StatementLookups;
 import org.libra.spark.catalog.TableEntries;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.ParallelCalls;
