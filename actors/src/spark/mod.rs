@@ -20,6 +20,7 @@ mod conf;
 mod context;
 mod details;
 mod diagnostics;
+mod end_request;
 mod error;
 mod execute;
 mod files;
@@ -50,6 +51,7 @@ pub use binding::ClusterCredential;
 pub use client::{Client, ClientError};
 pub use context::Unusable;
 pub use diagnostics::{DriverLog, DriverLogLine};
+pub use end_request::EndPart;
 pub use error::{SparkError, SparkErrorKind, classify};
 pub(crate) use files::{FilePart, WantedPart};
 pub use libra_proto::spark::get_status_response::operation_status::OperationState;
@@ -76,7 +78,7 @@ pub use session::{
     USER_HEADER,
 };
 pub use session_state::{Restored, unknown_changes};
-pub use statement_end::{EndPart, EndQuestions, EndReport};
+pub use statement_end::{EndQuestions, EndReport};
 pub use stream::{Body, Response, ResponseStream};
 pub use streaming::{StreamState, started};
 pub use system_tables::{ColumnCondition, RowsAnswer, RowsRequest};

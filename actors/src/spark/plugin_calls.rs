@@ -756,6 +756,7 @@ mod tests {
 
     use super::super::binding::{OWNER_HEADER, SECRET_HEADER};
     use super::super::conf::DEFAULTS_HEADER;
+    use super::super::end_request::EndRequest;
     use super::super::plugin_protocol::{CALL_KEY, RESULT_KEY, StatementKey};
     use super::super::pushed_state::{CALLER_HEADER, PushedPool, PushedPrivileges};
     use super::super::sender::{SMALL_WORK_HEADER, TICKET_HEADER};
@@ -764,7 +765,7 @@ mod tests {
         STATEMENT_HEADER, USER_HEADER,
     };
     use super::super::session_messages as session;
-    use super::super::statement_end::{EndAnswer, EndRequest};
+    use super::super::statement_end::EndAnswer;
     use super::*;
 
     /// The plug-in's tests read the same files.

@@ -16,12 +16,12 @@ use serde_json::json;
 use tonic::{Request, Status};
 
 use super::client::{Client, Rpc, user_context};
+use super::end_request::EndRequest;
 use super::error::SparkError;
 use super::files::FileExchange;
 use super::probe_request::ProbeRequest;
 use super::pushed_state::{GrantMessage, PolicyMessage, PoolSettings, PushedState, Sender};
 use super::session_messages::{ChangesRequest, Open};
-use super::statement_end::EndRequest;
 use super::system_tables::RowsAnswer;
 
 /// Id of the Spark session for calls that are about the server. All nodes use the same id, so that these calls leave

@@ -3,8 +3,6 @@
 //! **Invariant:** on a server with the plug-in, an error's cause has a message only if the plug-in has sent that
 //! message. Only the plug-in knows whether a policy or a view requires hiding it.
 
-use std::time::Duration;
-
 use libra_proto::registry::{
     CacheReport, ErrorCause, SessionStateChange, SessionStateRecord, StatementUsage,
 };
@@ -12,43 +10,13 @@ use libra_proto::secrets::REDACTED;
 use serde::{Deserialize, Serialize};
 
 use super::details::stored_causes;
+use super::end_request::{EndPart, EndRequest};
 use super::error::{SparkError, SparkErrorKind};
 use super::plugin_calls::{SparkOperation, StoppedWrite};
 use super::plugin_protocol::Call;
 use super::session::SparkSession;
-use super::session_messages::{Changes, ChangesRequest};
+use super::session_messages::Changes;
 use super::session_state::CHANGES_LIMIT;
-
-/// A part of the report that the plug-in prepares only on request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum EndPart {
-    /// The result key of a query, or why it has none.
-    Cache,
-    /// What a load has skipped in its files, or has kept as text.
-    Notes,
-    /// What a failed operation has changed. Afterwards, the plug-in does not let it begin a commit.
-    Write,
-    /// The causes of the operation's error.
-    Causes,
-    /// Whether tasks of the operation still run. Generated code can ignore an interrupt for minutes.
-    Tasks,
-    /// What the operation has consumed.
-    Usage,
-}
-
-impl EndPart {
-    /// How long the call may take because of this part, retries included.
-    fn limit(self) -> Duration {
-        match self {
-            // For a key, the plug-in may have to list all partitions of a large table.
-            Self::Cache | Self::Notes => Duration::from_secs(30),
-            Self::Write | Self::Causes | Self::Tasks => Duration::from_secs(3),
-            // The leader's poll gets the same numbers, so they must not delay the commit of a statement's end.
-            Self::Usage => Duration::from_millis(250),
-        }
-    }
-}
 
 /// What Libra wants to know about an operation that has ended.
 #[derive(Debug)]
@@ -74,16 +42,6 @@ impl<'a> EndQuestions<'a> {
             known_state: None,
         }
     }
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct EndRequest {
-    session: String,
-    operation: String,
-    user: String,
-    parts: Vec<EndPart>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    changes: Option<ChangesRequest>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -20,20 +20,11 @@ use crate::spark::{EndPart, EndQuestions, EndReport, unknown_changes};
 
 use super::effect::{end_of_failed, parts_of_failed};
 use super::machine::End;
-use super::runner::{CONTESTED_PAUSE, Outcome, Runner};
+use super::runner::{CONTESTED_PAUSE, InSpark, Outcome, Runner};
 use super::spans;
 
 /// How long the release of an operation may take.
 const RELEASE_LIMIT: Duration = Duration::from_secs(5);
-
-/// What has become of a statement's operation when the statement ends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum InSpark {
-    NotSent,
-    /// Spark has ended the operation. Unless it has succeeded, some of its tasks may still run.
-    Ended,
-    MayRun,
-}
 
 impl Runner {
     /// Commits the end of the statement, with retries until this succeeds. Then releases the operation in Spark.

@@ -15,9 +15,8 @@ use crate::handoff::{move_session_away, new_owner};
 use crate::lease::Owner;
 use crate::ports::Proposed;
 
-use super::ending::InSpark;
 use super::machine::End;
-use super::runner::{Outcome, Runner};
+use super::runner::{InSpark, Outcome, Runner};
 
 /// The result of a statement is lost when this many nodes could not store it.
 const MAX_STORE_FAILURES: usize = 8;

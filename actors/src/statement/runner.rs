@@ -28,7 +28,6 @@ use crate::spark::{
 };
 
 use super::effect::{Evidence, ask_spark, when_stopped};
-use super::ending::InSpark;
 use super::failure::{failure_of, known, not_stored};
 use super::machine::{
     Action, End, Event, Failure, Intents, Limits, Machine, Now, RecoveryState, Stopped,
@@ -78,6 +77,15 @@ impl Outcome {
             Self::SessionLost { .. } => "session-lost",
         }
     }
+}
+
+/// What has become of a statement's operation when the statement ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum InSpark {
+    NotSent,
+    /// Spark has ended the operation. Unless it has succeeded, some of its tasks may still run.
+    Ended,
+    MayRun,
 }
 
 /// Removes a statement's progress when its runner ends, for whatever reason.
@@ -275,14 +283,14 @@ impl Runner {
             let action = machine.on(event, self.now(begun));
             event = match action {
                 Action::Finish { end, leaves_orphan } => {
-                    let progress = if leaves_orphan || writer.stored().truncated {
+                    let in_spark = if leaves_orphan || writer.stored().truncated {
                         InSpark::MayRun
                     } else if machine.has_sent() {
                         InSpark::Ended
                     } else {
                         InSpark::NotSent
                     };
-                    return self.finish(end, Some(writer), progress).await;
+                    return self.finish(end, Some(writer), in_spark).await;
                 }
                 Action::SessionLost { reason, never_sent } => {
                     return Outcome::SessionLost { reason, never_sent };

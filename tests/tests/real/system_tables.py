@@ -166,6 +166,12 @@ def drivers_and_agents_list_them():
         equal(text.split()[-1], str(count), text)
 
 
+def the_response_with_the_rows_has_the_path_and_the_usage():
+    """The coordinator waits only a second for Spark's report, so a busy machine may miss one."""
+    responses = [bob.run("SELECT count(*) FROM range(9)", cache=False) for _ in range(3)]
+    assert sum(it.get("smallQuery", False) and it.get("usage", {}).get("tasks") == 1 for it in responses) >= 2, responses
+
+
 def selective_queries_answer_on_every_port_of_a_full_cluster():
     admin.sql("GRANT CODE TO bob")
     # With a slot of his own, Bob gets no express slot for a first statement. So only a probe lets him pass.
@@ -195,5 +201,6 @@ run_cases([
     many_rows_can_be_joined_and_stored,
     dataframes_can_use_them,
     drivers_and_agents_list_them,
+    the_response_with_the_rows_has_the_path_and_the_usage,
     selective_queries_answer_on_every_port_of_a_full_cluster,
 ])

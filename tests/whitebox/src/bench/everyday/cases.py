@@ -107,6 +107,10 @@ def create_and_drop(client, number):
     client.rows(f"DROP TABLE shop.empty_{number}")
 
 
+def columns_of_table(client, _):
+    return [row[3] for row in client.metadata("GetColumns", catalogName="spark_catalog", schemaName="shop", tableName="sales")]
+
+
 def names_in(sql, column):
     return lambda client, _: sorted(row[column] for row in client.rows(sql))
 
@@ -136,7 +140,7 @@ CASES = [
     Case("a small GROUP BY, Delta", Thrift, sql(TOTALS.format("delta_sales", "{}")), **_SLOW),
     Case("a small GROUP BY, Iceberg", Thrift, sql(TOTALS.replace("shop.", "ice.shop.").format("sales", "{}")), **_MORE),
     Case("constants of eight clients", Thrift, eight_clients, **_SLOW),
-    Case("columns of a table", Thrift, lambda it, _: [row[3] for row in it.metadata("GetColumns", catalogName="spark_catalog", schemaName="shop", tableName="sales")]),
+    Case("columns of a table", Thrift, columns_of_table),
     Case("list of 30 tables", Thrift, lambda it, _: sorted(row[2] for row in it.metadata("GetTables", schemaName="many"))),
     Case("DESCRIBE", Thrift, sql("DESCRIBE shop.sales")),
     Case("SHOW TABLE EXTENDED of 30", Thrift, names_in("SHOW TABLE EXTENDED IN many LIKE '*'", 1), **_MORE),

@@ -9,15 +9,12 @@ from pathlib import Path
 
 from cases import SALES
 
+DAYS_AND_REGIONS = "{{{{ ref('daily_{n}') }}}} d JOIN {{{{ ref('regions_{n}') }}}} r USING (region)"
 MODELS = {
     "staged": ("view", "SELECT id, region, amount + {n} AS amount, day FROM {{{{ source('raw', 'sales') }}}} WHERE id % 7 <> {n} % 7"),
     "daily": ("table", "SELECT day, region, count(*) AS orders, sum(amount) AS total FROM {{{{ ref('staged_{n}') }}}} GROUP BY day, region"),
     "regions": ("incremental", "SELECT region, sum(total) AS total FROM {{{{ ref('daily_{n}') }}}} GROUP BY region"),
-    "shares": (
-        "table",
-        "SELECT day, region, d.total * 1000000 DIV r.total AS share"
-        " FROM {{{{ ref('daily_{n}') }}}} d JOIN {{{{ ref('regions_{n}') }}}} r USING (region)",
-    ),
+    "shares": ("table", f"SELECT day, region, d.total * 1000000 DIV r.total AS share FROM {DAYS_AND_REGIONS}"),
     "best": ("view", "SELECT region, max(share) AS share FROM {{{{ ref('shares_{n}') }}}} GROUP BY region"),
 }
 TESTS = {"regions": "unique", "shares": "not_null"}

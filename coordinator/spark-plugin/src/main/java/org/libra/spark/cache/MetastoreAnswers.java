@@ -1,6 +1,5 @@
 package org.libra.spark.cache;
 
-import java.lang.reflect.Method;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -19,7 +18,6 @@ import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.Plans;
-import org.libra.spark.compat.ForwardingProxy.Handler;
 import org.libra.spark.compat.ForwardingProxy.OriginalCall;
 import org.libra.spark.compat.HiveClients;
 import org.libra.spark.compat.hive.EmbeddedStore;
@@ -45,7 +43,7 @@ import scala.jdk.javaapi.CollectionConverters;
  *
  * <p>No lock protects a schema. Its record ends with a lock only if it is no longer recent.
  */
-final class MetastoreAnswers implements Handler {
+final class MetastoreAnswers {
   private static final int MAX_ANSWERS = 10_000;
   private static final long RECENT_NANOS = TimeUnit.SECONDS.toNanos(5);
 
@@ -111,15 +109,15 @@ final class MetastoreAnswers implements Handler {
   static void install(ExternalCatalog hiveCatalog, Supplier<Kept> keptOfThread) {
     try {
       HiveClients clients = new HiveClients(hiveCatalog);
-      clients.interceptCalls(new MetastoreAnswers(clients, keptOfThread));
+      MetastoreAnswers answers = new MetastoreAnswers(clients, keptOfThread);
+      clients.interceptCalls(
+          (method, arguments, call) -> answers.onCall(method.getName(), arguments, call));
     } catch (ReflectiveOperationException error) {
       throw new IllegalStateException("this version of Spark has another HiveClient", error);
     }
   }
 
-  @Override
-  public Object handle(Method method, Object[] arguments, OriginalCall call) throws Throwable {
-    String name = method.getName();
+  private Object onCall(String name, Object[] arguments, OriginalCall call) throws Throwable {
     Kept kept = keptOfThread.get();
     if (!HiveClients.onlyReads(name)) {
       return kept != null && changesNoColumn(kept, name, arguments)

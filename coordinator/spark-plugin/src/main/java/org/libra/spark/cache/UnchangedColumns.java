@@ -28,7 +28,8 @@ final class UnchangedColumns {
   }
 
   void recordFailure(Throwable error) {
-    if (Throwables.getStackTraceAsString(error).contains("have types incompatible with")) {
+    if (Throwables.getCausalChain(error).stream()
+        .anyMatch(it -> it.toString().contains("have types incompatible with"))) {
       refusesOtherTypes = true;
     }
   }

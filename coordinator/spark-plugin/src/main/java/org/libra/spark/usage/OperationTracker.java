@@ -343,17 +343,15 @@ public final class OperationTracker extends SparkListener {
   }
 
   /**
-   * Reports an operation that has succeeded, after the events of its last tasks. Returns null if
-   * these are late, or if the operation has no record.
+   * Reports an operation that has succeeded; null if it has no record. It first waits a moment for
+   * the events of the last tasks. If they are late, a later poll has their numbers.
    */
   public static OperationsReport.Operation reportOfEnded(String id, SparkContext context)
       throws InterruptedException {
     Marker marker = new Marker();
     // The other queues have the listeners of Spark and of users, who must not see the marker.
     PrivateMembers.postToQueue(context, QUEUE, marker);
-    if (!marker.arrival.await(MAX_WAIT_FOR_EVENTS_MS, TimeUnit.MILLISECONDS)) {
-      return null;
-    }
+    marker.arrival.await(MAX_WAIT_FOR_EVENTS_MS, TimeUnit.MILLISECONDS);
     synchronized (OperationTracker.class) {
       return usageOf(id).map(it -> it.report(it.runningTasks)).orElse(null);
     }
