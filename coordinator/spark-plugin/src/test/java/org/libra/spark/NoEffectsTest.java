@@ -137,11 +137,12 @@ class NoEffectsTest {
   @Test
   void anOperationIdOfAnotherUserIsRefused() throws TimeoutException {
     String operation = UUID.randomUUID().toString();
-    assertFalse(runWithId("ann", operation, "SELECT 1").startsWith("ERROR"));
+    String query = "SELECT * FROM range(1)";
+    assertFalse(runWithId("ann", operation, query).startsWith("ERROR"));
     String answer = runWithId("eve", operation, "SELECT 2");
     assertTrue(answer.contains("belongs to another user"), answer);
     // After a move, a statement runs again in another session.
-    assertFalse(runWithId("ann", operation, "SELECT 1").startsWith("ERROR"));
+    assertFalse(runWithId("ann", operation, query).startsWith("ERROR"));
     assertEquals("ann", profileOf(operation).user());
     assertEquals(2, profileOf(operation).plans().size());
   }

@@ -406,7 +406,7 @@ class SmallQueriesTest {
                 calls.add("failure");
               }
             });
-    server.collect(session, "SELECT 1");
+    server.collect(session, "SELECT * FROM range(1)");
     server.collect(session, "SELECT 1 / id FROM range(1)");
     assertEquals(List.of("SmallQuery", "failure"), calls);
   }

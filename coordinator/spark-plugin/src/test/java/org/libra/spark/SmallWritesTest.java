@@ -75,7 +75,7 @@ class SmallWritesTest {
     assertEquals(0, server.collect(plain, sql.formatted(normal)).smallJobs());
     assertEquals(plain.run("TABLE " + normal), plain.run("TABLE " + small));
     assertEquals(
-        "[" + files + "]", plain.run("SELECT count(DISTINCT _metadata.file_name) FROM " + small));
+        "[" + files + "]", plain.run("SELECT count(DISTINCT _metadata.file_path) FROM " + small));
   }
 
   @Test

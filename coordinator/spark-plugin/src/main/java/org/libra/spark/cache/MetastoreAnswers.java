@@ -2,6 +2,7 @@ package org.libra.spark.cache;
 
 import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -24,6 +25,8 @@ import org.libra.spark.compat.hive.EmbeddedStore;
 import org.libra.spark.registry.LockRegistries;
 import org.libra.spark.registry.LockRegistryClient;
 import org.libra.spark.registry.LockWaits;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 import scala.Option;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
@@ -44,6 +47,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>No lock protects a schema. Its record ends with a lock only if it is no longer recent.
  */
 final class MetastoreAnswers {
+  private static final Logger LOG = LoggerFactory.getLogger(MetastoreAnswers.class);
   private static final int MAX_ANSWERS = 10_000;
   private static final long RECENT_NANOS = TimeUnit.SECONDS.toNanos(5);
 
@@ -137,7 +141,8 @@ final class MetastoreAnswers {
       case "getTableOption" ->
           Option.apply(table(kept, arguments[0], arguments[1]).map(Supplier::get).orElse(null));
       case "listTables" -> remember(kept, arguments[0], send(call));
-      case "getTablesByName" -> listedTables(kept, arguments[0], arguments[1], call);
+      case "getTablesByName" ->
+          Plans.seq(tables(kept, (String) arguments[0], namesIn(arguments[1])));
       default -> send(call);
     };
   }
@@ -264,54 +269,54 @@ final class MetastoreAnswers {
     if (listed != null && listed.contains(name.table())) {
       List<String> batch = listed.tailSet(name.table(), true).stream().limit(BATCH_SIZE).toList();
       batch.forEach(listed::remove);
-      loadTogether(kept, name.schema(), batch);
+      try {
+        tables(kept, name.schema(), batch);
+      } catch (Exception error) {
+        // One unreadable table fails the whole call. The question for that table reports it.
+        LOG.debug("cannot load the tables of {} together", schema, error);
+      }
     }
     return once(kept, name, () -> clients.findTable((String) schema, (String) table));
   }
 
+  /** Returns the records of those tables that exist. One call loads all that are not known. */
   @SuppressWarnings("unchecked")
-  private void loadTogether(Kept kept, String schema, List<String> tables) throws Throwable {
-    Map<Name, Long> changes = new HashMap<>();
-    tables.forEach(it -> changes.put(Name.of(schema, it), changesOf(Name.of(schema, it))));
-    long askedAt = System.nanoTime();
-    List<CatalogTable> records;
-    try {
-      records = (List<CatalogTable>) send(() -> clients.findTables(schema, tables));
-    } catch (Exception oneIsUnreadable) {
-      // The questions for the single tables report the error.
-      return;
+  private List<CatalogTable> tables(Kept kept, String schema, List<String> tables)
+      throws Throwable {
+    List<CatalogTable> records = new ArrayList<>();
+    Map<String, Long> changes = new LinkedHashMap<>();
+    for (Name name : tables.stream().map(it -> Name.of(schema, it)).distinct().toList()) {
+      Answer answer = name.table().isEmpty() ? null : known(kept, name);
+      if (answer == null) {
+        changes.put(name.table(), changesOf(name));
+      } else {
+        answer.value().ifPresent(it -> records.add(((Supplier<CatalogTable>) it).get()));
+      }
     }
-    for (CatalogTable record : records) {
+    if (changes.isEmpty()) {
+      return records;
+    }
+    long askedAt = System.nanoTime();
+    OriginalCall load = () -> clients.findTables(schema, List.copyOf(changes.keySet()));
+    for (CatalogTable record : (List<CatalogTable>) send(load)) {
       Name name = Name.of(schema, record.identifier().table());
       Optional<Supplier<CatalogTable>> value = Optional.of(() -> record);
-      kept.answers.put(
-          name,
-          new Answer(value, changes.getOrDefault(name, -1L), LockWaits.countOfThread(), askedAt));
+      long before = changes.getOrDefault(name.table(), -1L);
+      kept.answers.put(name, new Answer(value, before, LockWaits.countOfThread(), askedAt));
+      records.add(record);
     }
+    return records;
   }
 
-  @SuppressWarnings("unchecked")
   private static Object remember(Kept kept, Object schema, Object names) {
     if (kept.isListing()) {
-      kept.listed.put(
-          Name.of(schema, "").schema(),
-          new TreeSet<>(CollectionConverters.asJava((Seq<String>) names)));
+      kept.listed.put(Name.of(schema, "").schema(), new TreeSet<>(namesIn(names)));
     }
     return names;
   }
 
-  /** A listing that needs more details of its tables has their records already. */
   @SuppressWarnings("unchecked")
-  private Object listedTables(Kept kept, Object schema, Object names, OriginalCall call)
-      throws Throwable {
-    List<CatalogTable> records = new ArrayList<>();
-    for (String table : CollectionConverters.asJava((Seq<String>) names)) {
-      Answer answer = kept.isListing() ? known(kept, Name.of(schema, table)) : null;
-      if (answer == null) {
-        return send(call);
-      }
-      answer.value().ifPresent(it -> records.add(((Supplier<CatalogTable>) it).get()));
-    }
-    return Plans.seq(records);
+  private static List<String> namesIn(Object sequence) {
+    return CollectionConverters.asJava((Seq<String>) sequence);
   }
 }

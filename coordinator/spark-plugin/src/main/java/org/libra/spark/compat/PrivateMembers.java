@@ -295,15 +295,20 @@ public final class PrivateMembers {
   }
 
   /**
-   * Makes a Hadoop configuration forget which file each setting is from. Each job serializes a
+   * Makes a Hadoop configuration forget which file each default is from. Each job serializes a
    * copy, and compresses each of these thousand names separately. That is a seventh of a small
    * INSERT. Hadoop adds the names again whenever it reloads its files.
    */
-  public static void forgetSourcesOfSettings(Configuration hadoop) {
-    Map<?, ?> sources = Reflection.read(hadoop, "updatingResource");
-    if (sources != null && !sources.isEmpty()) {
-      sources.clear();
+  public static void forgetSourcesOfDefaults(Configuration hadoop) {
+    Map<String, String[]> sources = Reflection.read(hadoop, "updatingResource");
+    if (sources != null) {
+      sources.values().removeIf(PrivateMembers::isSourceOfDefault);
     }
+  }
+
+  /** Takes the result of {@code getPropertySources}. A setting that is set has a source. */
+  public static boolean isSourceOfDefault(String[] sources) {
+    return sources == null || (sources.length == 1 && sources[0].endsWith("-default.xml"));
   }
 
   /** Posts an event to only one queue of Spark's listeners. */

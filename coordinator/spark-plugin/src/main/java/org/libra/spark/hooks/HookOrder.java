@@ -220,7 +220,7 @@ public final class HookOrder {
         beforeAnalysis("SinglePassAnalyzer", SinglePassAnalyzer::new),
         beforeAnalysis("CatalogGate", CatalogGate::new),
         beforeAnalysis("StatementLookups", StatementLookups::beforeAnalysis),
-        beforeAnalysis("HadoopSettings", HookOrder::forgetSourcesOfHadoopSettings),
+        beforeAnalysis("HadoopSettings", HookOrder::forgetSourcesOfHadoopDefaults),
         beforeAnalysis("KeptViews", session -> KeptViews::beforeAnalysis),
         beforeAnalysis("ResolveSystemTables", ResolveSystemTables::new),
         beforeAnalysis("EarlyCheck", EarlyCheck::new),
@@ -386,10 +386,10 @@ public final class HookOrder {
         resolution("GuardSchemaEvolution", session -> new GuardSchemaEvolution(session, check)));
   }
 
-  private static PlanRule forgetSourcesOfHadoopSettings(SparkSession session) {
+  private static PlanRule forgetSourcesOfHadoopDefaults(SparkSession session) {
     return observer(
         plan ->
-            PrivateMembers.forgetSourcesOfSettings(session.sparkContext().hadoopConfiguration()));
+            PrivateMembers.forgetSourcesOfDefaults(session.sparkContext().hadoopConfiguration()));
   }
 
   private static ColumnarRule rulesForCores(SparkSession session) {

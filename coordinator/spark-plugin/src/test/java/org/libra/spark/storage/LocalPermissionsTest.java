@@ -8,6 +8,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.function.Function;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.RawLocalFileSystem;
@@ -19,12 +20,13 @@ class LocalPermissionsTest {
   /** Returns the modes of new files and directories in a directory that passes its group on. */
   private static List<String> modes(FileSystem fs, Path shared) throws IOException {
     Files.setAttribute(Files.createDirectory(shared), "unix:mode", 02775);
-    var root = new org.apache.hadoop.fs.Path(shared.toUri());
-    fs.mkdirs(root.suffix("/directory"));
-    fs.mkdirs(root.suffix("/sticky"), new FsPermission((short) 01777));
-    fs.create(root.suffix("/file")).close();
-    fs.create(root.suffix("/private")).close();
-    fs.setPermission(root.suffix("/private"), new FsPermission((short) 0600));
+    Function<String, org.apache.hadoop.fs.Path> inside =
+        name -> new org.apache.hadoop.fs.Path(shared.resolve(name).toUri());
+    fs.mkdirs(inside.apply("directory"));
+    fs.mkdirs(inside.apply("sticky"), new FsPermission((short) 01777));
+    fs.create(inside.apply("file")).close();
+    fs.create(inside.apply("private")).close();
+    fs.setPermission(inside.apply("private"), new FsPermission((short) 0600));
     List<String> modes = new ArrayList<>();
     for (String name : List.of("directory", "sticky", "file", "private")) {
       modes.add(Integer.toOctalString((int) Files.getAttribute(shared.resolve(name), "unix:mode")));

@@ -36,6 +36,7 @@ import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.ParallelCalls;
 import org.libra.spark.common.Plans;
+import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.storage.Directories;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -119,8 +120,7 @@ public final class DirectoryLister {
     Map<String, String> all = new TreeMap<>();
     boolean hasReference = false;
     for (Map.Entry<String, String> entry : hadoop) {
-      String[] sources = hadoop.getPropertySources(entry.getKey());
-      if (sources == null || sources.length != 1 || !sources[0].endsWith("-default.xml")) {
+      if (!PrivateMembers.isSourceOfDefault(hadoop.getPropertySources(entry.getKey()))) {
         all.put(entry.getKey(), entry.getValue());
         hasReference |= entry.getValue().contains("${");
       }
