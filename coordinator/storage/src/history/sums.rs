@@ -349,12 +349,11 @@ impl Additions {
             usage: record.usage,
         };
         if record.running_totals.is_empty() {
-            self.add(
-                last.day,
-                record,
-                statements,
-                raise(&mut Usage::default(), last.usage.unwrap_or_default()),
-            );
+            // The usage that comes with a statement's end is only shown. The record is passed again with the final one.
+            let is_final = record.usage_at_ms != 0 || matches!(work, Work::Batch(_));
+            let usage = last.usage.filter(|_| is_final).unwrap_or_default();
+            let more = raise(&mut Usage::default(), usage);
+            self.add(last.day, record, statements, more);
             return Ok(());
         }
         let (is_batch, id) = match work {

@@ -366,8 +366,7 @@ impl TestHistory {
 #[tokio::test]
 async fn usage_is_counted_once_even_if_a_statement_is_written_twice() {
     let first = consumed(1, 100, 5, &["a", "b", "a"]);
-    let without_usage = StatementRecord {
-        usage: None,
+    let at_its_end = StatementRecord {
         usage_at_ms: 0,
         ..first.clone()
     };
@@ -375,10 +374,10 @@ async fn usage_is_counted_once_even_if_a_statement_is_written_twice() {
         user: "bob".to_owned(),
         ..consumed(2, 101, 7, &["b"])
     };
-    let kept = TestHistory::with([without_usage]).await;
+    let kept = TestHistory::with([at_its_end]).await;
     let sum = |name: &str, statements, core_ms| (name.to_owned(), statements, core_ms);
     assert_eq!(kept.usage(UsageBy::User, 0..200).await, [sum("ann", 1, 0)]);
-    // The usage comes later than the statement, and may come again after a restart.
+    // The final usage comes later than the statement, and may come again after a restart.
     for _ in 0..2 {
         kept.write([first.clone(), second.clone()]).await;
     }

@@ -92,8 +92,8 @@ class Libra(SparkConnect):
         self.coordinator = Path(f"/proc/{child}")
         if has_logins:
             self.token = self.admin("tokens", "create", "--user", "analyst").split()[-1]
-            for grant in ("CREATE catalog:spark_catalog", "CREATE catalog:ice"):
-                self.admin("privileges", "grant", *grant.split(), "--to", "analyst")
+            for catalog in ("spark_catalog", "ice"):
+                self.admin("privileges", "grant", "CREATE", "CATALOG", catalog, "--to", "analyst")
 
     def admin(self, *words):
         variables = {"LIBRA_TOKEN": ADMIN_TOKEN, "LIBRA_ADMIN_ENDPOINT": f"127.0.0.1:{self.ports['grpc']}"}
