@@ -369,16 +369,21 @@ impl SparkConnectService for Service {
         request: Request<ConfigRequest>,
     ) -> Result<Response<ConfigResponse>, Status> {
         let mut pairs = Vec::new();
-        if request.metadata().contains_key("libra-call")
-            && format!("{:?}", request.get_ref().operation).contains("running-tasks")
-        {
+        let call = format!("{:?}", request.get_ref().operation);
+        if request.metadata().contains_key("libra-call") && call.contains("tasks") {
             let mut inner = self.inner.lock().unwrap();
             inner.asked_for_tasks += 1;
-            let tasks = inner.tasks.iter().map(|id| format!("{id:?}: 1"));
-            let tasks = tasks.collect::<Vec<_>>().join(", ");
+            let value = if call.contains("statement-end") {
+                // Without tasks, this Spark answers as one without the plug-in.
+                let has_tasks = inner.tasks.iter().any(|id| call.contains(id.as_str()));
+                has_tasks.then(|| r#"{"hasTasks": true}"#.to_owned())
+            } else {
+                let tasks = inner.tasks.iter().map(|id| format!("{id:?}: 1"));
+                Some(format!("{{{}}}", tasks.collect::<Vec<_>>().join(", ")))
+            };
             pairs.push(KeyValue {
                 key: "libra.result".to_owned(),
-                value: Some(format!("{{{tasks}}}")),
+                value,
             });
         }
         Ok(Response::new(ConfigResponse {
