@@ -44,7 +44,8 @@ import scala.jdk.javaapi.CollectionConverters;
  *   <li>This server hears from the registry that a write has begun or ended.
  * </ul>
  *
- * <p>No lock protects a schema. Its record ends with a lock only if it is no longer recent.
+ * <p>No lock protects a schema. So a lock makes the statement reload only a schema whose record is
+ * more than five seconds old.
  */
 final class MetastoreAnswers {
   private static final Logger LOG = LoggerFactory.getLogger(MetastoreAnswers.class);
@@ -54,7 +55,7 @@ final class MetastoreAnswers {
   /** Hive's own default for the number of tables in one request. */
   private static final int BATCH_SIZE = 300;
 
-  /** A schema has no table. */
+  /** The name of a table, or of a schema if {@code table} is empty. */
   private record Name(String schema, String table) {
     static Name of(Object schema, Object table) {
       return new Name(

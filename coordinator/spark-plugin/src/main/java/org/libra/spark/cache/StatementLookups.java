@@ -73,7 +73,7 @@ public final class StatementLookups {
   private long ownerChanges = OWNER_CHANGES.get();
   private String executionId;
 
-  /** These outlive the inner plans of a command. Null once something else may change tables. */
+  /** The answers of a Hive metastore, for the whole command. Null if none may be kept. */
   private MetastoreAnswers.Kept ofMetastore = new MetastoreAnswers.Kept(false);
 
   /** Whether a plan has passed its checks since {@link #ofMetastore} was created. */
@@ -175,6 +175,16 @@ public final class StatementLookups {
         || (list instanceof ShowTables && list.origin().line().isEmpty());
   }
 
+  /** The command of an extension may have a client of its own, whatever its name suggests. */
+  private static boolean mayChangeMetastoreUnseen(LogicalPlan node) {
+    if (!(node instanceof Command)) {
+      return false;
+    }
+    CommandEffects effects = CommandTable.of(node);
+    return effects.changes() == CommandEffects.Changes.ANY
+        || (!effects.isListed() && effects.changes() != CommandEffects.Changes.NONE);
+  }
+
   private static boolean isRowOfListing(LogicalPlan plan) {
     return plan instanceof UnresolvedTableOrView it && it.commandName().equals("Catalog.makeTable");
   }
@@ -235,9 +245,7 @@ public final class StatementLookups {
     StatementLookups lookups = current();
     lookups.isRunning = true;
     lookups.hasRunPlan = true;
-    if (plan.exists(
-        it ->
-            it instanceof Command && CommandTable.of(it).changes() == CommandEffects.Changes.ANY)) {
+    if (plan.exists(StatementLookups::mayChangeMetastoreUnseen)) {
       lookups.ofMetastore = null;
     }
     lookups.hasEffects |=

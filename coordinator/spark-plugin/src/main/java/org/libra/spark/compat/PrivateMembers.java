@@ -306,7 +306,7 @@ public final class PrivateMembers {
     }
   }
 
-  /** Takes the result of {@code getPropertySources}. A setting that is set has a source. */
+  /** Returns whether a result of {@code getPropertySources} means that a key has its default. */
   public static boolean isSourceOfDefault(String[] sources) {
     return sources == null || (sources.length == 1 && sources[0].endsWith("-default.xml"));
   }

@@ -22,9 +22,6 @@ public final class DeltaTransactions implements MethodHandler {
   private static final String OBSERVER =
       DeltaLogStore.DELTA_PACKAGE + "TransactionExecutionObserver";
 
-  /** Each statement has a new thread, and even Javassist's own cache takes a millisecond. */
-  private static volatile Class<?> proxyClass;
-
   private final Set<Object> begun = Collections.newSetFromMap(new MapMaker().weakKeys().makeMap());
   private final Object original;
 
@@ -55,14 +52,11 @@ public final class DeltaTransactions implements MethodHandler {
   /** A proxy of the JDK would wrap the checked exceptions that Scala does not declare. */
   private static Object proxy(Class<?> type, MethodHandler handler)
       throws ReflectiveOperationException {
-    Class<?> generated = proxyClass;
-    if (generated == null || !type.isAssignableFrom(generated)) {
-      ProxyFactory factory = new ProxyFactory();
-      factory.setInterfaces(new Class<?>[] {type});
-      factory.setFilter(method -> method.getDeclaringClass().isInterface());
-      generated = factory.createClass(MethodHandles.privateLookupIn(type, MethodHandles.lookup()));
-      proxyClass = generated;
-    }
+    ProxyFactory factory = new ProxyFactory();
+    factory.setInterfaces(new Class<?>[] {type});
+    factory.setFilter(method -> method.getDeclaringClass().isInterface());
+    Class<?> generated =
+        factory.createClass(MethodHandles.privateLookupIn(type, MethodHandles.lookup()));
     ProxyObject proxy = (ProxyObject) generated.getDeclaredConstructor().newInstance();
     proxy.setHandler(handler);
     return proxy;
