@@ -239,6 +239,7 @@ use_spark() {
     SPARK_HOME="${LIBRA_TEST_SPARK_HOME:-$("$TARGET_DIR/debug/libra-dev" --install-only | tail -n 1)}"
   fi
   [[ -x "$SPARK_HOME/bin/spark-submit" ]] || { echo "no Spark in '$SPARK_HOME'" >&2; return 1; }
+  if [[ $SPARK_HOME == "$CACHE"/* ]]; then python3 -W ignore tests/runner/add_bytecode.py "$SPARK_HOME"; fi
   export SPARK_HOME LIBRA_TEST_PYTHONPATH="${SPARK_HOME%/pyspark}"
 }
 

@@ -289,8 +289,10 @@ async fn a_result_opens_in_the_pager_only_if_it_is_long() -> Result<()> {
     for (code, paged) in [(MANY_ROWS, true), ("SELECT 1", false)] {
         let arguments = ["sql", "--url", url, "-e", code];
         let mut terminal = Terminal::libra(&arguments, &[("PAGER", &pager)])?;
-        let shown = terminal.shows(" s)").await?;
-        assert_eq!(shown.contains("seen in the pager"), paged, "{shown}");
+        // Quitting the pager cancels a statement that still runs, which then has no footer.
+        let last_line = if paged { "seen in the pager" } else { " s)" };
+        let before = terminal.shows(last_line).await?;
+        assert!(!before.contains("seen in the pager"), "{before}");
         assert_eq!(terminal.ends().await?, Some(0), "{code}");
     }
     Ok(())
