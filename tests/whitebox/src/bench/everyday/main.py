@@ -4,6 +4,7 @@ import os
 import re
 import statistics
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 from cases import CASES, CTAS, DELTA_REPLACE, SALES, VIEW
 from clients import PySpark, Thrift
@@ -21,6 +22,11 @@ METASTORE_CALL_SECONDS = 0.01
 TUNED = {"set:hiveconf:spark.databricks.delta.snapshotPartitions": "1", "set:hiveconf:spark.sql.shuffle.partitions": "2"}
 
 
+def prepared_sides(*servers):
+    with ThreadPoolExecutor() as pool:
+        return list(pool.map(Side.prepare, map(Side, servers)))
+
+
 def ratios_of(cases, sides_of):
     """The first side is the peer. Returns each case with its ratio, the worst first."""
     ratios = []
@@ -35,7 +41,7 @@ def ratios_of(cases, sides_of):
 
 def cases():
     with SparkConnect() as connect, ThriftServer() as thrift, Libra() as libra:
-        connect, thrift, ours = (Side(it).prepare() for it in (connect, thrift, libra))
+        connect, thrift, ours = prepared_sides(connect, thrift, libra)
         ratios = ratios_of(SELECTED, lambda case: [connect if case.port is PySpark else thrift, ours])
         for case, ratio in ratios:
             figure(case.name, ratio, at_most=case.at_most)
@@ -46,7 +52,7 @@ def cases():
 
 def privileges():
     with Libra() as without, Libra(has_logins=True) as with_logins:
-        sides = [Side(it).prepare() for it in (without, with_logins)]
+        sides = prepared_sides(without, with_logins)
         ratios = ratios_of([it for it in SELECTED if it.is_in_mean], lambda _: sides)
     figure("with privileges beside without, geometric mean", statistics.geometric_mean(it for _, it in ratios), at_most=1.15)
 

@@ -21,7 +21,6 @@ import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.ForwardingProxy.OriginalCall;
 import org.libra.spark.compat.HiveClients;
-import org.libra.spark.compat.hive.EmbeddedStore;
 import org.libra.spark.registry.LockRegistries;
 import org.libra.spark.registry.LockRegistryClient;
 import org.libra.spark.registry.LockWaits;
@@ -88,6 +87,7 @@ final class MetastoreAnswers {
   }
 
   private final HiveClients clients;
+  private final MetastoreConnection connection;
   private final Supplier<Kept> keptOfThread;
   private final UnchangedColumns unchangedColumns = new UnchangedColumns();
   private final AtomicLong schemaChanges = new AtomicLong();
@@ -96,13 +96,9 @@ final class MetastoreAnswers {
   /** Counts changes by the hash of the table's name. A collision only costs a call. */
   private final AtomicLongArray tableChanges = new AtomicLongArray(1024);
 
-  /** Null for a remote metastore. */
-  private EmbeddedStore embedded;
-
-  private volatile boolean knowsKindOfMetastore;
-
   private MetastoreAnswers(HiveClients clients, Supplier<Kept> keptOfThread) {
     this.clients = clients;
+    connection = new MetastoreConnection(clients);
     this.keptOfThread = keptOfThread;
   }
 
@@ -130,42 +126,22 @@ final class MetastoreAnswers {
           : change(name, arguments, call);
     }
     if (kept == null) {
-      return send(call);
+      return connection.send(call);
     }
     return switch (name) {
       case "databaseExists" -> schemaExists(kept, arguments[0], call);
       case "getDatabase" -> {
         Optional<CatalogDatabase> schema = schema(kept, arguments[0]);
-        yield schema.isPresent() ? schema.get() : send(call);
+        yield schema.isPresent() ? schema.get() : connection.send(call);
       }
       case "tableExists" -> table(kept, arguments[0], arguments[1]).isPresent();
       case "getTableOption" ->
           Option.apply(table(kept, arguments[0], arguments[1]).map(Supplier::get).orElse(null));
-      case "listTables" -> remember(kept, arguments[0], send(call));
+      case "listTables" -> remember(kept, arguments[0], connection.send(call));
       case "getTablesByName" ->
           Plans.seq(tables(kept, (String) arguments[0], namesIn(arguments[1])));
-      default -> send(call);
+      default -> connection.send(call);
     };
-  }
-
-  private Object send(OriginalCall call) throws Throwable {
-    if (knowsKindOfMetastore && embedded == null) {
-      return call.run();
-    }
-    synchronized (clients.connectionLock()) {
-      if (!knowsKindOfMetastore) {
-        embedded = clients.newEmbeddedStore();
-        knowsKindOfMetastore = true;
-      }
-      boolean hasLent = embedded != null && embedded.lend();
-      try {
-        return call.run();
-      } finally {
-        if (hasLent) {
-          embedded.takeBack();
-        }
-      }
-    }
   }
 
   @SuppressWarnings("unchecked")
@@ -181,7 +157,7 @@ final class MetastoreAnswers {
 
   private Object change(String name, Object[] arguments, OriginalCall call) throws Throwable {
     try {
-      return send(call);
+      return connection.send(call);
     } catch (Exception error) {
       unchangedColumns.recordFailure(error);
       throw error;
@@ -241,7 +217,7 @@ final class MetastoreAnswers {
     if (answer == null) {
       long changes = changesOf(name);
       long askedAt = System.nanoTime();
-      Optional<?> value = (Optional<?>) send(question::get);
+      Optional<?> value = (Optional<?>) connection.send(question::get);
       answer = new Answer(value, changes, LockWaits.countOfThread(), askedAt);
       kept.answers.put(name, answer);
     }
@@ -256,7 +232,7 @@ final class MetastoreAnswers {
     try {
       return schema(kept, name).isPresent();
     } catch (IllegalArgumentException invalidLocation) {
-      return send(call);
+      return connection.send(call);
     }
   }
 
@@ -299,7 +275,7 @@ final class MetastoreAnswers {
     }
     long askedAt = System.nanoTime();
     OriginalCall load = () -> clients.findTables(schema, List.copyOf(changes.keySet()));
-    for (CatalogTable record : (List<CatalogTable>) send(load)) {
+    for (CatalogTable record : (List<CatalogTable>) connection.send(load)) {
       Name name = Name.of(schema, record.identifier().table());
       Optional<Supplier<CatalogTable>> value = Optional.of(() -> record);
       long before = changes.getOrDefault(name.table(), -1L);

@@ -30,7 +30,7 @@ import org.libra.spark.session.settings.HideCatalogSettings;
 import org.libra.spark.session.settings.PluginKeys;
 import org.libra.spark.session.settings.SessionSettings;
 import org.libra.spark.smallqueries.SchemaJobs;
-import org.libra.spark.storage.LocalPermissions;
+import org.libra.spark.storage.LocalFiles;
 import org.libra.spark.storage.TableSettings;
 import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.usage.ProfileCollector;
@@ -167,7 +167,7 @@ public final class LibraExtensions {
 
   private static void configure(SparkContext context) {
     TableSettings.configure(context);
-    Errors.orThrow(() -> LocalPermissions.install(context.hadoopConfiguration()));
+    Errors.orThrow(() -> LocalFiles.install(context.hadoopConfiguration(), context.isLocal()));
     RebalanceWrites.registerSetting();
     RerunAfterConflict.registerSetting();
     HomeDirectories.configure(context);

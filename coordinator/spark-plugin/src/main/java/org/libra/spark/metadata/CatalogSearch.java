@@ -520,6 +520,14 @@ final class CatalogSearch {
   }
 
   private List<Relation> relationsIn(Schema schema) throws AnalysisException {
+    if (!schema.isSystem() && isOnlyMetastore(schema.catalog())) {
+      List<String> names = shownInMetastore(schema);
+      Map<String, Relation> entries = entriesIn(schema, names);
+      // The entries tell views from tables, unless one of them is unreadable.
+      return entries.keySet().containsAll(names)
+          ? List.copyOf(entries.values())
+          : namesIn(schema).stream().map(it -> entries.getOrDefault(it.name(), it)).toList();
+    }
     List<Relation> names = namesIn(schema);
     if (schema.isSystem()
         || !CatalogAdapter.extendsMetastore(Catalogs.get(schema.catalog(), session))) {

@@ -18,6 +18,7 @@ import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.compat.IcebergLog;
 import org.libra.spark.compat.TableFormats;
+import org.libra.spark.compat.iceberg.ManifestTasks;
 import org.libra.spark.storage.TableSettings;
 import org.libra.spark.write.WriteAttempts;
 import org.libra.spark.write.conflicts.ReplacedTable;
@@ -130,7 +131,7 @@ public final class IcebergCommits extends SparkStrategy {
       Runnable undo = WriteAttempts.beginCommit();
       TableFormats.setIcebergSnapshotProperty(IcebergReceipt.ATTEMPT_PROPERTY, id);
       try {
-        Object result = original.run();
+        Object result = ManifestTasks.commit(write, original);
         WriteAttempts.endCommit(true);
         return result;
       } catch (RuntimeException error) {
