@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.libra.spark.SmallQueryServer.SWITCH_KEY;
 
 import java.nio.file.Path;
+import java.util.List;
 import java.util.Map;
 import java.util.UUID;
 import org.junit.jupiter.api.AfterAll;
@@ -76,6 +77,20 @@ class SmallWritesTest {
     assertEquals(plain.run("TABLE " + normal), plain.run("TABLE " + small));
     assertEquals(
         "[" + files + "]", plain.run("SELECT count(DISTINCT _metadata.file_path) FROM " + small));
+  }
+
+  /** One task would be slower than Spark's own plan. A row of a range counts as eight bytes. */
+  @ParameterizedTest
+  @CsvSource({
+    "1, SELECT id % 3 AS shop FROM range(100000) GROUP BY 1",
+    "0, SELECT id % 3 AS shop FROM range(200000) GROUP BY 1",
+    "1, SELECT id FROM range(20000) JOIN range(9) USING (id)",
+    "0, SELECT id FROM range(40000) JOIN range(9) USING (id)"
+  })
+  void aWriteIsSmallOnlyWithLittleInput(int smallJobs, String query) {
+    String sql = "CREATE TABLE " + newName() + " USING parquet AS " + query;
+    Run run = server.collect(admin, sql);
+    assertEquals(List.of(smallJobs, ""), List.of(run.smallJobs(), run.rows()));
   }
 
   @Test

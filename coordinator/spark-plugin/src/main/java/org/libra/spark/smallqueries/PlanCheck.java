@@ -65,6 +65,11 @@ final class PlanCheck {
     return subqueries;
   }
 
+  /** Returns the size of the input, which counts again each time that the plan reads it. */
+  double costOfAllPasses() {
+    return costOfAllPasses;
+  }
+
   /** Returns a hash of the plan without its literals, and of the magnitude of its input. */
   long shape() {
     return 31 * shape + Math.getExponent(costOfAllPasses);

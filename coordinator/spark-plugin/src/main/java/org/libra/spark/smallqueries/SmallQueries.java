@@ -185,13 +185,19 @@ public final class SmallQueries {
   private SparkPlan planWritten(LogicalPlan query, SparkSession session) {
     SparkPlan normal = session.sessionState().planner().plan(query).next();
     // The plan and the number of files would reveal the size of rows that a policy hides.
-    if (!WrittenQueries.needsExchange(normal)
-        || OperationTracker.hasPolicies(DriverContext.operationId())) {
+    if (OperationTracker.hasPolicies(DriverContext.operationId())) {
       return normal;
     }
     Shape shape = null;
     try {
+      long maxBytes = WrittenQueries.maxBytes(normal, Settings.maxBytes(session));
+      if (maxBytes == 0) {
+        return normal;
+      }
       PlanCheck check = check(normal, session);
+      if (check.costOfAllPasses() > maxBytes) {
+        return normal;
+      }
       shape = shapeOf(check);
       SparkPlan prepared = plannerFor(check, session).prepare(normal);
       List<InternalRow> rows = SmallQueryExec.collect(prepared);

@@ -2,6 +2,7 @@ package org.libra.spark.smallqueries;
 
 import java.util.List;
 import java.util.Map;
+import java.util.function.Predicate;
 import org.apache.spark.sql.catalyst.InternalRow;
 import org.apache.spark.sql.catalyst.plans.logical.AppendData;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -10,6 +11,8 @@ import org.apache.spark.sql.catalyst.plans.logical.OverwritePartitionsDynamic;
 import org.apache.spark.sql.catalyst.plans.logical.RebalancePartitions;
 import org.apache.spark.sql.catalyst.plans.logical.RepartitionOperation;
 import org.apache.spark.sql.catalyst.plans.logical.Sort;
+import org.apache.spark.sql.catalyst.plans.physical.BroadcastDistribution;
+import org.apache.spark.sql.catalyst.plans.physical.Distribution;
 import org.apache.spark.sql.catalyst.plans.physical.UnspecifiedDistribution$;
 import org.apache.spark.sql.catalyst.trees.TreeNodeTag;
 import org.apache.spark.sql.classic.SparkSession;
@@ -92,11 +95,23 @@ final class WrittenQueries {
     return arrangesRows ? queryBelow(node.children().head()) : node;
   }
 
-  /** Without a shuffle or a broadcast, the tasks of the write are the only ones anyway. */
-  static boolean needsExchange(SparkPlan planned) {
+  /**
+   * Returns the largest input for which the small path saves time; 0 if it saves none. A write
+   * needs an ordinary task anyway, and its rows pass the driver. So its limits are far lower than
+   * those of a query, and lowest if it only saves a broadcast.
+   */
+  static long maxBytes(SparkPlan planned, long ofQueries) {
+    if (needs(planned, it -> !(it instanceof BroadcastDistribution))) {
+      return ofQueries / 32;
+    }
+    return needs(planned, BroadcastDistribution.class::isInstance) ? ofQueries / 128 : 0;
+  }
+
+  private static boolean needs(SparkPlan planned, Predicate<Distribution> exchange) {
     return planned.exists(
         node ->
-            node.requiredChildDistribution().exists(it -> it != UnspecifiedDistribution$.MODULE$));
+            node.requiredChildDistribution()
+                .exists(it -> it != UnspecifiedDistribution$.MODULE$ && exchange.test(it)));
   }
 
   /** Returns an operator with one partition, which has these rows of a query. */
