@@ -16,7 +16,7 @@ use super::credential::TlsArguments;
 use super::output::OutputFormat;
 use super::time::length;
 use super::token::{LoginArguments, TokenArguments};
-use super::url::RestUrl;
+use super::url::RestUrls;
 
 /// The commands that call a coordinator.
 #[derive(Debug, Subcommand)]
@@ -146,9 +146,9 @@ pub struct SqlArguments {
     /// Writes tables with one column a line, for rows that are too wide.
     #[arg(short = 'x', long)]
     pub(super) expanded: bool,
-    /// The REST address of any coordinator.
+    /// The REST address of any coordinator, or several with commas.
     #[arg(long, env = "LIBRA_URL", default_value = "http://127.0.0.1:8080")]
-    pub(super) url: RestUrl,
+    pub(super) url: RestUrls,
     #[command(flatten)]
     pub(super) token: TokenArguments,
 }
@@ -178,9 +178,9 @@ pub struct LoadArguments {
     /// The user who runs the load.
     #[arg(long)]
     pub(super) user: Option<String>,
-    /// The REST address of any coordinator.
+    /// The REST address of any coordinator, or several with commas.
     #[arg(long, env = "LIBRA_URL", default_value = "http://127.0.0.1:8080")]
-    pub(super) url: RestUrl,
+    pub(super) url: RestUrls,
     #[command(flatten)]
     pub(super) token: TokenArguments,
 }
@@ -226,9 +226,9 @@ pub(crate) enum LoadMode {
 
 #[derive(Debug, Args)]
 pub struct TopArguments {
-    /// The REST address of any coordinator.
+    /// The REST address of any coordinator, or several with commas.
     #[arg(long, env = "LIBRA_URL", default_value = "http://127.0.0.1:8080")]
-    pub(super) url: RestUrl,
+    pub(super) url: RestUrls,
     /// The time between two updates, such as 5s.
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = length)]
     pub(super) every: Duration,
@@ -243,9 +243,9 @@ pub struct ProfileArguments {
     /// The output format. JSON and YAML also have the plan and the stages.
     #[arg(long, short, value_enum, default_value = "table")]
     pub(super) output: OutputFormat,
-    /// The REST address of any coordinator.
+    /// The REST address of any coordinator, or several with commas.
     #[arg(long, env = "LIBRA_URL", default_value = "http://127.0.0.1:8080")]
-    pub(super) url: RestUrl,
+    pub(super) url: RestUrls,
     #[command(flatten)]
     pub(super) token: TokenArguments,
 }
@@ -264,9 +264,9 @@ pub struct UsageArguments {
     /// The output format: a table for people, JSON or YAML for programs.
     #[arg(long, short, value_enum, default_value = "table")]
     pub(super) output: OutputFormat,
-    /// The REST address of any coordinator.
+    /// The REST address of any coordinator, or several with commas.
     #[arg(long, env = "LIBRA_URL", default_value = "http://127.0.0.1:8080")]
-    pub(super) url: RestUrl,
+    pub(super) url: RestUrls,
     #[command(flatten)]
     pub(super) token: TokenArguments,
 }
@@ -289,9 +289,9 @@ pub struct HealthArguments {
     /// What to check.
     #[arg(long, value_enum, default_value = "readiness")]
     pub(super) probe: Probe,
-    /// The REST address of the coordinator.
+    /// The REST address of the coordinator. Of several, the first that answers counts.
     #[arg(long, env = "LIBRA_URL", default_value = "http://127.0.0.1:8080")]
-    pub(super) url: RestUrl,
+    pub(super) url: RestUrls,
     /// How long to wait for an answer, at most 60 s.
     #[arg(long, value_name = "SECONDS", default_value = "4", value_parser = up_to_a_minute)]
     pub(super) timeout_seconds: Duration,

@@ -9,6 +9,7 @@ use reqwest::{Method, RequestBuilder, Response, StatusCode, header};
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
+use super::coordinators::Coordinators;
 use super::credential::Credential;
 use super::report::innermost;
 use super::rest;
@@ -23,7 +24,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum pause while a response is received.
 const READ_TIMEOUT: Duration = Duration::from_secs(100);
 
-/// What to do if the connection is refused.
+/// What to do if all coordinators refuse the connection.
 #[derive(Clone, Copy)]
 pub(crate) enum OnRefused {
     /// Fail: the URL is probably wrong.
@@ -91,44 +92,44 @@ pub(crate) struct ChangeError {
     pub(crate) is_outcome_unknown: bool,
 }
 
-/// A client of one coordinator.
+/// A client of the coordinators.
 pub(crate) struct Calls {
     http: reqwest::Client,
-    base: String,
+    coordinators: Coordinators,
     /// The user for whom an administrator acts.
     user: Option<String>,
 }
 
 impl Calls {
-    /// Creates a client for the coordinator at `url`. `agent` is the name of the command.
+    /// Creates a client. `agent` is the name of the command.
     pub(crate) fn new(
-        url: &str,
+        coordinators: &Coordinators,
         credential: &Credential,
         agent: &str,
         user: Option<String>,
     ) -> Result<Self, CallError> {
-        Self::with_timeout(url, credential, agent, user, Some(READ_TIMEOUT))
+        Self::with_timeout(coordinators, credential, agent, user, Some(READ_TIMEOUT))
     }
 
     /// Like [`Self::new`], for requests whose bodies take long to send. These requests have no read timeout, because
     /// reqwest counts the sending time too. If the coordinator's machine vanishes, TCP notices within about a minute.
     pub(crate) fn for_uploads(
-        url: &str,
+        coordinators: &Coordinators,
         credential: &Credential,
         agent: &str,
         user: Option<String>,
     ) -> Result<Self, CallError> {
-        Self::with_timeout(url, credential, agent, user, None)
+        Self::with_timeout(coordinators, credential, agent, user, None)
     }
 
     fn with_timeout(
-        url: &str,
+        coordinators: &Coordinators,
         credential: &Credential,
         agent: &str,
         user: Option<String>,
         read_timeout: Option<Duration>,
     ) -> Result<Self, CallError> {
-        let http = rest::client(url, credential).and_then(|http| {
+        let http = rest::client(coordinators.current(), credential).and_then(|http| {
             let http = http
                 .user_agent(format!("{agent}/{}", env!("CARGO_PKG_VERSION")))
                 .connect_timeout(CONNECT_TIMEOUT);
@@ -143,18 +144,18 @@ impl Calls {
         })?;
         Ok(Self {
             http,
-            base: url.trim_end_matches('/').to_owned(),
+            coordinators: coordinators.clone(),
             user,
         })
     }
 
-    /// The address of the coordinator.
+    /// The address of the coordinator that is in use.
     pub(crate) fn base(&self) -> &str {
-        &self.base
+        self.coordinators.current()
     }
 
     pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
-        let request = self.http.request(method, format!("{}{path}", self.base));
+        let request = self.http.request(method, format!("{}{path}", self.base()));
         match &self.user {
             Some(user) => request.header("X-Libra-User", user),
             None => request,
@@ -216,12 +217,14 @@ impl Calls {
     ) -> Result<Response, ChangeError> {
         let mut first_error: Option<Instant> = None;
         let mut is_outcome_unknown = false;
+        let mut untried = self.coordinators.count();
         loop {
+            let url = self.base();
             let (pause, error) = match request().send().await {
                 Ok(response) if response.status().is_success() => return Ok(response),
                 Ok(response) => (retry_after(&response), refused(response).await),
                 Err(source) if source.is_connect() && matches!(on_refused, OnRefused::Fail) => {
-                    let (url, cause) = (self.base.clone(), innermost(&source));
+                    let (url, cause) = (self.coordinators.to_string(), innermost(&source));
                     (RETRY_DELAY, CallError::Unreachable { url, cause })
                 }
                 // The coordinator may have handled the request before the connection broke. Only a retry can tell.
@@ -230,14 +233,26 @@ impl Calls {
             is_outcome_unknown |= !error.is_without_effect();
             // The time counts from the first error, because an upload can take long before it fails.
             let failing_since = first_error.get_or_insert_with(Instant::now);
-            if !error.is_transient() || failing_since.elapsed() >= RETRY_TIMEOUT {
+            let is_unreachable = matches!(error, CallError::Unreachable { .. });
+            untried = untried.saturating_sub(1);
+            let goes_on = if untried > 0 {
+                is_unreachable || error.is_transient()
+            } else {
+                error.is_transient() && failing_since.elapsed() < RETRY_TIMEOUT
+            };
+            if !goes_on {
                 return Err(ChangeError {
                     error,
                     is_outcome_unknown,
                 });
             }
-            on_refused = OnRefused::Retry;
-            tokio::time::sleep(pause).await;
+            self.coordinators.leave(url);
+            if !is_unreachable {
+                on_refused = OnRefused::Retry;
+            }
+            if untried == 0 {
+                tokio::time::sleep(pause).await;
+            }
         }
     }
 }
@@ -316,7 +331,7 @@ mod tests {
             let router = Router::new().route("/", get(|| async { "7" }));
             axum::serve(listener, router).await
         });
-        let url = format!("http://{address}");
+        let url = Coordinators::new(format!("http://{address}"), []);
         let calls = Calls::new(&url, &Credential::default(), "test", None).unwrap();
         let request = || calls.request(Method::GET, "/");
         let answer: u32 = calls
@@ -332,7 +347,7 @@ mod tests {
         let _ = rustls::crypto::ring::default_provider().install_default();
         for loses_answer in [false, true] {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let url = format!("http://{}", listener.local_addr().unwrap());
+            let url = Coordinators::new(format!("http://{}", listener.local_addr().unwrap()), []);
             tokio::spawn(async move {
                 if loses_answer {
                     listener.accept().await.unwrap().0.readable().await.unwrap();

@@ -52,13 +52,18 @@ enum Unhealthy {
 
 /// Asks a coordinator for its health, and prints the status that it reports.
 pub(super) async fn health(arguments: HealthArguments) -> Result<(), Failure> {
-    let timeout = arguments.timeout_seconds;
     let credential = Credential {
         token: None,
         certificates: arguments.tls.read()?,
     };
-    let url = arguments.url.base(&credential.certificates);
-    let status = check(&url, &credential, arguments.probe, timeout)
+    let coordinators = arguments.url.coordinators(&credential.certificates);
+    let timeout =
+        arguments.timeout_seconds / u32::try_from(coordinators.count()).unwrap_or(u32::MAX);
+    let is_outage = |it: &Unhealthy| matches!(it, Unhealthy::NoResponse { .. });
+    let status = coordinators
+        .first_answer(is_outage, |url| {
+            check(url, &credential, arguments.probe, timeout)
+        })
         .await
         .map_err(|e| Failure::new(EXIT_FAILED, &e))?;
     // A write error is ignored: standard output may be closed, and only the exit code matters.

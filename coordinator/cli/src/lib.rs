@@ -7,6 +7,7 @@ mod admin;
 mod arguments;
 mod batches;
 mod calls;
+mod coordinators;
 mod credential;
 mod health;
 mod output;

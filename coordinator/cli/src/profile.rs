@@ -15,8 +15,8 @@ use super::rest::ShowError;
 pub(super) async fn profile(arguments: ProfileArguments) -> Result<(), Failure> {
     let failure = |error: CallError| Failure::new(EXIT_FAILED, &error);
     let credential = arguments.token.credential()?;
-    let base = arguments.url.base(&credential.certificates);
-    let calls = Calls::new(&base, &credential, "libra-profile", None).map_err(failure)?;
+    let coordinators = arguments.url.coordinators(&credential.certificates);
+    let calls = Calls::new(&coordinators, &credential, "libra-profile", None).map_err(failure)?;
     let path = format!("/api/v1/statements/{}/profile", arguments.job);
     let request = || calls.request(Method::GET, &path);
     let profile = calls.json("reading the profile", OnRefused::Fail, request);

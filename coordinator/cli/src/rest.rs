@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 
 use super::EXIT_FAILED;
+use super::coordinators::Coordinators;
 use super::credential::Credential;
 use super::report::Failure;
 
@@ -31,31 +32,37 @@ impl From<ShowError> for Failure {
     }
 }
 
-/// Reads from one coordinator, without retries.
+/// Reads from the first coordinator that answers, without retries.
 pub(super) struct Reader {
     http: reqwest::Client,
-    url: String,
+    coordinators: Coordinators,
 }
 
 impl Reader {
     /// `timeout` limits each request.
     pub(super) fn new(
-        url: &str,
+        coordinators: &Coordinators,
         credential: &Credential,
         timeout: Duration,
     ) -> Result<Self, ShowError> {
+        let url = coordinators.current();
         let http = client(url, credential).and_then(|http| http.timeout(timeout).build());
         Ok(Self {
             http: http.map_err(|error| no_response(url, error))?,
-            url: url.to_owned(),
+            coordinators: coordinators.clone(),
         })
     }
 
     /// Gets the JSON at `path` below `/api/v1/`.
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ShowError> {
-        let request = self.http.get(format!("{}/api/v1/{path}", self.url));
-        let body = async { request.send().await?.error_for_status()?.json().await };
-        body.await.map_err(|error| no_response(&self.url, error))
+        let get = |url: &str| {
+            let request = self.http.get(format!("{url}/api/v1/{path}"));
+            async { request.send().await?.error_for_status()?.json().await }
+        };
+        let is_outage =
+            |error: &reqwest::Error| error.status().is_none_or(|it| it.is_server_error());
+        let body = self.coordinators.first_answer(is_outage, get).await;
+        body.map_err(|error| no_response(&self.coordinators.to_string(), error))
     }
 }
 

@@ -19,7 +19,8 @@ use thiserror::Error;
 use super::credential::{self, Credential, TlsArguments, Unreadable};
 use super::report::Failure;
 use super::rest::{Reader, ShowError};
-use super::url::RestUrl;
+use super::ticket::TicketError;
+use super::url::RestUrls;
 use super::{EXIT_FAILED, EXIT_USAGE, tell, ticket};
 
 /// Environment variable with the token.
@@ -39,9 +40,9 @@ pub(crate) struct TokenArguments {
 pub struct LoginArguments {
     #[command(flatten)]
     token: TokenArguments,
-    /// The REST address of any coordinator.
+    /// The REST address of any coordinator, or several with commas.
     #[arg(long, env = "LIBRA_URL", default_value = "http://127.0.0.1:8080")]
-    url: RestUrl,
+    url: RestUrls,
     /// Gets the token with your Kerberos ticket, for the principal HTTP/HOST of the address.
     #[arg(long, conflicts_with = "token_file")]
     kerberos: bool,
@@ -106,11 +107,13 @@ impl TokenArguments {
 /// Stores a token for later commands, after a coordinator has accepted it.
 pub(super) async fn login(arguments: LoginArguments) -> Result<(), Failure> {
     let certificates = arguments.token.tls.read()?;
-    let url = arguments.url.base(&certificates);
+    let coordinators = arguments.url.coordinators(&certificates);
     let token = match &arguments.token.token_file {
         Some(path) => read(path)?,
         None if arguments.kerberos => {
-            parse_token(&ticket::token(&url, &certificates, REQUEST_TIMEOUT).await?)?
+            let ask = |url| ticket::token(url, &certificates, REQUEST_TIMEOUT);
+            let is_outage = |it: &TicketError| matches!(it, TicketError::NoResponse(_));
+            parse_token(&coordinators.first_answer(is_outage, ask).await?)?
         }
         None => {
             let path = "standard input".into();
@@ -123,7 +126,7 @@ pub(super) async fn login(arguments: LoginArguments) -> Result<(), Failure> {
         token: Some(token.clone()),
         certificates,
     };
-    let reader = Reader::new(&url, &credential, REQUEST_TIMEOUT)?;
+    let reader = Reader::new(&coordinators, &credential, REQUEST_TIMEOUT)?;
     let me: Me = match reader.get("me").await {
         Err(ShowError::NoResponse { url, source })
             if source.status() == Some(StatusCode::UNAUTHORIZED) =>

@@ -42,12 +42,12 @@ struct Overview {
 /// Runs `libra top`.
 pub(super) async fn top(arguments: TopArguments) -> Result<(), Failure> {
     let credential = arguments.token.credential()?;
-    let url = arguments.url.base(&credential.certificates);
-    let reader = Reader::new(&url, &credential, REQUEST_TIMEOUT)?;
+    let coordinators = arguments.url.coordinators(&credential.certificates);
+    let reader = Reader::new(&coordinators, &credential, REQUEST_TIMEOUT)?;
     let every = io::stdout().is_terminal().then_some(arguments.every);
     let sink = Sink::new(OutputFormat::Table);
     let overview = async || read(&reader).await;
-    Ok(watch(&sink, every, &format!("libra top {url}"), overview).await?)
+    Ok(watch(&sink, every, &format!("libra top {coordinators}"), overview).await?)
 }
 
 async fn read(reader: &Reader) -> Result<Overview, ShowError> {

@@ -1,9 +1,10 @@
-//! The REST address of a coordinator, as people type it.
+//! The REST addresses of coordinators, as people type them.
 
 use std::str::FromStr;
 
 use reqwest::Url;
 
+use crate::coordinators::Coordinators;
 use crate::credential::Certificates;
 
 /// Default port of `libra.node.http`.
@@ -11,10 +12,48 @@ const DEFAULT_HTTP_PORT: u16 = 8080;
 /// Path of the REST API. Users may include it in the address.
 const API_PATH: &str = "/api/v1";
 
+/// The value of `--url`: one or more addresses, with commas.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct RestUrls {
+    first: RestUrl,
+    others: Vec<RestUrl>,
+}
+
+impl RestUrls {
+    pub(crate) fn coordinators(&self, certificates: &Certificates) -> Coordinators {
+        let others = self.others.iter().map(|it| it.base(certificates));
+        Coordinators::new(self.first.base(certificates), others)
+    }
+}
+
+impl FromStr for RestUrls {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let mut addresses = text.split(',');
+        let first: RestUrl = addresses.next().unwrap_or_default().parse()?;
+        let mut others: Vec<RestUrl> = Vec::new();
+        for address in addresses {
+            let url: RestUrl = address.parse()?;
+            // Otherwise the outage of one coordinator could make the command send its token in clear text.
+            if url.scheme != first.scheme {
+                return Err(
+                    "allowed: addresses that all begin with the same scheme, or all without one"
+                        .to_owned(),
+                );
+            }
+            if url != first && !others.contains(&url) {
+                others.push(url);
+            }
+        }
+        Ok(Self { first, others })
+    }
+}
+
 /// The address of a coordinator's REST API, such as `localhost:8080`, `http://localhost:8080/` or
 /// `https://libra.example`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct RestUrl {
+struct RestUrl {
     /// `None` = HTTPS if certificates are configured, else HTTP.
     scheme: Option<&'static str>,
     /// Host and port, with a path if a proxy needs one.
@@ -24,7 +63,7 @@ pub(crate) struct RestUrl {
 impl RestUrl {
     /// Returns the base URL, without a slash at the end. If the user gave no scheme, the URL begins with `https` if a
     /// CA or a client certificate is configured, else with `http`.
-    pub(crate) fn base(&self, certificates: &Certificates) -> String {
+    fn base(&self, certificates: &Certificates) -> String {
         let has_certificates = certificates.ca.is_some() || certificates.own.is_some();
         let default = if has_certificates { "https" } else { "http" };
         format!("{}://{}", self.scheme.unwrap_or(default), self.place)
@@ -100,6 +139,11 @@ mod tests {
         };
         let read: RestUrl = "libra.example:8443".parse().unwrap();
         assert_eq!(read.base(&with_ca), "https://libra.example:8443");
+        let several: RestUrls = "a, b:81/,a:8080".parse().unwrap();
+        assert_eq!(
+            several.coordinators(&open).to_string(),
+            "http://a:8080, http://b:81"
+        );
     }
 
     #[test]
@@ -112,8 +156,11 @@ mod tests {
             "a b",
             "http://ann:secret@host",
             "host?x",
+            "a,",
+            "https://a,b",
+            "https://a,http://b",
         ] {
-            assert!(typed.parse::<RestUrl>().is_err(), "{typed:?}");
+            assert!(typed.parse::<RestUrls>().is_err(), "{typed:?}");
         }
     }
 }

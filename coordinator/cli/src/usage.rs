@@ -24,7 +24,7 @@ struct Report {
 /// Runs `libra usage`.
 pub(super) async fn usage(arguments: UsageArguments) -> Result<(), Failure> {
     let credential = arguments.token.credential()?;
-    let base = arguments.url.base(&credential.certificates);
+    let coordinators = arguments.url.coordinators(&credential.certificates);
     let by = match arguments.by {
         UsageBy::User => "user",
         UsageBy::Group => "group",
@@ -36,7 +36,7 @@ pub(super) async fn usage(arguments: UsageArguments) -> Result<(), Failure> {
     for (name, day) in [("since", arguments.since), ("until", arguments.until)] {
         path.extend(day.map(|day| format!("&{name}={day}")));
     }
-    let reader = Reader::new(&base, &credential, REQUEST_TIMEOUT)?;
+    let reader = Reader::new(&coordinators, &credential, REQUEST_TIMEOUT)?;
     let report = Report {
         list: reader.get(&path).await?,
         by: arguments.by,

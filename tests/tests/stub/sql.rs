@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use libra_tests::harness::{Libra, State, Terminal, libra, libra_binary, until, until_some};
-use libra_tests::scene::TIME_LIMIT;
+use libra_tests::scene::{TIME_LIMIT, stub, three_nodes};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
@@ -286,7 +286,8 @@ async fn a_result_opens_in_the_pager_only_if_it_is_long() -> Result<()> {
     let executable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
     std::fs::set_permissions(&pager, executable)?;
     let pager = pager.display().to_string();
-    for (code, paged) in [(MANY_ROWS, true), ("SELECT 1", false)] {
+    let slow = "/* stub: rows=3 batch_rows=1 batch_delay_ms=800 */ SELECT 1";
+    for (code, paged) in [(MANY_ROWS, true), ("SELECT 1", false), (slow, false)] {
         let arguments = ["sql", "--url", url, "-e", code];
         let mut terminal = Terminal::libra(&arguments, &[("PAGER", &pager)])?;
         // Quitting the pager cancels a statement that still runs, which then has no footer.
@@ -294,6 +295,35 @@ async fn a_result_opens_in_the_pager_only_if_it_is_long() -> Result<()> {
         let before = terminal.shows(last_line).await?;
         assert!(!before.contains("seen in the pager"), "{before}");
         assert_eq!(terminal.ends().await?, Some(0), "{code}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn commands_go_on_with_the_next_address_and_a_write_runs_once() -> Result<()> {
+    const INSERT: &str = "/* stub: writes=1 delay_ms=2000 */ INSERT INTO t VALUES (1)";
+    let spark = stub().await?;
+    let mut cluster = three_nodes(&spark).start().await?;
+    let urls = [cluster.api(1)?.base(), cluster.api(2)?.base()].join(",");
+    let runs = || async {
+        let executions = spark.executions().await?;
+        anyhow::Ok(executions.iter().filter(|it| it.code == INSERT).count())
+    };
+    let arguments = ["sql", "--url", &urls, "-e", INSERT];
+    let (ended, killed) = tokio::join!(libra(&arguments), async {
+        until("the write to start", TIME_LIMIT, || async {
+            Ok(runs().await? == 1)
+        })
+        .await?;
+        cluster.kill9(1)
+    });
+    killed?;
+    ended?.expect(0)?;
+    assert_eq!(runs().await?, 1);
+    for command in [&["sql", "-e", "SELECT 1"][..], &["top"], &["health"]] {
+        libra(&[command, &["--url", &urls]].concat())
+            .await?
+            .expect(0)?;
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ use crate::output::{
 };
 use crate::report::Failure;
 use crate::token::TokenArguments;
-use crate::url::RestUrl;
+use crate::url::RestUrls;
 
 #[derive(Debug, Args)]
 pub struct BatchesArguments {
@@ -23,14 +23,14 @@ pub struct BatchesArguments {
     /// The output format: a table for people, JSON or YAML for programs.
     #[arg(long, short, value_enum, default_value = "table", global = true)]
     output: OutputFormat,
-    /// The REST address of any coordinator.
+    /// The REST address of any coordinator, or several with commas.
     #[arg(
         long,
         env = "LIBRA_URL",
         default_value = "http://127.0.0.1:8080",
         global = true
     )]
-    url: RestUrl,
+    url: RestUrls,
     #[command(flatten)]
     token: TokenArguments,
 }
@@ -85,8 +85,8 @@ pub(crate) async fn batches(arguments: BatchesArguments) -> Result<(), Failure> 
 
 async fn run(arguments: BatchesArguments) -> Result<(), BatchError> {
     let credential = arguments.token.credential()?;
-    let base = arguments.url.base(&credential.certificates);
-    let calls = Calls::new(&base, &credential, "libra-batches", None)?;
+    let coordinators = arguments.url.coordinators(&credential.certificates);
+    let calls = Calls::new(&coordinators, &credential, "libra-batches", None)?;
     let sink = Sink::new(arguments.output);
     match arguments.command {
         BatchesCommand::List {

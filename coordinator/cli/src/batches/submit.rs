@@ -16,7 +16,7 @@ use crate::report::Failure;
 use crate::shutdown::Signals;
 use crate::time::length;
 use crate::token::TokenArguments;
-use crate::url::RestUrl;
+use crate::url::RestUrls;
 use crate::{EXIT_FAILED, tell};
 
 /// How long a request waits for the end of the batch, in seconds.
@@ -73,9 +73,9 @@ pub struct SubmitArguments {
     /// The user who runs the program.
     #[arg(long, alias = "proxy-user")]
     user: Option<String>,
-    /// The REST address of any coordinator.
+    /// The REST address of any coordinator, or several with commas.
     #[arg(long, env = "LIBRA_URL", default_value = "http://127.0.0.1:8080")]
-    url: RestUrl,
+    url: RestUrls,
     #[command(flatten)]
     token: TokenArguments,
     #[command(flatten)]
@@ -104,11 +104,11 @@ fn print_line(text: &str) -> Result<(), BatchError> {
 /// Uploads the files, and submits the batch.
 async fn accepted(arguments: SubmitArguments) -> Result<(Calls, Batch), BatchError> {
     let credential = arguments.token.credential()?;
-    let base = arguments.url.base(&credential.certificates);
+    let coordinators = arguments.url.coordinators(&credential.certificates);
     let (agent, user) = ("libra-submit", arguments.user.clone());
-    let calls = Calls::new(&base, &credential, agent, user.clone())?;
+    let calls = Calls::new(&coordinators, &credential, agent, user.clone())?;
     let (uploads, mut request) = request(arguments)?;
-    let for_uploads = Calls::for_uploads(&base, &credential, agent, user)?;
+    let for_uploads = Calls::for_uploads(&coordinators, &credential, agent, user)?;
     let uploaded = uploads.send(&for_uploads).await?;
     let lists = [
         &mut request.py_files,

@@ -10,6 +10,7 @@ use uuid::Uuid;
 
 use crate::arguments::Format;
 use crate::calls::{CallError, Calls, ChangeError, OnRefused};
+use crate::coordinators::Coordinators;
 use crate::credential::Credential;
 use crate::now_ms;
 
@@ -50,18 +51,17 @@ pub(super) struct Client {
 }
 
 impl Client {
-    /// Creates a client for the coordinator at `url`.
     pub(super) fn new(
-        url: &str,
+        coordinators: &Coordinators,
         credential: &Credential,
         user: Option<String>,
         session: Session,
     ) -> Result<Self, CallError> {
-        let calls = Calls::new(url, credential, "libra-sql", user)?;
+        let calls = Calls::new(coordinators, credential, "libra-sql", user)?;
         Ok(Self { calls, session })
     }
 
-    /// The address of the coordinator.
+    /// The address of the coordinator that is in use.
     pub(super) fn base(&self) -> &str {
         self.calls.base()
     }

@@ -46,10 +46,15 @@ async fn stage_and_write(arguments: &LoadArguments) -> Result<(), SqlError> {
     );
     let path = format!("/api/v1/files/{name}");
     let credential = arguments.token.credential()?;
-    let url = arguments.url.base(&credential.certificates);
-    let files = Calls::for_uploads(&url, &credential, "libra-sql", arguments.user.clone())?;
+    let coordinators = arguments.url.coordinators(&credential.certificates);
+    let files = Calls::for_uploads(
+        &coordinators,
+        &credential,
+        "libra-sql",
+        arguments.user.clone(),
+    )?;
     let client = Client::new(
-        &url,
+        &coordinators,
         &credential,
         arguments.user.clone(),
         Session::new(None),

@@ -149,10 +149,10 @@ fn decode(bytes: &[u8]) -> io::Result<String> {
 
 fn client(arguments: &SqlArguments) -> Result<Client, SqlError> {
     let credential = arguments.token.credential()?;
-    let url = arguments.url.base(&credential.certificates);
+    let coordinators = arguments.url.coordinators(&credential.certificates);
     let session = Session::new(arguments.session.clone());
     let user = arguments.user.clone();
-    Ok(Client::new(&url, &credential, user, session)?)
+    Ok(Client::new(&coordinators, &credential, user, session)?)
 }
 
 async fn run_all(arguments: &SqlArguments, statements: &[String]) -> Result<(), SqlError> {

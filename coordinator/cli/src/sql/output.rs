@@ -19,8 +19,6 @@ use crate::calls::CallError;
 
 /// Number of rows that one request reads from a result.
 const PAGE_ROWS: u64 = 1_000;
-/// Number of lines that the terminal shows below the rows: the table's border, the footer and the prompt.
-const LINES_BELOW: usize = 3;
 
 /// Maximum number of rows that determine the widths of a table's columns.
 const WIDTH_ROWS: usize = 1_000;
@@ -61,16 +59,6 @@ fn view(to: &Destination) -> View {
     }
 }
 
-/// Number of lines that `text` needs on the terminal. [`usize::MAX`] if more rows follow (`!is_complete`), so that the
-/// output counts as too long for the terminal.
-fn height(text: &str, is_complete: bool) -> usize {
-    if is_complete {
-        text.lines().count() + LINES_BELOW
-    } else {
-        usize::MAX
-    }
-}
-
 async fn write_table(client: &Client, to: &Destination, job: &str) -> Result<(), SqlError> {
     let mut page = client.page(job, 0, PAGE_ROWS, Format::Table).await?;
     if page.schema.is_empty() {
@@ -79,9 +67,9 @@ async fn write_table(client: &Client, to: &Destination, job: &str) -> Result<(),
     let is_complete = page.next.is_none();
     let mut layout = Layout::new(&page.schema, &page.rows, is_complete, view(to));
     let mut text = layout.head(&page.schema) + &layout.rows(&page.rows);
-    let mut sink = Sink::for_table(to, height(&text, is_complete));
+    let mut sink = Sink::of(to);
     loop {
-        sink.write(text.as_bytes()).await?;
+        sink.write_rows(&text).await?;
         let Some(next) = page.next else { break };
         page = client.page(job, next, PAGE_ROWS, Format::Table).await?;
         text = layout.rows(&page.rows);
@@ -163,9 +151,9 @@ impl<'a> ResultStream<'a> {
         let rows = rows_of(&lines)?;
         let mut layout = Layout::new(&schema, &rows, has_ended, view(to));
         let mut text = layout.head(&schema) + &layout.rows(&rows);
-        let mut sink = Sink::for_table(to, height(&text, has_ended));
+        let mut sink = Sink::of(to);
         loop {
-            sink.write(text.as_bytes()).await?;
+            sink.write_rows(&text).await?;
             sink.flush()?;
             let Some(lines) = self.next().await? else {
                 break;

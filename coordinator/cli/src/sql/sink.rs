@@ -11,9 +11,13 @@ use super::error::SqlError;
 
 /// Options of `less`, unless `LESS` is set: do not fold long lines (S), and do not clear the screen at the end (X).
 const LESS_OPTIONS: &str = "SX";
+/// Number of lines that the terminal shows below the rows: the table's border, the footer and the prompt.
+const LINES_BELOW: usize = 3;
 
 pub(super) struct Sink<'a> {
     destination: &'a Destination,
+    /// The rows on the terminal, for a pager that may open later. `None` if none will.
+    on_screen: Option<String>,
     pager: Option<Child>,
     /// Counts the bytes on standard error, if that is a terminal and the rows go elsewhere.
     progress: ProgressBar,
@@ -32,19 +36,26 @@ impl<'a> Sink<'a> {
             ProgressStyle::with_template("{spinner} {bytes} written, {bytes_per_sec} ({elapsed})");
         Self {
             destination,
+            on_screen: destination.is_terminal().then(String::new),
             pager: None,
             progress: progress
                 .with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner())),
         }
     }
 
-    /// Like [`Self::of`], but opens a pager if `lines` lines do not fit on the terminal.
-    pub(super) fn for_table(destination: &'a Destination, lines: usize) -> Self {
-        let mut sink = Self::of(destination);
-        if destination.is_terminal() && lines > usize::from(Term::stdout().size().0) {
-            sink.pager = pager();
+    /// Writes lines of a table. Once they do not fit on the terminal, a pager gets the table from its beginning. It opens
+    /// no earlier, because it would take the keys that the user types ahead.
+    pub(super) async fn write_rows(&mut self, text: &str) -> Result<(), SqlError> {
+        if let Some(mut table) = self.on_screen.take() {
+            table.push_str(text);
+            if table.lines().count() + LINES_BELOW <= usize::from(Term::stdout().size().0) {
+                self.on_screen = Some(table);
+            } else if let Some(pager) = pager() {
+                self.pager = Some(pager);
+                return self.write(table.as_bytes()).await;
+            }
         }
-        sink
+        self.write(text.as_bytes()).await
     }
 
     /// Writes `bytes`. Yields to other tasks first, so that Ctrl-C is handled.
