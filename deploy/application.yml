@@ -171,6 +171,8 @@ libra:
       # The claim with a list of the user's groups, or one group; dots select a nested claim:
       # realm_access.roles.
       groups-claim: groups
+      # The OAuth scopes that clients of /mcp request from the issuer; Entra ID needs one.
+      scopes: []
     ldap:
       # URL of the LDAP server: ldaps://host or ldaps://host:port.
       # url:

@@ -152,6 +152,19 @@ def check_python_sandbox(values, config):
     expect(found == wanted, f"launch.pythonSandbox is {wanted}, but the servers get {found}")
 
 
+def check_pull_secrets(values: pathlib.Path, config: dict) -> None:
+    wanted = ",".join(it["name"] for it in yaml.safe_load(values.read_text()).get("imagePullSecrets", []))
+    if launch := yaml.safe_load(config["data"]["application.yml"])["spark"].get("launch"):
+        found = launch["config"].get("spark.kubernetes.container.image.pullSecrets", "")
+        expect(found == wanted, f"drivers and executors pull their image with the secrets {found!r}")
+
+
+def check_protocols(values: pathlib.Path, objects: list[dict]) -> None:
+    has_tls = yaml.safe_load(values.read_text()).get("tls", {}).get("secret")
+    found = {port["appProtocol"] for it in of_kind(objects, "Service") for port in it["spec"]["ports"] if "appProtocol" in port}
+    expect(found == ({"https"} if has_tls else {"http", "kubernetes.io/h2c"}), f"the services declare {found}")
+
+
 def check_rest_catalog(values, objects, pods, config):
     """Spark uses the catalog. Only drivers get its credential, and only coordinators the issuer's keys."""
     values = yaml.safe_load(values.read_text())
@@ -165,6 +178,7 @@ def check_rest_catalog(values, objects, pods, config):
     secrets = {key: value for key, value in of_drivers.items() if "secret" in key}
     if secret := catalog.get("credentialSecret"):
         variable = settings[f"spark.sql.catalog.{name}.credential"].removeprefix("${env:").removesuffix("}")
+        expect(settings[f"spark.sql.catalog.{name}.token-exchange-enabled"] == "false", "Iceberg renews its token with the credential")
         expect(secrets == {f"spark.kubernetes.driver.secretKeyRef.{variable}": f"{secret}:credential"}, f"Spark gets {secrets}")
         return
     expect(not secrets and read["libra"]["catalogs"][name]["identity"] == "user", "Spark has no identity of its own")
@@ -305,6 +319,8 @@ def main():
         check_drivers(coordinators, drivers, pods)
         check_server_groups(values, config)
         check_python_sandbox(values, config)
+        check_pull_secrets(values, config)
+        check_protocols(values, coordinators)
         check_rest_catalog(values, coordinators, pods, config)
         check_configuration(pods, config, work / values.stem, libra)
     check_refusals(chart)

@@ -52,3 +52,4 @@ systemd-analyze security --offline=true --threshold=15 "$work/libra.service" | t
 
 step "Helm chart"
 "$PYTHON" "$HERE/chart.py" "$DEPLOY/helm/libra" "$work" ${libra:+"$libra"}
+"$PYTHON" "$HERE/chart_upgrade.py" "$DEPLOY/helm/libra" "$work"

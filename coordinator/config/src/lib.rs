@@ -59,8 +59,8 @@ pub use ports::{PORTS, Port, PortRow};
 pub use proxy_users::{ProxyHost, ProxyUser};
 pub use remote::{InvalidRemote, Remote};
 pub use settings::{
-    Audit, AuditedSql, Authentication, Batches, CatalogLogin, Cluster, Config, GivenKeys, History,
-    Http, Issuer, Jwt, Kerberos, Ldap, Limits, Lineage, Log, LogFormat, Login, McpMode, Node,
-    Protection, REDACTION_KEY, Ranger, Results, Scheduler, Secret, Security, Session, Spark,
-    Tables, Telemetry, Tls, TokenExchange,
+    Audit, AuditedSql, Authentication, Batches, CatalogLogin, Cluster, Config, ExchangeGrant,
+    GivenKeys, History, Http, Issuer, Jwt, Kerberos, Ldap, Limits, Lineage, Log, LogFormat, Login,
+    McpMode, Node, Protection, REDACTION_KEY, Ranger, Results, Scheduler, Secret, Security,
+    Session, Spark, Tables, Telemetry, Tls, TokenExchange,
 };

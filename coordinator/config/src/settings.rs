@@ -13,7 +13,7 @@ use libra_config_derive::Section;
 use libra_proto::registry::{AuthorizationMode, PoolRecord};
 use libra_proto::types::{Address, DEFAULT_GROUP};
 
-pub use self::catalogs::{CatalogLogin, Issuer, TokenExchange};
+pub use self::catalogs::{CatalogLogin, ExchangeGrant, Issuer, TokenExchange};
 pub use self::node::{Cluster, Http, Node};
 pub use self::observability::{Audit, AuditedSql, Lineage, Log, LogFormat, Telemetry};
 pub(super) use self::security::AUTHORIZATION_MODES;

@@ -33,6 +33,8 @@ pub(crate) fn defaults(options: &Options) -> Vec<String> {
         format!("catalog.{NAME}.default-namespace=default"),
     ];
     if options.catalog_credential.is_some() {
+        // Iceberg would renew its token by an exchange, which most providers refuse (apache/iceberg#12363).
+        settings.push(format!("catalog.{NAME}.token-exchange-enabled=false"));
         settings.push(format!(
             "catalog.{NAME}.credential=${{env:{CREDENTIAL_VARIABLE}}}"
         ));

@@ -163,6 +163,7 @@ impl Signer {
             user_claim: settings[0].to_owned(),
             groups_claim: settings[1].to_owned(),
             trust_email: settings.contains(&"trust-email"),
+            scopes: Vec::new(),
         })
     }
 

@@ -40,6 +40,16 @@ wait "$child"
 status=$?
 kill "$reader" 2>/dev/null
 exit "$status""#;
+/// The log configuration of a `spark-submit` that only reports a driver's state. Libra reads the driver's id from a line
+/// of level INFO, which the operator's configuration may drop, or write as JSON.
+const LOG_CONFIGURATION: &str = "rootLogger.level = info
+rootLogger.appenderRef.console.ref = console
+appender.console.type = Console
+appender.console.name = console
+appender.console.target = SYSTEM_ERR
+appender.console.layout.type = PatternLayout
+appender.console.layout.pattern = %d{yy/MM/dd HH:mm:ss} %p %c{1}: %m%n%ex
+";
 /// Number of bytes that are read from the end of a log.
 const LOG_TAIL: i64 = 64 << 10;
 /// Maximum length of the log of a driver on this machine, in bytes. A longer log is emptied.
@@ -225,6 +235,11 @@ impl Host {
             ("client", EXEC_SCRIPT, Stdio::null())
         };
         let mut command = command(&self.launch, script);
+        if self.is_cluster_mode() {
+            let file = self.file(id, "properties");
+            fs::write(&file, LOG_CONFIGURATION)?;
+            command.env("LOG4J_CONFIGURATION_FILE", file_url(&file));
+        }
         if let Some((tokens, user)) = driver.tokens.as_ref().zip(driver.spec.user.as_ref()) {
             let file = self.file(id, "tokens");
             new_private_file(&file)?.write_all(tokens)?;
@@ -326,6 +341,7 @@ impl Host {
             let runs = || entries(Path::new("/proc")).any(|process| has_argument(&process, id));
             if is_old && !self.has_spark_submit(id) && !runs() {
                 let _ = fs::remove_file(self.file(id, "tokens"));
+                let _ = fs::remove_file(self.file(id, "properties"));
                 fs::remove_file(&log)?;
                 fs::remove_file(self.file(id, "conf"))?;
             } else if metadata.len() > MAX_LOG {

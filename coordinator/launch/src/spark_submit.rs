@@ -32,6 +32,8 @@ pub(crate) struct Dialect {
     /// The texts before the driver's id and before its state, in the output.
     pub(crate) id_mark: &'static str,
     pub(crate) state_mark: &'static str,
+    /// Whether a word has the form of a driver's id.
+    pub(crate) is_id: fn(&str) -> bool,
     /// The state of a driver that waits, and what it waits for.
     pub(crate) waiting: (&'static str, &'static str),
     /// The output has this text if `spark-submit` fails only because its driver has died.
@@ -44,6 +46,15 @@ pub(crate) struct Dialect {
     pub(crate) kill: &'static str,
     /// What that command prints once the driver is gone; `None` if its success says so.
     pub(crate) gone_mark: Option<&'static str>,
+}
+
+impl Dialect {
+    /// Finds the driver's id in the output of `spark-submit`.
+    pub(crate) fn submission_in<'a>(&self, output: &'a str) -> Option<&'a str> {
+        let rest = last_after(output, self.id_mark)?.trim_start();
+        let mut words = rest.split(|c: char| !c.is_ascii_alphanumeric() && !"_-.:".contains(c));
+        words.next().filter(|word| (self.is_id)(word))
+    }
 }
 
 pub(crate) struct SparkSubmit {
@@ -79,8 +90,7 @@ impl SparkSubmit {
             .map_err(|error| SubmitError::Refused(format!("cannot run spark-submit: {error}")))?;
         loop {
             let (status, output) = (self.host.exit_status(&id), self.host.output(&id));
-            let rest = last_after(&output, self.dialect.id_mark).unwrap_or_default();
-            let submission = rest.split([' ', ',', '(']).find(|word| !word.is_empty());
+            let submission = self.dialect.submission_in(&output);
             match (submission, status.map(|status| status.code())) {
                 (Some(submission), _) => return Ok(submission.to_owned()),
                 (None, Some(Some(1..128))) => return Err(SubmitError::Refused(reason(&output))),

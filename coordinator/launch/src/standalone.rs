@@ -38,6 +38,7 @@ const DIALECT: Dialect = Dialect {
     variables: None,
     id_mark: "submitted as ",
     state_mark: "State of driver",
+    is_id: |word| word.starts_with("driver-"),
     waiting: (" is SUBMITTED", SERVER_WAITS_FOR),
     termination_mark: Some("State of driver"),
     evidence: |output| {

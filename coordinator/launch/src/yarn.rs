@@ -13,6 +13,7 @@ pub(crate) const DIALECT: Dialect = Dialect {
     variables: Some("spark.yarn.appMasterEnv."),
     id_mark: "Submitted application ",
     state_mark: "(state: ",
+    is_id,
     waiting: ("ACCEPTED", "YARN to start the driver"),
     termination_mark: None,
     evidence,
@@ -20,6 +21,12 @@ pub(crate) const DIALECT: Dialect = Dialect {
     kill: r#"yarn application -kill "$1""#,
     gone_mark: None,
 };
+
+fn is_id(word: &str) -> bool {
+    let numbers = word.strip_prefix("application_");
+    let numbers = numbers.and_then(|it| it.split_once('_'));
+    numbers.is_some_and(|(start, count)| [start, count].iter().all(|it| it.parse::<u64>().is_ok()))
+}
 
 /// Only an exit code from the driver's machine proves termination. YARN reports an application as killed or finished
 /// before its container has ended, and invents negative codes, such as -100 for a lost machine.
@@ -32,6 +39,22 @@ fn evidence(output: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn only_an_application_id_is_taken_from_the_output() {
+        for (output, expected) in [
+            ("INFO Submitted application application_17_0001\n", true),
+            (
+                r#"{"msg":"Submitted application application_17_0001","a":1}"#,
+                true,
+            ),
+            ("Submitted application application_17_", false),
+            ("Submitted application --help", false),
+        ] {
+            let expected = expected.then_some("application_17_0001");
+            assert_eq!(super::DIALECT.submission_in(output), expected, "{output}");
+        }
+    }
+
     #[test]
     fn termination_is_not_confirmed_unless_yarn_saw_the_container_exit() {
         let of = |code| {

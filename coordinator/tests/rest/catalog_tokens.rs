@@ -9,7 +9,7 @@ use axum::{Form, Json, Router};
 use http::{HeaderMap, Method, StatusCode};
 use jsonwebtoken::jwk::JwkSet;
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode, decode_header};
-use libra_config::{CatalogLogin, Config, Secret, TokenExchange};
+use libra_config::{CatalogLogin, Config, ExchangeGrant, Secret, TokenExchange};
 use libra_identity::issuer::{IssuerKeys, create_missing_key_files};
 use libra_proto::registry::{AuthorizationMode, Mode, Submit, command};
 use parking_lot::Mutex;
@@ -70,9 +70,10 @@ impl Site {
         Self::start(guarded(), CatalogLogin::default()).await
     }
 
-    async fn with_provider(config: Config, provider: Router) -> Self {
+    async fn with_provider(config: Config, grant: ExchangeGrant, provider: Router) -> Self {
         let exchange = Some(TokenExchange {
             url: serve(provider).await,
+            grant,
             client_id: "a".to_owned(),
             client_secret: Some(Secret::new("b")),
             audience: "polaris".to_owned(),
@@ -315,7 +316,12 @@ async fn an_exchange_gives_the_providers_token_unless_that_is_a_login() {
         },
     );
     let logins = Issuer::new("1");
-    let site = Site::with_provider(logins.config(), Router::new().route("/", provider)).await;
+    let site = Site::with_provider(
+        logins.config(),
+        ExchangeGrant::TokenExchange,
+        Router::new().route("/", provider),
+    )
+    .await;
     let ticket = site.ticket("ann");
     site.trade(&ticket, "lake")
         .await
@@ -359,6 +365,26 @@ async fn an_exchange_gives_the_providers_token_unless_that_is_a_login() {
     }
 }
 
+/// By default, Keycloak exchanges only the tokens of its own realm.
+#[tokio::test]
+async fn a_provider_without_token_exchange_takes_the_token_as_an_assertion() {
+    let provider = post(|Form(form): Form<BTreeMap<String, String>>| async move {
+        assert_eq!(
+            form["grant_type"],
+            "urn:ietf:params:oauth:grant-type:jwt-bearer"
+        );
+        Json(json!({"access_token": format!("for {}", form["assertion"])}))
+    });
+    let provider = Router::new().route("/", provider);
+    let site = Site::with_provider(guarded(), ExchangeGrant::JwtBearer, provider).await;
+    let token = site.token(&site.ticket("ann")).await;
+    let assertion = token.strip_prefix("for ").unwrap();
+    assert_eq!(
+        verify(assertion, &site.public_keys().await).unwrap()["sub"],
+        "ann"
+    );
+}
+
 #[tokio::test]
 async fn one_user_cannot_take_all_concurrent_requests_for_tokens() {
     let arrived = Arc::new(Notify::new());
@@ -373,7 +399,12 @@ async fn one_user_cannot_take_all_concurrent_requests_for_tokens() {
     });
     let mut config = guarded();
     config.limits.concurrent_requests = 2;
-    let site = Site::with_provider(config, Router::new().route("/", provider)).await;
+    let site = Site::with_provider(
+        config,
+        ExchangeGrant::TokenExchange,
+        Router::new().route("/", provider),
+    )
+    .await;
     let ticket = site.ticket("ann");
     let mut waiting = Box::pin(site.trade(&ticket, "lake"));
     tokio::select! {

@@ -208,6 +208,7 @@ async fn a_token_with_the_mcp_audience_is_valid_only_for_mcp() {
     let mut config = issuer.config();
     config.http.hosts = vec!["libra.example".to_owned()];
     config.security.authentication = Some(vec![Authentication::Jwt]);
+    config.security.jwt.scopes = vec!["api://libra/mcp".to_owned(), "openid".to_owned()];
 
     let node = TestNode::with(config).await;
     let (path, proxy) = (
@@ -217,12 +218,16 @@ async fn a_token_with_the_mcp_audience_is_valid_only_for_mcp() {
     let refused = send(&node.client, "ping", json!({}), &proxy).await;
     refused.assert_problem(401, "unauthenticated");
     assert!(refused.header("www-authenticate").ends_with(&format!(
-        "resource_metadata=\"https://libra.example{path}\""
+        "scope=\"api://libra/mcp openid\", resource_metadata=\"https://libra.example{path}\""
     )));
     let document = node.client.get_with(path, &proxy).await.json;
     assert_eq!(
         [&document["resource"], &document["authorization_servers"][0]],
         ["https://libra.example/mcp", ISSUER]
+    );
+    assert_eq!(
+        document["scopes_supported"],
+        json!(["api://libra/mcp", "openid"])
     );
     for (audience, host, statuses) in [
         ("libra", "other.example", [200, 200]),

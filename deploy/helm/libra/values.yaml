@@ -199,6 +199,8 @@ terminationGracePeriodSeconds: 60
 preStopSeconds: 5
 # A node that has been back for so long is stable, and the next one may be restarted.
 minReadySeconds: 5
+# Refuses `helm upgrade` while a coordinator is not ready. `helm template`, and so Argo CD, cannot check that.
+upgradeNeedsReadyCoordinators: true
 
 probes:
   startup: {periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 150}

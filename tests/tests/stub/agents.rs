@@ -75,3 +75,33 @@ async fn a_retried_write_is_deduplicated_even_after_another_write() -> Result<()
     assert!(retry.starts_with("not run again") && runs() == 1, "{retry}");
     Ok(())
 }
+
+#[tokio::test]
+async fn a_disconnect_cancels_only_the_statement_that_its_call_has_submitted() -> Result<()> {
+    let (_spark, libra) = one_node(&[("libra.mcp", "write")]).await?;
+    let insert = |value: u8| {
+        let sql = format!("/* stub: hang */ INSERT INTO t VALUES ({value})");
+        json!({"name": "execute", "arguments": {"sql": sql}})
+    };
+    let result = json!({"name": "result", "arguments": {"jobId": "job-1", "waitSeconds": 40}});
+    for (revision, params) in [
+        ("2025-11-25", insert(1)),
+        ("2026-07-28", result),
+        ("2026-07-28", insert(1)),
+        ("2026-07-28", insert(2)),
+    ] {
+        let message = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params});
+        let call =
+            format!("POST /mcp accept:text/event-stream mcp-protocol-version:{revision} {message}");
+        // This reads only the head of the response, and then closes the connection.
+        assert_eq!(Client::new(&libra.api).status(&call).await?, 200);
+    }
+    let client = Client::new(&libra.api);
+    let is_cancelled = async |job: &str| {
+        let statement = client.get(&format!("/api/v1/statements/{job}")).await?;
+        anyhow::Ok(statement["cancelRequestedAt"].is_string())
+    };
+    until("the cancellation", TIME_LIMIT, || is_cancelled("job-2")).await?;
+    assert!(!is_cancelled("job-1").await?);
+    Ok(())
+}

@@ -55,6 +55,9 @@ async fn sql_sessions_are_compatible_with_livy() -> Result<()> {
     let session = livy.create("/sessions", &session).await?;
     until_state(&livy, &format!("{session}/state"), "idle").await?;
     let shown = livy.get(&session).await?;
+    // Clients in Java read the id as an `int`, and some end their paths with a slash.
+    let listed = livy.get("/sessions/").await?["sessions"][0]["id"].take();
+    ensure!(serde_json::from_value::<i32>(listed)? == shown["id"]);
     ensure!(
         shown["kind"] == "sql" && shown["proxyUser"] == "ann",
         "{shown}"

@@ -41,11 +41,12 @@ pub struct CatalogLogin {
     pub exchange: Option<TokenExchange>,
 }
 
-/// An identity provider that exchanges Libra's tokens for its own (RFC 8693). A `String` whose key is not set is empty.
+/// An identity provider that exchanges Libra's tokens for its own. A `String` whose key is not set is empty.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TokenExchange {
     /// The provider's token endpoint.
     pub url: String,
+    pub grant: ExchangeGrant,
     pub client_id: String,
     pub client_secret: Option<Secret>,
     /// The audience to request.
@@ -53,6 +54,21 @@ pub struct TokenExchange {
     /// The scopes to request, separated by spaces.
     pub scope: String,
 }
+
+/// The OAuth grant with which Libra presents its token to the provider.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum ExchangeGrant {
+    /// RFC 8693.
+    #[default]
+    TokenExchange,
+    /// RFC 7523.
+    JwtBearer,
+}
+
+const GRANTS: [(&str, ExchangeGrant); 2] = [
+    ("token-exchange", ExchangeGrant::TokenExchange),
+    ("jwt-bearer", ExchangeGrant::JwtBearer),
+];
 
 impl Config {
     /// The names of the catalogs with `identity: user`, sorted.
@@ -100,6 +116,7 @@ pub(super) fn insert(
         "audience" => login.audience = text(value)?,
         "uri" => login.uri = Some(base_url(value)?),
         "exchange.url" => exchange.get_or_insert_default().url = http_url(value)?,
+        "exchange.grant" => exchange.get_or_insert_default().grant = word(value, &GRANTS)?,
         "exchange.clientid" => exchange.get_or_insert_default().client_id = text(value)?,
         "exchange.clientsecret" => {
             exchange.get_or_insert_default().client_secret = Some(Secret::new(text(value)?))
@@ -107,8 +124,8 @@ pub(super) fn insert(
         "exchange.audience" => exchange.get_or_insert_default().audience = text(value)?,
         "exchange.scope" => exchange.get_or_insert_default().scope = text(value)?,
         _ => {
-            return Err("identity, audience, uri, exchange.url, exchange.client-id, exchange.client-secret, \
-                 exchange.audience and exchange.scope, below the catalog's name".to_owned());
+            return Err("identity, audience, uri, exchange.url, exchange.grant, exchange.client-id, \
+                 exchange.client-secret, exchange.audience and exchange.scope, below the catalog's name".to_owned());
         }
     }
     if key.eq_ignore_ascii_case("identity")

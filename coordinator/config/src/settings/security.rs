@@ -118,6 +118,22 @@ pub struct Jwt {
     /// The claim with a list of the user's groups, or one group; dots select a nested claim: realm_access.roles.
     #[key(default = "groups", one = text)]
     pub groups_claim: String,
+    /// The OAuth scopes that clients of /mcp request from the issuer; Entra ID needs one.
+    #[key(default = "[]", list = scopes)]
+    pub scopes: Vec<String>,
+}
+
+fn scopes(items: &[String]) -> Result<Vec<String>, Allowed> {
+    // These are the characters of RFC 6749, section 3.3. They need no escape in a header.
+    let is_allowed = |c: char| c.is_ascii_graphic() && !matches!(c, '"' | '\\');
+    if items
+        .iter()
+        .all(|it| !it.is_empty() && it.chars().all(is_allowed))
+    {
+        Ok(items.to_vec())
+    } else {
+        Err("a list of scopes without spaces, quotes and backslashes".to_owned())
+    }
 }
 
 /// The LDAP directory that checks passwords and knows groups.

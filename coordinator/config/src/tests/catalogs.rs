@@ -15,6 +15,7 @@ libra:
 fn a_catalog_keeps_its_spelling_and_is_its_own_audience() {
     let set = [
         "libra.catalogs.old.exchange.url=https://provider.example/token/",
+        "libra.catalogs.old.exchange.grant=jwt-bearer",
         "libra.catalogs.old.exchange.clientId=libra",
         "libra.catalogs.old.exchange.client-secret=sesame",
     ];
@@ -24,6 +25,7 @@ fn a_catalog_keeps_its_spelling_and_is_its_own_audience() {
     assert!(!format!("{config:?}").contains("sesame"));
     let exchange = config.catalogs["old"].exchange.as_ref().unwrap();
     assert_eq!(exchange.url, "https://provider.example/token/");
+    assert_eq!(exchange.grant, ExchangeGrant::JwtBearer);
     assert_eq!(config.issuer.url.unwrap(), "https://libra.example");
     assert!(config.issuer.signing_keys.unwrap().is_absolute());
     assert!(config.issuer.ticket_keys.unwrap().is_absolute());

@@ -1,6 +1,6 @@
-//! Exchanges a token of Libra for one of the catalog's own identity provider (RFC 8693).
+//! Exchanges a token of Libra for one of the catalog's own identity provider (RFC 8693, or RFC 7523).
 
-use libra_config::{Secret, TokenExchange};
+use libra_config::{ExchangeGrant, Secret, TokenExchange};
 use serde_json::Value;
 use tokio::sync::OnceCell;
 
@@ -75,20 +75,28 @@ impl Exchanger {
             .get_or_try_init(create)
             .await?
             .post(&settings.url);
-        let fields = [
-            (
-                "grant_type",
-                "urn:ietf:params:oauth:grant-type:token-exchange",
-            ),
-            ("subject_token", own.token.reveal()),
-            ("subject_token_type", "urn:ietf:params:oauth:token-type:jwt"),
-            (
-                "requested_token_type",
-                "urn:ietf:params:oauth:token-type:access_token",
-            ),
-            ("audience", &settings.audience),
-            ("scope", &settings.scope),
-        ];
+        let mut fields = match settings.grant {
+            ExchangeGrant::TokenExchange => vec![
+                (
+                    "grant_type",
+                    "urn:ietf:params:oauth:grant-type:token-exchange",
+                ),
+                ("subject_token", own.token.reveal()),
+                ("subject_token_type", "urn:ietf:params:oauth:token-type:jwt"),
+                (
+                    "requested_token_type",
+                    "urn:ietf:params:oauth:token-type:access_token",
+                ),
+            ],
+            ExchangeGrant::JwtBearer => vec![
+                ("grant_type", "urn:ietf:params:oauth:grant-type:jwt-bearer"),
+                ("assertion", own.token.reveal()),
+            ],
+        };
+        fields.extend([
+            ("audience", &*settings.audience),
+            ("scope", &*settings.scope),
+        ]);
         let request = token_request(
             request,
             &settings.client_id,

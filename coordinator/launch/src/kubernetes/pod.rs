@@ -56,6 +56,7 @@ pub(super) fn of_driver(driver: &Driver, templates: &Templates) -> Result<Value,
     pod.set_metadata(spec);
     pod.set_placement(&spec.conf);
     pod.set_image(spec)?;
+    pod.set_privileges(&spec.conf)?;
     pod.add_environment(spec, &driver.environment);
     pod.add_volumes(&spec.conf)?;
     match driver.program {
@@ -74,6 +75,7 @@ pub(super) fn with_executor(driver: &Value, spec: &LaunchSpec) -> Result<Value, 
     let executor = json!({
         "name": "spark-kubernetes-executor",
         "image": driver["spec"]["containers"][0]["image"],
+        "securityContext": driver["spec"]["containers"][0]["securityContext"],
         "resources": resources(spec, "executor", extra_of_executor(&spec.conf)?)?,
     });
     push(&mut pod["spec"]["containers"], executor);
@@ -182,6 +184,17 @@ impl Pod {
         self.metadata["annotations"][MAIN_CONTAINER] = container["name"].clone();
         // If the driver cannot start, the pod's status then has the last lines of its output.
         container["terminationMessagePolicy"] = "FallbackToLogsOnError".into();
+        Ok(())
+    }
+
+    /// Forbids privilege escalation by default, as Spark does since 4.3 (SPARK-57493).
+    fn set_privileges(&mut self, conf: &Conf) -> Result<(), String> {
+        const KEY: &str = "securityContext.allowPrivilegeEscalation";
+        let is_allowed = for_driver(conf, KEY).map_or(Ok(false), |value| {
+            let parsed = value.trim().to_lowercase().parse::<bool>();
+            parsed.map_err(|_| format!("{KEY} is `{value}`; allowed: true or false"))
+        })?;
+        self.container["securityContext"]["allowPrivilegeEscalation"] = is_allowed.into();
         Ok(())
     }
 

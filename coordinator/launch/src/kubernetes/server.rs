@@ -18,6 +18,8 @@ pub(super) const DIALECT: Dialect = Dialect {
     variables: Some("spark.kubernetes.driverEnv."),
     id_mark: "submission ID ",
     state_mark: "phase: ",
+    // The id is the namespace and the pod's name.
+    is_id: |word| word.contains(':'),
     waiting: ("Pending", WAITS_FOR),
     termination_mark: None,
     evidence: |_| None,

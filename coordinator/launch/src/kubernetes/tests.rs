@@ -206,6 +206,10 @@ spec:
             json!({ "name": "tables", "persistentVolumeClaim": { "claimName": "warehouse" } }),
         ),
         ("/spec/containers/0/name", json!("spark")),
+        (
+            "/spec/containers/0/securityContext",
+            json!({ "allowPrivilegeEscalation": false }),
+        ),
         ("/spec/containers/0/resources/limits/gpu", json!(1)),
         (
             "/spec/containers/0/env/1/valueFrom/secretKeyRef",
@@ -237,6 +241,10 @@ fn an_invalid_pod_configuration_is_reported_with_the_field_name() {
         (
             driver("spark.driver.memory=much").unwrap_err(),
             "spark.driver.memory is `much`",
+        ),
+        (
+            driver(".securityContext.allowPrivilegeEscalation=no").unwrap_err(),
+            "allowPrivilegeEscalation is `no`",
         ),
         (
             driver(".memoryOverheadFactor=half").unwrap_err(),

@@ -21,7 +21,7 @@ struct Options {
 
 #[derive(Clone, PartialEq, Message)]
 struct OptionValue {
-    #[prost(oneof = "Value", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "Value", tags = "1, 2, 3, 4, 5")]
     value: Option<Value>,
 }
 
@@ -35,6 +35,9 @@ enum Value {
     Whole(i64),
     #[prost(double, tag = "4")]
     Float(f64),
+    /// A list of texts, which no setting of Spark takes. It stays encoded.
+    #[prost(bytes = "vec", tag = "5")]
+    List(Vec<u8>),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -63,6 +66,10 @@ pub(super) async fn set(call: &Call, body: &Bytes) -> Result<Vec<u8>, Failure> {
             Some(Value::Flag(flag)) => Some(flag.to_string()),
             Some(Value::Whole(number)) => Some(number.to_string()),
             Some(Value::Float(number)) => Some(number.to_string()),
+            Some(Value::List(_)) => {
+                result.errors.insert(name, INVALID_VALUE);
+                continue;
+            }
             None => None,
         };
         let sql = match (name.as_str(), value) {

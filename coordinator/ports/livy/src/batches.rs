@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use crate::body::Body;
 use crate::call::Call;
 use crate::logs::{Logs, Page};
+use crate::paths;
 use crate::refusal::Refusal;
 use crate::request::{IdOrName, NewBatch, Window, invalid_request};
 
@@ -36,16 +37,18 @@ pub(crate) async fn create(call: Call, Body(body): Body<NewBatch>) -> Result<Res
         return Err(invalid_request(message).into());
     };
     let args = body.args.unwrap_or_default();
+    let mut conf = resources.conf(call.caller.user().as_str(), meaning)?;
+    paths::resolve_in_settings(&mut conf);
     let request = SubmitBatchRequest {
-        file,
+        file: paths::resolve(&file),
         class_name: body.class_name,
         args: args.iter().map(ToString::to_string).collect(),
-        conf: resources.conf(call.caller.user().as_str(), meaning)?,
+        conf,
         pool: Some(call.pool(resources.queue.as_deref())),
-        py_files: resources.py_files.unwrap_or_default(),
-        jars: resources.jars.unwrap_or_default(),
-        files: resources.files.unwrap_or_default(),
-        archives: resources.archives.unwrap_or_default(),
+        py_files: paths::resolve_all(resources.py_files),
+        jars: paths::resolve_all(resources.jars),
+        files: paths::resolve_all(resources.files),
+        archives: paths::resolve_all(resources.archives),
         name: resources.name,
         tags: call.tags.clone(),
         ..SubmitBatchRequest::default()

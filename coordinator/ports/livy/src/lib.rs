@@ -4,7 +4,7 @@
 //! normal statements of Libra, but run in order.
 //!
 //! - `call`: authentication, limits and audit of a request. `refusal`: error responses.
-//! - `request`: the bodies, paths and queries of requests. `body`: reads the bodies.
+//! - `request`: the bodies, paths and queries of requests. `body`: reads the bodies. `paths`: a batch's files.
 //! - `batches`, `sessions`, `statements`: the routes. `schema`, `rows`: results in Livy's form. `logs`, `lines`: pages of
 //!   a batch's log.
 //!
@@ -17,6 +17,7 @@ mod call;
 mod lines;
 mod logs;
 mod numbers;
+mod paths;
 mod refusal;
 mod request;
 mod rows;
@@ -39,6 +40,7 @@ use libra_service::{
 };
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
+use tower_http::normalize_path::NormalizePath;
 
 use logs::Logs;
 use refusal::Refusal;
@@ -99,7 +101,7 @@ fn router(middleware: Middleware, services: Services) -> Router {
         services,
         logs: Logs::default(),
     };
-    Router::new()
+    let routes = Router::new()
         .route("/version", get(version))
         .route("/batches", get(batches::list).post(batches::create))
         .route(
@@ -130,7 +132,9 @@ fn router(middleware: Middleware, services: Services) -> Router {
         .method_not_allowed_fallback(unknown)
         .fallback(unknown)
         .layer(from_fn_with_state(livy.clone(), call::around))
-        .with_state(livy)
+        .with_state(livy);
+    // Livy accepts a final slash. A layer of `routes` would run only after the routing.
+    Router::new().fallback_service(NormalizePath::trim_trailing_slash(routes))
 }
 
 async fn version() -> Json<Value> {

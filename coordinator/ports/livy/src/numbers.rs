@@ -9,8 +9,8 @@ use uuid::fmt::Hyphenated;
 
 /// The upper 64 bits of the UUID of each Livy session. They begin with `Livy` in ASCII.
 const UUID_PREFIX: u64 = 0x4c69_7679_0000_0000;
-/// Number of bits in a session number: few enough for all programs to read it, and enough to avoid random collisions.
-const NUMBER_BITS: u32 = 53;
+/// Number of bits in a new session number. Clients in Java read it as an `int`.
+const NUMBER_BITS: u32 = 31;
 
 pub(crate) fn uuid_of(number: u64) -> String {
     Uuid::from_u64_pair(UUID_PREFIX, number).to_string()
@@ -21,9 +21,15 @@ pub(crate) fn prefix_of(number: u64) -> Option<SessionId> {
     uuid_of(number).parse().ok()
 }
 
-pub(crate) fn new_number() -> u64 {
-    let (_, random) = Uuid::new_v4().as_u64_pair();
-    (random & ((1 << NUMBER_BITS) - 1)).max(1)
+/// Draws numbers until one is free.
+pub(crate) fn new_number(mut is_taken: impl FnMut(u64) -> bool) -> u64 {
+    loop {
+        let (_, random) = Uuid::new_v4().as_u64_pair();
+        let number = (random & ((1 << NUMBER_BITS) - 1)).max(1);
+        if !is_taken(number) {
+            return number;
+        }
+    }
 }
 
 /// The number in the registry's id of a session; `None` if it is no Livy session.
@@ -41,9 +47,10 @@ mod tests {
 
     #[test]
     fn the_numeric_livy_id_is_recoverable_from_the_session_id() {
-        let (number, other) = (new_number(), new_number());
-        assert_ne!(number, other);
-        assert!((1..1 << NUMBER_BITS).contains(&number));
+        let mut taken = None;
+        let number = new_number(|it| *taken.get_or_insert(it) == it);
+        assert_ne!(Some(number), taken);
+        assert!(i32::try_from(number).unwrap() > 0);
         let id = client_session_id(&"ann".parse().unwrap(), &uuid_of(number)).unwrap();
         assert_eq!(number_of(id.as_str()), Some(number));
         assert_eq!(number_of(&Uuid::nil().to_string()), None);

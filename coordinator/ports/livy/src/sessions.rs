@@ -73,6 +73,12 @@ pub(crate) fn number(session: &SessionSnapshot) -> u64 {
     number_of(&session.record.session_id).unwrap_or_default()
 }
 
+/// Whether a session of any user has this number.
+fn is_taken(call: &Call, number: u64) -> bool {
+    let is_it = |id: &str| number_of(id) == Some(number);
+    prefix_of(number).is_some_and(|it| call.services.sessions.next_session_matches(&it, is_it))
+}
+
 async fn with_number(call: &Call, number: u64) -> Result<SessionSnapshot, ServiceError> {
     let unknown = || unknown(&IdOrName::Id(number));
     // The id is the UUID followed by the user's name. So the session's id is the first id that sorts after the UUID.
@@ -83,13 +89,12 @@ async fn with_number(call: &Call, number: u64) -> Result<SessionSnapshot, Servic
         .sessions
         .sessions(&call.caller, &all, Some(&before), 1);
     let found = page.await?.sessions.into_iter().next();
-    let is_it = |id: &str| number_of(id) == Some(number);
-    let found = found.filter(|it| is_it(&it.record.session_id));
+    let found = found.filter(|it| number_of(&it.record.session_id) == Some(number));
     let found = found.filter(|it| it.state != SessionState::Closed);
     found.ok_or_else(|| {
         ServiceError {
             // If the session belongs to another user, the audit log shows that somebody has tried to use it.
-            is_hidden: call.services.sessions.next_session_matches(&before, is_it),
+            is_hidden: is_taken(call, number),
             ..unknown()
         }
     })
@@ -108,7 +113,7 @@ pub(crate) async fn create(call: Call, Body(body): Body<NewSession>) -> Result<R
     let conf = body
         .resources
         .conf(call.caller.user().as_str(), meaning_at_open)?;
-    let number = new_number();
+    let number = new_number(|it| is_taken(&call, it));
     let id = client_session_id(call.caller.user(), &uuid_of(number));
     let id = id.ok_or_else(|| ServiceError::internal("a session has no valid id"))?;
     let pool = call.pool(body.resources.queue.as_deref());

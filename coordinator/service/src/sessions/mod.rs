@@ -78,8 +78,8 @@ pub struct SessionPage {
 const MAX_TIMEOUT_MINUTES: u64 = 527_040;
 
 impl SessionService {
-    /// Whether the id of the first session after `before` matches, whoever its user is. Only for the audit log: the
-    /// client must not learn the answer.
+    /// Whether the id of the first session after `before` matches, whoever its user is. The client must not
+    /// learn the answer.
     pub fn next_session_matches(&self, before: &SessionId, matches: impl Fn(&str) -> bool) -> bool {
         self.core.view(|registry| {
             let next = registry.sessions_after(Some(before)).next();

@@ -283,6 +283,11 @@ fn is_damage(error: &rusqlite::Error) -> bool {
 
 fn open(path: &Path) -> Result<Connection, HistoryError> {
     let connection = connect(path)?;
+    // A large sort needs a temporary file, and a container may have no other writable directory. The setting holds for
+    // the whole process. The variable `SQLITE_TMPDIR` cannot be set safely once threads run.
+    if let Some(directory) = path.parent().and_then(Path::to_str) {
+        connection.pragma_update(None, "temp_store_directory", directory)?;
+    }
     let version = connection.pragma_query_value(None, "user_version", |row| row.get(0))?;
     match version {
         0 => {

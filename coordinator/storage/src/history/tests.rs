@@ -932,3 +932,21 @@ async fn hidden_counts_are_reported_only_on_request_and_survive_a_copy() {
         }
     }
 }
+
+#[tokio::test]
+async fn temporary_files_of_sqlite_are_beside_the_history() {
+    let kept = TestHistory::new().await;
+    let has_file_beside = |connection: &rusqlite::Connection| {
+        // With this small cache, the table needs a file. That file has no name, but stays open.
+        connection.execute_batch(
+            "PRAGMA temp.cache_size = 1; CREATE TEMP TABLE large AS SELECT zeroblob(4000000)",
+        )?;
+        let directory = std::path::Path::new(connection.path().unwrap()).parent();
+        let mut open = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
+        Ok(open.any(|it| {
+            let file = it.path().read_link().unwrap_or_default();
+            file.parent() == directory && file.to_string_lossy().ends_with("(deleted)")
+        }))
+    };
+    assert!(kept.history.read(has_file_beside).await.unwrap());
+}

@@ -1,4 +1,5 @@
 # Sessions with Spark servers of their own, which this Kubernetes runs.
+imagePullSecrets: [{name: registry}, {name: mirror}]
 launch:
   enabled: true
   serverGroups:

@@ -47,6 +47,11 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- if .Values.tls.secret }}https{{ else }}http{{ end -}}
 {{- end -}}
 
+{{/* The appProtocol of a gRPC port. h2c means clear text. */}}
+{{- define "libra.grpcProtocol" -}}
+{{- if .Values.tls.secret }}https{{ else }}kubernetes.io/h2c{{ end -}}
+{{- end -}}
+
 {{- define "libra.serviceAccountName" -}}
 {{- if .Values.serviceAccount.create -}}
 {{- default (include "libra.fullname" .) .Values.serviceAccount.name -}}
@@ -85,6 +90,8 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- $properties := dict "type" "rest" "uri" .url "default-namespace" "default" "header.X-Iceberg-Access-Delegation" "vended-credentials" -}}
 {{- if .credentialSecret -}}
 {{- $_ := set $properties "credential" "${env:CATALOG_CREDENTIAL}" -}}
+{{- /* Iceberg would renew its token by an exchange, which most providers refuse (apache/iceberg#12363). */ -}}
+{{- $_ := set $properties "token-exchange-enabled" "false" -}}
 {{- end -}}
 spark:
   config:
@@ -153,6 +160,13 @@ libra:
 {{- end -}}
 {{- $defaults := dict -}}
 {{- $libraDefaults := dict -}}
+{{- if and .Values.launch.enabled .Values.imagePullSecrets -}}
+{{- $names := list -}}
+{{- range .Values.imagePullSecrets -}}
+{{- $names = append $names .name -}}
+{{- end -}}
+{{- $_ := set $defaults "launch" (dict "config" (dict "spark.kubernetes.container.image.pullSecrets" (join "," $names))) -}}
+{{- end -}}
 {{- if hasKey (.Values.launch.serverGroups | default dict) "default" -}}
 {{- $_ := set $defaults "server-groups" (dict "default" (dict "source" "launcher")) -}}
 {{- end -}}

@@ -13,7 +13,7 @@ spec:
   selector:
     {{- include "libra.selector" . | nindent 4 }}
   ports:
-    - {name: grpc, port: 9090, targetPort: grpc, appProtocol: kubernetes.io/h2c}
+    - {name: grpc, port: 9090, targetPort: grpc, appProtocol: {{ include "libra.grpcProtocol" . | quote }}}
     - {name: http, port: 8080, targetPort: http}
 ---
 # For clients: those that serve.
@@ -36,7 +36,7 @@ spec:
     - name: http
       port: {{ .Values.service.port }}
       targetPort: http
-      appProtocol: http
+      appProtocol: {{ include "libra.scheme" . }}
       {{- with .Values.service.nodePort }}
       nodePort: {{ . }}
       {{- end }}
@@ -44,13 +44,13 @@ spec:
     - name: connect
       port: {{ .Values.service.connectPort }}
       targetPort: connect
-      appProtocol: kubernetes.io/h2c
+      appProtocol: {{ include "libra.grpcProtocol" . }}
     # ADBC, JDBC and all that speaks Arrow Flight SQL.
     - name: flight
       port: {{ .Values.service.flightPort }}
       targetPort: flight
-      appProtocol: kubernetes.io/h2c
+      appProtocol: {{ include "libra.grpcProtocol" . }}
     # Airflow, dbt and other clients of Apache Livy.
-    - {name: livy, port: 8998, targetPort: livy, appProtocol: http}
+    - {name: livy, port: 8998, targetPort: livy, appProtocol: {{ include "libra.scheme" . | quote }}}
     # beeline, Hive JDBC, PyHive and other clients of HiveServer2.
     - {name: thrift, port: 10000, targetPort: thrift}

@@ -1,3 +1,12 @@
+{{- /* Kubernetes restarts the pod with the highest number even if another one is down, which ends the majority. */ -}}
+{{- if and .Release.IsUpgrade .Values.upgradeNeedsReadyCoordinators }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "libra.fullname" .) }}
+{{- $ready := dig "status" "readyReplicas" 0 . | int }}
+{{- if and (gt (int .spec.replicas) 1) (lt $ready (int .spec.replicas)) }}
+{{- fail (printf "only %d of %d coordinators are ready, so this upgrade could leave the cluster without a leader. Repair them first. If this upgrade is the repair, add --set upgradeNeedsReadyCoordinators=false" $ready (int .spec.replicas)) }}
+{{- end }}
+{{- end }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

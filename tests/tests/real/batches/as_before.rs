@@ -157,6 +157,35 @@ pub(crate) async fn a_batch_of_a_former_cluster_needs_no_change(cluster: &Cluste
     Ok(())
 }
 
+/// Hadoop's `viewfs` stands in for HDFS: the driver's disk has no `/user/ann`.
+pub(crate) async fn a_livy_path_is_in_the_default_file_system(cluster: &Cluster) -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let job = "import sys, my_helper\nprint(open('b.conf').read(), sys.argv[1])";
+    for (name, text) in [
+        ("my job.py", job),
+        ("my_helper.py", ""),
+        ("a.conf", "found"),
+    ] {
+        fs::write(directory.path().join(name), text)?;
+    }
+    let body = json!({
+        "file": "/user/ann/my job.py", "files": ["/user/ann/a.conf#b.conf"], "args": ["default-fs:/text"],
+        "conf": {
+            "spark.submit.pyFiles": "/user/ann/my_helper.py",
+            "spark.hadoop.fs.defaultFS": "viewfs://site/",
+            "spark.hadoop.fs.viewfs.mounttable.site.link./user/ann": format!("file://{}", directory.path().display()),
+        }
+    });
+    let livy = Api::new(&format!("http://127.0.0.1:{}", cluster.node(1)?.livy()))?;
+    let request = livy.request(Method::POST, "/batches/").json(&body);
+    let created: Value = livy.send(request).await?.json(&[201])?;
+    let api = cluster.api(1)?;
+    let batch = ended(api, &format!("batch-{}", created["id"]), TIME_LIMIT).await?;
+    let text = log(api, &batch).await?;
+    ensure!(text.contains("found default-fs:/text"), "{batch:?}\n{text}");
+    Ok(())
+}
+
 pub(crate) async fn a_jar_whose_main_throws_fails_though_it_leaves_a_thread(
     cluster: &Cluster,
 ) -> Result<()> {

@@ -127,6 +127,7 @@ async fn long_real_python_programs_run_as_with_spark_submit() -> Result<()> {
     let cluster = cluster.start().await?;
     run_python_programs(&cluster, &reader).await?;
     as_before::a_batch_of_a_former_cluster_needs_no_change(&cluster).await?;
+    as_before::a_livy_path_is_in_the_default_file_system(&cluster).await?;
     as_before::a_jar_whose_main_throws_fails_though_it_leaves_a_thread(&cluster).await?;
     as_before::a_livy_statement_sees_the_write_before_it(&reader).await?;
     spark.until_empty(TIME_LIMIT).await

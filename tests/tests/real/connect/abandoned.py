@@ -96,6 +96,8 @@ def keys():
     assert (statement["pool"], statement["tags"]) == ("interactive", ["a", "b"]), statement
     option = {"adbc.flight.sql.session.option.libra.pool": "interactive"}
     fails(lambda: adbc("bob").adbc_connection.set_options(**option), "x-libra-pool")
+    list_option = {"adbc.flight.sql.session.optionstringlist.my.list": '["a", "b"]'}
+    fails(lambda: adbc("bob").adbc_connection.set_options(**list_option), "invalid value")
 
 
 {"few_sessions": lambda: sessions(5), "sessions": lambda: sessions(30), "keys": keys}[sys.argv[1]]()

@@ -9,7 +9,7 @@ import sys
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
-from urllib.parse import quote
+from urllib.parse import parse_qs, quote
 
 from libra_kit import DENIED, HttpError, Rest, equal, fails, fetch_json, run_cases, wait_until
 from libra_kit.nessie import Nessie, may_write
@@ -20,7 +20,7 @@ DIRECTORY, LIBRA = Path(sys.argv[1]), os.environ["LIBRA_TEST_BIN"]
 ADDRESSES = {name: f"127.0.0.1:{free_port()}" for name in ("http", "grpc", "connect", "flight", "livy", "thrift")}
 URL = f"http://{ADDRESSES['http']}"
 SECRET = "the-secret-of-the-service-account"
-tokens = {}
+tokens, grants = {}, []
 nessie = Nessie(DIRECTORY, URL)
 variables = dict.fromkeys(["JDK_JAVA_OPTIONS", "SPARK_SUBMIT_OPTS"], " ".join(QUICK_JVM))
 dev = Process(DIRECTORY / "dev", [], **variables, **{key: value for key, value in os.environ.items() if key == "LIBRA_CACHE_DIR"})
@@ -109,14 +109,20 @@ def the_doctor_misses_no_metastore():
 
 
 class TokenEndpoint(BaseHTTPRequestHandler):
-    """The company's identity provider. For the right secret, it returns a token that Nessie has accepted from alice."""
+    """The company's identity provider. For the right secret, it returns a token that Nessie has accepted from alice.
+
+    Like Entra ID, it knows no token exchange. Its tokens expire early, so that Iceberg renews them during the test.
+    """
 
     def do_POST(self):
-        is_right = f"client_secret={SECRET}" in self.rfile.read(int(self.headers["Content-Length"])).decode().split("&")
+        form = parse_qs(self.rfile.read(int(self.headers["Content-Length"])).decode())
+        grants.extend(form["grant_type"])
+        is_right = form.get("client_secret") == [SECRET] and form["grant_type"] == ["client_credentials"]
         write = next(it for it in nessie.relay.exchanges if it.method == "POST" and it.status == 200)
         self.send_response_only(200 if is_right else 401)
         self.end_headers()
-        self.wfile.write(json.dumps({"access_token": write.headers["authorization"].split()[1], "token_type": "bearer"}).encode())
+        token = write.headers["authorization"].split()[1]
+        self.wfile.write(json.dumps({"access_token": token, "token_type": "bearer", "expires_in": 5}).encode())
 
 
 def launched_servers_and_batches_log_in_with_the_credential():
@@ -133,6 +139,7 @@ def launched_servers_and_batches_log_in_with_the_credential():
     equal(sql("bob", "SELECT sum(id) FROM hr.pay"), [[7]])
     for code in ("SET", "SELECT '${spark.sql.catalog.lake.credential}'", "SELECT '${env:CATALOG_CREDENTIAL}'"):
         assert SECRET not in str(Rest(URL, tokens["bob"]).run(code)), code
+    equal(set(grants), {"client_credentials"})
 
 
 def no_file_has_the_credential_or_belongs_to_derby():

@@ -3,7 +3,7 @@
 //! - `protocol`: JSON-RPC, and the revisions of MCP. `oauth`: tells clients where they get a token.
 //! - `tools`: what the six tools do; `tools.json` describes them to the model. `arguments`: what it sends.
 //! - `answer`, `table`: the text that it reads.
-//! - `bookmark`: the id with which a client continues a call on any node.
+//! - `bookmark`: the id with which a client continues a call on any node. `disconnect`: stops a call.
 //!
 //! **Invariant:** nothing is kept between requests. Clients neither repeat a call nor show the text of an HTTP error. So only
 //! a missing credential and a broken message are HTTP errors, and all others are answers.
@@ -11,6 +11,7 @@
 mod answer;
 mod arguments;
 mod bookmark;
+mod disconnect;
 mod oauth;
 mod protocol;
 mod table;
@@ -33,6 +34,7 @@ use libra_config::McpMode;
 use libra_middleware::{Access, POOL, parse_header, statement_tags, wants_cache};
 use libra_service::{Agent, Caller, ErrorCode, Limit, PoolName, ServiceError};
 use tokio::time::{Instant, sleep};
+use tracing::Instrument as _;
 
 use crate::Api;
 use crate::extract::JsonBody;
@@ -44,6 +46,7 @@ use crate::routes::unbuffered;
 use answer::Answer;
 use arguments::Arguments;
 use bookmark::Bookmark;
+use disconnect::CancelOnDisconnect;
 use oauth::{MCP_PATH, RESOURCE_METADATA_PATH};
 use protocol::{Envelope, Message, Method};
 use tools::{Call, Started, WAIT};
@@ -91,33 +94,56 @@ async fn receive(State(api): State<Api>, request: Request) -> Result<Response, P
     })
 }
 
+fn read_call(message: &Message, headers: &HeaderMap) -> Result<(Agent, Arguments), ServiceError> {
+    let agent = Agent {
+        name: message.client_name(headers),
+        pool: parse_header::<PoolName>(headers, POOL)?.map(|it| it.to_string()),
+        tags: statement_tags(headers),
+        cache: wants_cache(headers)?,
+    };
+    let arguments = Arguments::parse(message.tool(), &message.params["arguments"])?;
+    Ok((agent, arguments))
+}
+
 async fn call_tool(
     call: Call,
     envelope: Envelope,
     message: &Message,
     headers: &HeaderMap,
 ) -> Response {
-    let mut ignored = Vec::new();
-    let starting = async {
-        let agent = Agent {
-            name: message.client_name(headers),
-            pool: parse_header::<PoolName>(headers, POOL)?.map(|it| it.to_string()),
-            tags: statement_tags(headers),
-            cache: wants_cache(headers)?,
-        };
-        let mut arguments = Arguments::parse(message.tool(), &message.params["arguments"])?;
-        ignored = std::mem::take(&mut arguments.ignored);
-        call.start(agent, message.tool(), arguments).await
+    let (agent, mut arguments) = match read_call(message, headers) {
+        Ok(request) => request,
+        Err(error) => return envelope.answered(&call.recorded(error).into()),
     };
-    let takes_events = text_of(headers, "accept").is_some_and(|it| it.contains(EVENTS));
-    let started = Box::pin(starting).await;
+    let ignored = std::mem::take(&mut arguments.ignored);
+    let tool = message.tool().to_owned();
+    let owns_statement = envelope.cancels_on_disconnect() && tool != "result";
+    // The task outlives a disconnect during the submission, so that its statement is cancelled too.
+    let starting = async move {
+        let started = Box::pin(call.start(agent, &tool, arguments)).await;
+        let job = match &started {
+            Ok(Started::Waiting(it, _)) if owns_statement && !it.is_replay => Some(it.job),
+            _ => None,
+        };
+        (CancelOnDisconnect::new(&call, job), call, started)
+    };
+    let (guard, call, started) = match tokio::spawn(starting.in_current_span()).await {
+        Ok(started) => started,
+        Err(error) => return envelope.answered(&ServiceError::internal(error).into()),
+    };
     let answer = match started {
-        Ok(Started::Waiting(bookmark, until)) if takes_events => {
-            return events(envelope, bookmark, async move {
-                call.wait(bookmark, until).await.with_ignored(&ignored)
-            });
+        Ok(Started::Waiting(bookmark, until)) => {
+            let answering = async move {
+                let answer = call.wait(bookmark, until).await;
+                guard.disarm();
+                answer
+            };
+            if text_of(headers, "accept").is_some_and(|it| it.contains(EVENTS)) {
+                let answering = async move { answering.await.with_ignored(&ignored) };
+                return events(envelope, bookmark, answering);
+            }
+            answering.await
         }
-        Ok(Started::Waiting(bookmark, until)) => call.wait(bookmark, until).await,
         Ok(Started::Done(answer)) => answer,
         Err(error) => call.recorded(error).into(),
     };

@@ -22,9 +22,15 @@ pub(super) async fn document(State(api): State<Api>, parts: Parts) -> Result<Jso
         let message = "OAuth is not available for /mcp: libra.mcp is off, or libra.security.authentication does not include jwt";
         return Err(Problem::new(ErrorCode::NotFound, message));
     };
-    Ok(Json(
-        json!({"resource": resource, "authorization_servers": [issuer], "bearer_methods_supported": ["header"]}),
-    ))
+    let mut document = json!({"resource": resource, "authorization_servers": [issuer], "bearer_methods_supported": ["header"]});
+    if !scopes(&api).is_empty() {
+        document["scopes_supported"] = scopes(&api).into();
+    }
+    Ok(Json(document))
+}
+
+fn scopes(api: &Api) -> &[String] {
+    &api.services().core.options().config.security.jwt.scopes
 }
 
 /// The endpoint's URL, if tokens may name it as their audience. The client chooses the host, so only a configured host
@@ -58,9 +64,13 @@ pub(super) fn challenge(api: &Api, parts: &Parts, mut error: ServiceError) -> Pr
     let document = issuer(api)
         .and(url(parts, RESOURCE_METADATA_PATH))
         .filter(|_| error.code == ErrorCode::Unauthenticated);
+    let scope = match scopes(api) {
+        [] => String::new(),
+        scopes => format!("scope=\"{}\", ", scopes.join(" ")),
+    };
     let value = document.and_then(|it| {
         HeaderValue::try_from(format!(
-            "Bearer realm=\"libra\", resource_metadata=\"{it}\""
+            "Bearer realm=\"libra\", {scope}resource_metadata=\"{it}\""
         ))
         .ok()
     });

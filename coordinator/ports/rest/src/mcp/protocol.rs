@@ -201,6 +201,11 @@ impl Envelope {
         }
     }
 
+    /// Whether the client stops a call by closing its connection.
+    pub(super) fn cancels_on_disconnect(&self) -> bool {
+        self.revision == STATELESS
+    }
+
     /// Whether the client knows events whose data is empty.
     pub(super) fn takes_empty_events(&self) -> bool {
         self.revision != OLDEST

@@ -24,6 +24,7 @@ import org.libra.spark.launch.BatchLog;
 import org.libra.spark.launch.BatchProgram;
 import org.libra.spark.launch.BatchWatchdog;
 import org.libra.spark.launch.CoordinatorClient;
+import org.libra.spark.launch.DefaultFileSystem;
 import org.libra.spark.launch.ExceptionExtractor;
 import org.libra.spark.launch.Threads;
 import org.libra.spark.launch.TokenRenewal;
@@ -237,14 +238,18 @@ public final class BatchDriver {
     if (HadoopLogin.USER != null) {
       environment.put(HadoopLogin.TOKEN_FILE, BatchProgram.tokenFile(directory).toString());
     }
-    BatchFiles files = new BatchFiles(work, submit.arguments());
+    List<String> arguments = submit.arguments();
+    if (DefaultFileSystem.isNamedIn(arguments)) {
+      runInSpark(DefaultFileSystem.class, List.of(), conf, environment);
+      if (isStopped) {
+        return;
+      }
+      arguments = DefaultFileSystem.resolve(arguments, work);
+    }
+    BatchFiles files = new BatchFiles(work, arguments);
     List<String> missing = isStopped ? List.of() : files.placeLocalFiles();
     if (!missing.isEmpty()) {
-      List<String> fetch =
-          sparkSubmit(
-              conf, List.of("--master", "local", "--class", BatchFiles.class.getName(), PLUGIN));
-      fetch.addAll(missing);
-      BatchProgram.runSetupCommand(directory, fetch, environment, () -> isStopped);
+      runInSpark(BatchFiles.class, missing, conf, environment);
     }
     List<String> command = sparkSubmit(conf, files.submitArguments());
     environment.put(BatchAgent.USER_ENV_VAR, submit.conf().getOrDefault(BatchExtensions.USER, ""));
@@ -258,6 +263,16 @@ public final class BatchDriver {
         program = BatchProgram.start(directory, command, environment);
       }
     }
+  }
+
+  /** Runs a class of the plug-in with the program's settings, until it ends or the batch stops. */
+  private void runInSpark(
+      Class<?> main, List<String> arguments, Path conf, Map<String, String> environment)
+      throws IOException, InterruptedException {
+    List<String> command =
+        sparkSubmit(conf, List.of("--master", "local", "--class", main.getName(), PLUGIN));
+    command.addAll(arguments);
+    BatchProgram.runSetupCommand(directory, command, environment, () -> isStopped);
   }
 
   private static List<String> sparkSubmit(Path conf, List<String> arguments) {
