@@ -23,7 +23,6 @@ import org.apache.spark.sql.catalyst.util.CharVarcharUtils;
 import org.apache.spark.sql.catalyst.util.SQLKeywordUtils;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.types.DataType;
-import org.apache.spark.sql.types.DataTypes;
 import org.apache.spark.sql.types.NumericType;
 import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
@@ -115,11 +114,8 @@ public final class JdbcMetadata {
           "what is " + listing.what() + "; allowed: " + known.keySet());
     }
     for (String column : known.get(listing.what()).split(" ")) {
-      String[] parts = column.split(":");
-      columns =
-          parts.length == 1
-              ? columns.add(column, DataTypes.StringType)
-              : columns.add(parts[0], parts[1]);
+      String[] parts = (column + ":string").split(":");
+      columns = columns.add(parts[0], parts[1]);
     }
     switch (listing.what()) {
       case "catalogs" -> search.catalogs().forEach(this::add);
