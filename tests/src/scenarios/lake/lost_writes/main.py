@@ -15,7 +15,7 @@ from pathlib import Path
 
 from attacks import ATTACKS
 from contention import eight_merges
-from libra_kit import equal, fetch_json
+from libra_kit import HttpError, equal, fetch_json
 from writes import (
     BACK,
     COMMIT,
@@ -170,6 +170,15 @@ def random_writes():
         yield from ([*it, rng.randrange(100) / 100] for it in combinations)
 
 
+def is_idle(executions):
+    try:
+        return all(it["status"] != "RUNNING" for it in fetch_json("GET", executions))
+    except HttpError as error:
+        # Spark cannot list an execution that runs a job while it is still planned, as a small write does.
+        equal(error.status, 404, error)
+        return False
+
+
 class Loss:
     """One fault of one server, with the cases that share it. `node` is the coordinator that dies too."""
 
@@ -248,7 +257,7 @@ class Loss:
         log("the fault ends")
         if self.fault == "pause":
             os.kill(self.pid, signal.SIGCONT)
-            until("the woken server is idle", lambda: all(it["status"] != "RUNNING" for it in fetch_json("GET", executions)))
+            until("the woken server is idle", lambda: is_idle(executions))
             control("admin", f"servers undrain {own}")
         elif self.fault == "fence":
             target = Path(f"{SETUP['fence']}.pid")
