@@ -234,9 +234,12 @@ def attack_15_a_commit_reaches_the_catalog_after_the_look_up(loss):
 @attack("kill with leader")
 def attack_16_an_expired_snapshot_gives_an_unknown_outcome(loss):
     write, other = new_write(loss.user, "iceberg").run_to(*AFTER_COMMIT["iceberg"]), User()
-    # A DELETE of whole files does not wait for the lock of the commit.
-    other.sql(f"DELETE FROM {write.table.name} WHERE marker = 0")
-    other.sql(f"CALL ice.system.expire_snapshots('{write.table.name}', TIMESTAMP '2999-01-01')")
+    # Another engine expires the snapshots. A statement of Libra would wait for the lock of the commit.
+    catalog = other.sql("SET spark.sql.catalog.ice.uri")[0][1].rstrip("/")
+    url = f"{catalog}/v1/namespaces/db/tables/{write.table.name.split('.')[-1]}"
+    snapshots = fetch_json("GET", url)["metadata"]["snapshots"]
+    updates = [{"action": "remove-snapshots", "snapshot-ids": [it["snapshot-id"]]} for it in snapshots]
+    fetch_json("POST", url, {"requirements": [], "updates": [{"action": "remove-snapshot-ref", "ref-name": "main"}, *updates]})
     write.table.rows = {}
     yield HEALED
     write.check(UNKNOWN, words="expired")
