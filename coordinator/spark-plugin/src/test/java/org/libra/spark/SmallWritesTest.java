@@ -87,7 +87,7 @@ class SmallWritesTest {
     "1, SELECT id FROM range(20000) JOIN range(9) USING (id)",
     "0, SELECT id FROM range(40000) JOIN range(9) USING (id)"
   })
-  void aWriteIsSmallOnlyWithLittleInput(int smallJobs, String query) {
+  void aWriteIsSmallOnlyWithLittleInput(long smallJobs, String query) {
     String sql = "CREATE TABLE " + newName() + " USING parquet AS " + query;
     Run run = server.collect(admin, sql);
     assertEquals(List.of(smallJobs, ""), List.of(run.smallJobs(), run.rows()));

@@ -45,12 +45,14 @@ public final class DefaultFileSystem {
   private static List<String> resolve(List<String> arguments, String url) {
     List<String> resolved = new ArrayList<>(arguments);
     int at = 0;
-    for (; arguments.get(at).startsWith("--"); at += 2) {
+    for (; at + 1 < arguments.size() && arguments.get(at).startsWith("--"); at += 2) {
       if (List.of("--py-files", "--jars", "--files", "--archives").contains(arguments.get(at))) {
         resolved.set(at + 1, resolveEach(arguments.get(at + 1), url));
       }
     }
-    resolved.set(at, resolveEach(arguments.get(at), url));
+    if (at < arguments.size()) {
+      resolved.set(at, resolveEach(arguments.get(at), url));
+    }
     return resolved;
   }
 
