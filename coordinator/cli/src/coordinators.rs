@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// One or more base URLs with the same scheme. Clones share which of them is in use.
+/// One or more base URLs with the same scheme. All clones use the same current URL.
 #[derive(Debug, Clone)]
 pub(crate) struct Coordinators {
     urls: Arc<[String]>,

@@ -30,7 +30,7 @@ public final class DefaultFileSystem {
     return !resolve(arguments, "").equals(arguments);
   }
 
-  /** Returns the arguments with complete URLs. Call this after {@link #main} has run in work. */
+  /** Returns the arguments with complete URLs. {@link #main} must have run in {@code work}. */
   public static List<String> resolve(List<String> arguments, Path work) throws IOException {
     Path answer = work.resolve(ANSWER);
     if (!Files.exists(answer)) {

@@ -49,7 +49,7 @@ public final class ManifestTasks {
     return Stream.of(type.getMethods()).anyMatch(it -> it.getName().equals(name));
   }
 
-  /** Returns a view of a pool whose futures spend the time between two polls in {@code isDone}. */
+  /** Wraps a pool, so that {@code isDone} of its futures waits up to 10 ms for the task. */
   private static ExecutorService prompt(Object pool) {
     return ForwardingProxy.create(
         (ExecutorService) pool,
