@@ -16,8 +16,8 @@ mod tests;
 
 #[cfg(feature = "safety-switches")]
 pub use switches::{
-    UnknownSafety, VARIABLE, from_environment, is_off, parse, set_wall_clock_back, turn_off,
-    wall_clock_is_back_by,
+    UnknownSafety, VARIABLE, from_environment, is_off, parse, set_tick_delay, set_wall_clock_back,
+    tick_delay, turn_off, wall_clock_is_back_by,
 };
 
 /// A safety mechanism that test builds can turn off, to prove that the tests notice when the mechanism fails. Each
@@ -62,11 +62,13 @@ pub enum Safety {
     ReplicatedRevision,
     /// A session that is not open yet leaves a Spark server that is down. Off: it waits for that server.
     UnopenedMove,
+    /// A silent node gets a new lease for only one pause of the leader. Off: it gets one for each.
+    OneExcuse,
 }
 
 impl Safety {
     /// All safety mechanisms.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::EpochCheck,
         Self::SyncBeforeAck,
         Self::ReadIndex,
@@ -83,6 +85,7 @@ impl Safety {
         Self::SessionReport,
         Self::ReplicatedRevision,
         Self::UnopenedMove,
+        Self::OneExcuse,
     ];
 
     /// The mechanism's name in the environment variable, on command lines and in reports.
@@ -104,6 +107,7 @@ impl Safety {
             Self::SessionReport => "session-report",
             Self::ReplicatedRevision => "replicated-revision",
             Self::UnopenedMove => "unopened-move",
+            Self::OneExcuse => "one-excuse",
         }
     }
 
@@ -111,6 +115,13 @@ impl Safety {
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|safety| safety.name() == name)
     }
+}
+
+/// By how much the failure detector's next check is late. Never in this build, which has no switches.
+#[cfg(not(feature = "safety-switches"))]
+#[inline]
+pub const fn tick_delay() -> Option<std::time::Duration> {
+    None
 }
 
 /// Whether the safety mechanism is off. Always false in this build, which has no switches.

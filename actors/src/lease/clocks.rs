@@ -5,11 +5,12 @@
 //! **Invariant:** after the last renewal that it has accepted, the leader waits at least the lease length plus the
 //! margin before it declares a node down. By then, the lease has also expired on the node's own clock. Once a node is
 //! declared down, no renewal with the same boot id is accepted. A leader that was paused declares no node down because
-//! of the pause.
+//! of the pause. Repeated pauses delay the decision about a dead node, but never prevent it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use libra_proto::safety::{self, Safety};
 use libra_proto::types::NodeId;
 use thiserror::Error;
 
@@ -94,6 +95,8 @@ pub struct NodeLiveness {
 struct NodeClock {
     boot_id: String,
     last_renewal: Duration,
+    /// Whether a pause of the leader has given the node a full lease since its last renewal.
+    is_excused: bool,
     unreachable: BTreeSet<String>,
     /// Whether the node's process has ended or has given up its sessions.
     ended: bool,
@@ -136,6 +139,7 @@ impl Clocks {
                 .or_insert_with(|| NodeClock {
                     boot_id: member.boot_id.clone(),
                     last_renewal: now,
+                    is_excused: false,
                     unreachable: BTreeSet::new(),
                     ended: false,
                     decided: false,
@@ -164,6 +168,7 @@ impl Clocks {
         }
         if received >= seen.last_renewal {
             seen.last_renewal = received;
+            seen.is_excused = false;
             seen.unreachable = renewal.unreachable;
         }
         Ok(())
@@ -182,13 +187,8 @@ impl Clocks {
     /// Returns the nodes that are down at `now`. Later calls return the same nodes again, until the registry also marks
     /// them as down or they restart.
     pub fn tick(&mut self, now: Duration) -> Vec<DownNode> {
-        let due = self.last_tick + self.timing.tick + self.timing.late;
+        self.discount_pause(now);
         self.last_tick = now;
-        if now > due {
-            for seen in self.nodes.values_mut() {
-                seen.last_renewal = now;
-            }
-        }
         let limit = self.timing.lease + self.timing.margin;
         for seen in self.nodes.values_mut() {
             seen.decided |= seen.ended || now.saturating_sub(seen.last_renewal) >= limit;
@@ -202,6 +202,27 @@ impl Clocks {
                 unreachable: unreachable.clone(),
             })
             .collect()
+    }
+
+    /// A paused leader confirms no renewal, so its pause does not count as silence. A node that was renewing its lease
+    /// gets a full one, but only once: on a busy machine, each tick can be late.
+    fn discount_pause(&mut self, now: Duration) {
+        let LeaseTiming {
+            lease, tick, late, ..
+        } = self.timing;
+        let pause = now.saturating_sub(self.last_tick + tick + late);
+        if pause.is_zero() {
+            return;
+        }
+        for seen in self.nodes.values_mut() {
+            let was_renewing = self.last_tick.saturating_sub(seen.last_renewal) < lease / 2;
+            if (was_renewing && !seen.is_excused) || safety::is_off(Safety::OneExcuse) {
+                seen.last_renewal = now;
+                seen.is_excused = true;
+            } else {
+                seen.last_renewal = (seen.last_renewal + pause).min(now);
+            }
+        }
     }
 
     /// Which nodes cannot reach which Spark servers: pairs of node and server.

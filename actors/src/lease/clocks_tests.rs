@@ -111,6 +111,18 @@ fn a_paused_leader_restarts_all_lease_timers() {
 }
 
 #[test]
+fn only_the_first_pause_of_the_leader_gives_a_silent_node_a_new_lease() {
+    let mut clocks = clocks();
+    let mut pause_until = |now| {
+        clocks.renewed(renewal(1, "a"), ms(now)).unwrap();
+        clocks.tick(ms(now)).len()
+    };
+    // Of each further pause, only the 250 ms count that a tick may take.
+    let down: Vec<_> = (1..=7).map(|n| pause_until(10_000 + n * 5_000)).collect();
+    assert_eq!(down, [0, 0, 0, 0, 0, 0, 1]);
+}
+
+#[test]
 fn a_slightly_late_tick_does_not_restart_lease_timers() {
     let mut clocks = clocks();
     assert_eq!(ticks(&mut clocks, 10_000, 11_200), [0; 0]);

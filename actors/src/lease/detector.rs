@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_proto::registry::{NodeDown, NodeRecord, NodeState, Unreachable, command};
+use libra_proto::safety;
 use libra_proto::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -211,6 +212,9 @@ pub(crate) async fn detect(leader: LeaderHandle, handle: DetectorHandle, options
         };
         tokio::select! {
             () = next_check => {
+                if let Some(delay) = safety::tick_delay() {
+                    clock.reset_after(options.tick + delay);
+                }
                 for down in handle.tick() {
                     if declaring.insert(down.node_id) {
                         proposals.spawn(declare(leader.clone(), down));

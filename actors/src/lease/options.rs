@@ -12,33 +12,39 @@ const MAX_RENEWAL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Timing of leases. Must be the same on all nodes of a cluster.
 ///
-/// A real node overrides the defaults of `length` and `margin`: see `coordinator/src/run/options.rs`.
+/// A real node uses [`Options::for_length`] with the setting `cluster.lease-ms`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Options {
-    /// The length of a lease. Default 1.2 s. A real node uses the setting `cluster.lease-ms`.
+    /// The length of a lease. Default 1.2 s.
     pub length: Duration,
     /// Extra time that the leader waits after a lease has expired. A sixth of `length` is enough if the rates of the
-    /// clocks differ by less than a seventh. A real node uses that sixth. Default 200 ms.
+    /// clocks differ by less than a seventh.
     pub margin: Duration,
     /// Interval between two checks of all leases by the leader. Default 50 ms.
     pub tick: Duration,
-    /// If a check is late by more than this, the leader itself was paused. Then it gives all nodes a new full
-    /// lease. Default 200 ms.
+    /// If a check is late by more than this, the leader itself was paused. The time beyond it does not count
+    /// against any node.
     pub late: Duration,
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Self {
-            length: Duration::from_millis(1_200),
-            margin: Duration::from_millis(200),
-            tick: Duration::from_millis(50),
-            late: Duration::from_millis(200),
-        }
+        Self::for_length(Duration::from_millis(1_200))
     }
 }
 
 impl Options {
+    /// The timing for leases of this length. A dead node is then down within three leases, also if all checks are a third
+    /// of a lease apart.
+    pub fn for_length(length: Duration) -> Self {
+        Self {
+            length,
+            margin: length / 6,
+            tick: Duration::from_millis(50),
+            late: length / 4,
+        }
+    }
+
     /// Interval between two renewals.
     pub fn renewal(&self) -> Duration {
         (self.length / 5).min(MAX_RENEWAL_INTERVAL)

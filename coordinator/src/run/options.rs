@@ -48,14 +48,9 @@ pub(super) fn lease(
     }
     let lease = RaftLease::open(context, &config.node.data_dir, threads);
     let lease = lease.map_err(RunError::Lease)?;
-    let length = config.cluster.lease;
     Ok(Some(lease::Setup {
         port: Arc::new(lease),
-        options: lease::Options {
-            length,
-            margin: length / 6,
-            ..lease::Options::default()
-        },
+        options: lease::Options::for_length(config.cluster.lease),
     }))
 }
 

@@ -1,7 +1,7 @@
 //! The switches for safety mechanisms, in builds with the feature `safety-switches`.
 
 use std::env;
-use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use thiserror::Error;
@@ -12,10 +12,13 @@ use super::Safety;
 pub const VARIABLE: &str = "SAFETY_OFF";
 
 /// The safety mechanisms that are off, one bit for each.
-static OFF: AtomicU16 = AtomicU16::new(0);
+static OFF: AtomicU32 = AtomicU32::new(0);
 
 /// Milliseconds by which a test has set back the wall clock.
 static SET_BACK_MS: AtomicU64 = AtomicU64::new(0);
+
+/// Milliseconds by which a test delays each check of the failure detector.
+static TICK_DELAY_MS: AtomicU64 = AtomicU64::new(0);
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{VARIABLE} names `{name}`, which is none of {}", allowed())]
@@ -47,6 +50,18 @@ pub fn wall_clock_is_back_by() -> Duration {
     Duration::from_millis(SET_BACK_MS.load(Ordering::Relaxed))
 }
 
+/// Delays each further check of the failure detector, as a busy machine does.
+pub fn set_tick_delay(delay: Duration) {
+    let ms = u64::try_from(delay.as_millis()).unwrap_or(u64::MAX);
+    TICK_DELAY_MS.store(ms, Ordering::Relaxed);
+}
+
+/// By how much the failure detector's next check is late; `None` if it is on time.
+pub fn tick_delay() -> Option<Duration> {
+    let ms = TICK_DELAY_MS.load(Ordering::Relaxed);
+    (ms != 0).then(|| Duration::from_millis(ms))
+}
+
 /// Turns off the safety mechanisms that the environment variable [`VARIABLE`] lists, and returns them. Returns an
 /// empty list if the variable is not set.
 ///
@@ -71,7 +86,7 @@ pub fn parse(names: &str) -> Result<Vec<Safety>, UnknownSafety> {
     named.collect()
 }
 
-fn bit(safety: Safety) -> u16 {
+fn bit(safety: Safety) -> u32 {
     1 << safety as u8
 }
 

@@ -131,11 +131,13 @@ mod tests {
 
     #[test]
     fn every_safety_check_has_a_case_that_detects_its_absence() {
-        // The stub of `cluster` has no guarded writes, and always comes back. The simulation notices these.
+        // The stub of `cluster` has no guarded writes, and always comes back. The simulation notices these, and it alone
+        // can make the leader's checks late.
         let of_simulation = [
             Safety::WriteGate,
             Safety::CommitBarrier,
             Safety::UnopenedMove,
+            Safety::OneExcuse,
         ];
         // `libra-chaos coordinator-cache --without-rules` notices these.
         let of_cache = [

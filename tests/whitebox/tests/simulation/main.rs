@@ -10,6 +10,7 @@ mod faults;
 mod give_ups;
 mod guarded_writes;
 mod leaders;
+mod leases;
 mod lost_spark;
 mod net;
 mod node;
@@ -51,6 +52,11 @@ scripts! {
     server_groups::a_spare_server_frees_capacity_for_another_group,
     server_groups::a_group_scales_up_from_zero_only_for_a_statement,
     server_groups::server_groups_scale_within_their_limits_under_random_load_and_faults,
+}
+
+scripts! {
+    leases::SETUP;
+    leases::a_dead_node_is_down_within_three_leases_of_any_length,
 }
 
 scripts! {
@@ -136,6 +142,14 @@ fn long_invariants_hold_while_spark_servers_crash_and_scale() -> Result<()> {
     )?;
     play_seeds(
         "server_groups_scale_within_their_limits_under_random_load_and_faults",
+        LONG_SEEDS,
+    )
+}
+
+#[test]
+fn long_dead_nodes_are_down_in_time_with_any_timing() -> Result<()> {
+    play_seeds(
+        "a_dead_node_is_down_within_three_leases_of_any_length",
         LONG_SEEDS,
     )
 }

@@ -69,6 +69,7 @@ fn config(world: &World, id: u64, setup: Setup) -> Result<Config, Box<dyn std::e
     let peers = NODES.map(|peer| format!("libra.cluster.peers.{peer}={}", address(peer)));
     set.extend(peers);
     set.extend(setup.settings.iter().map(ToString::to_string));
+    set.extend(world.drawn_settings().clone());
     let options = LoadOptions {
         set,
         directory: world.data_dir(id),

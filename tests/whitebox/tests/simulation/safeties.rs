@@ -65,6 +65,10 @@ pub(crate) fn test_for(safety: Safety) -> Option<(&'static str, &'static str)> {
             "statements_end_in_sessions_of_each_state_if_their_server_stays_dead",
             "is queued in the session unopened",
         ),
+        Safety::OneExcuse => (
+            "a_dead_node_is_down_within_three_leases_of_any_length",
+            "is still up after three leases",
+        ),
         // They need the plug-in: `libra-chaos coordinator-cache --without-rules`.
         Safety::RevisionAtEnd
         | Safety::BatchIsWriter

@@ -93,6 +93,7 @@ struct Shared {
     cluster: Arc<SparkCluster>,
     lake: Lake,
     has_lake: bool,
+    drawn_settings: Mutex<Vec<String>>,
     story: Mutex<Vec<String>>,
     /// Last known leader, so that the story has each change only once.
     leader: Mutex<Option<u64>>,
@@ -180,6 +181,7 @@ impl World {
             cluster: Arc::default(),
             lake: Lake::default(),
             has_lake,
+            drawn_settings: Mutex::default(),
             story: Mutex::default(),
             leader: Mutex::default(),
         }))
@@ -192,6 +194,11 @@ impl World {
     /// Simulated time since the start. It is the same on all hosts.
     pub(crate) fn now() -> Duration {
         turmoil::sim_elapsed().unwrap_or_default()
+    }
+
+    /// Further configuration, as `key=value`, of each node that starts from now on.
+    pub(crate) fn drawn_settings(&self) -> MutexGuard<'_, Vec<String>> {
+        locked(&self.0.drawn_settings)
     }
 
     pub(crate) fn cluster(&self) -> &Arc<SparkCluster> {
