@@ -39,7 +39,9 @@ pub use metrics::{Formation, Member, Role, Status};
 pub use network::connector::{Dial, InvalidAddress, endpoint};
 pub use network::secret::{NodeChannel, NodeSecret, SECRET_HEADER};
 pub use node::Node;
-pub use options::{DiskPolicy, FATAL_EXIT_STATUS, FatalHook, Options, SnapshotPolicy};
+pub use options::{
+    DiskPolicy, FATAL_EXIT_STATUS, FatalHook, NO_SPACE_EXIT_STATUS, Options, SnapshotPolicy,
+};
 pub use service::{RaftService, Sender, Service};
 pub use store::{NewestSyncs, SyncTimes};
 pub use succession::Predecessor;

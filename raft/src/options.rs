@@ -10,12 +10,16 @@ use libra_proto::types::{MAX_STATEMENT_BYTES, NodeId, comparable_address};
 
 use crate::error::{FatalError, StartError};
 use crate::lock::DirLock;
+use crate::store::full_disk::is_lack_of_space;
 
 /// Maximum size of the log entries that are read at once for a follower, in bytes.
 pub(crate) const MAX_READ_BYTES: u64 = 4 << 20;
 
 /// Exit status of a node after a fatal failure of its log (`EX_SOFTWARE` of sysexits).
 pub const FATAL_EXIT_STATUS: i32 = 70;
+
+/// Exit status of a node whose disk had no space for a write (`EX_TEMPFAIL`). It can start again when there is space.
+pub const NO_SPACE_EXIT_STATUS: u8 = 75;
 
 /// Maximum size of a command without its payload, in bytes. The payload is the text of a statement, or records of a
 /// backup.
@@ -62,7 +66,7 @@ pub struct Options {
     /// thread waits for a disk. Default: `None`, so threads wait for the real disk.
     pub simulated_disk: Option<Duration>,
     /// Called after a failure that must not be retried, such as a disk error. By default, the process exits with
-    /// status 70.
+    /// status 70, or with 75 if the disk is only full.
     pub on_fatal: FatalHook,
 }
 
@@ -125,7 +129,13 @@ impl FatalHook {
 
 impl Default for FatalHook {
     fn default() -> Self {
-        Self::new(|_| std::process::exit(FATAL_EXIT_STATUS))
+        Self::new(|error| {
+            std::process::exit(if is_lack_of_space(error) {
+                NO_SPACE_EXIT_STATUS.into()
+            } else {
+                FATAL_EXIT_STATUS
+            })
+        })
     }
 }
 

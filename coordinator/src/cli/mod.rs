@@ -10,6 +10,7 @@
 //! | 5 | `libra sql`: a statement has succeeded, but its result is incomplete |
 //! | 130 | `libra sql` was interrupted |
 //! | 70 | the disk failed: the node stopped at once, before it could acknowledge data that is not stored |
+//! | 75 | the disk had no space for a write; a watchdog waits for space, and starts the node again |
 //!
 //! **Invariant:** the command never panics. Each failure prints one message on standard error, and ends with one of
 //! these exit codes.

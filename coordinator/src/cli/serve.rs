@@ -13,6 +13,8 @@ use libra_middleware::tls;
 use libra_proto::registry::{Mode, SchedulingMode};
 use libra_proto::secrets;
 use libra_proto::types::Address;
+use libra_raft::NO_SPACE_EXIT_STATUS;
+use libra_raft::store::full_disk::is_lack_of_space;
 use libra_service::check_audit_file;
 
 use super::arguments::ServeArguments;
@@ -191,6 +193,7 @@ fn exit_code(error: &RunError) -> u8 {
         | RunError::Traces(_)
         | RunError::Kerberos(_)
         | RunError::Certificates(_) => EXIT_USAGE,
+        _ if is_lack_of_space(error) => NO_SPACE_EXIT_STATUS,
         _ => EXIT_FAILED,
     }
 }

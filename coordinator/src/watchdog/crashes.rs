@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use libra_actors::panic_exit::EXIT_PANIC;
 use libra_cli::EXIT_USAGE;
-use libra_raft::FATAL_EXIT_STATUS;
+use libra_raft::{FATAL_EXIT_STATUS, NO_SPACE_EXIT_STATUS};
 
 /// After this many crashes within [`CRASH_WINDOW`], the watchdog exits too, so that the service manager notices.
 pub(super) const MAX_CRASHES: usize = 5;
@@ -22,6 +22,8 @@ pub(super) enum Outcome {
     /// The coordinator was asked to stop, or would fail again after a restart. The watchdog exits with the same code.
     Planned(u8),
     Crashed(u8),
+    /// A write has failed because the disk was full. That is no crash, however often it happens.
+    NoSpace,
 }
 
 impl Outcome {
@@ -41,7 +43,9 @@ impl Outcome {
         };
         let is_final = [0, i32::from(EXIT_USAGE), FATAL_EXIT_STATUS].contains(&i32::from(code));
         let is_crash = signal.is_some() || exit_code == Some(EXIT_PANIC);
-        if was_stopped || (!is_crash && (is_final || !was_registered)) {
+        if code == NO_SPACE_EXIT_STATUS && !was_stopped {
+            Self::NoSpace
+        } else if was_stopped || (!is_crash && (is_final || !was_registered)) {
             Self::Planned(code)
         } else {
             Self::Crashed(code)
@@ -60,6 +64,8 @@ pub(super) enum Next {
     Exit(u8),
     /// The watchdog restarts the coordinator after this delay.
     Restart(Duration),
+    /// The watchdog restarts the coordinator when its disk has space.
+    AwaitSpace,
 }
 
 /// Times of the crashes within [`CRASH_WINDOW`].
@@ -71,6 +77,7 @@ impl Crashes {
         let code = match outcome {
             Outcome::Planned(code) => return Next::Exit(code),
             Outcome::Crashed(code) => code,
+            Outcome::NoSpace => return Next::AwaitSpace,
         };
         self.0.retain(|at| now.saturating_sub(*at) < CRASH_WINDOW);
         self.0.push_back(now);
@@ -92,6 +99,11 @@ mod tests {
             let outcome = Outcome::of(Some(code), None, true, false);
             assert_eq!(outcome, Outcome::Planned(code as u8));
         }
+        assert_eq!(Outcome::of(Some(75), None, false, false), Outcome::NoSpace);
+        assert_eq!(
+            Outcome::of(Some(75), None, true, true),
+            Outcome::Planned(75)
+        );
         assert_eq!(Outcome::of(Some(1), None, true, false), Outcome::Crashed(1));
         assert_eq!(
             Outcome::of(Some(1), None, false, false),

@@ -2,7 +2,7 @@
 //!
 //! When the coordinator crashes, the watchdog reports the crash to the other nodes and restarts the coordinator. So the
 //! other nodes take over at once, without waiting for a lease or an election timeout. If the watchdog is killed, the
-//! coordinator hands off its sessions and exits.
+//! coordinator hands off its sessions and exits. After a full disk, the watchdog waits for space before the restart.
 //!
 //! - [`WatchdogLink`]: the socket between the two processes, which is the coordinator's standard input.
 //! - `report`: sends crash reports. `crashes`: decides whether the coordinator is restarted.
@@ -28,6 +28,7 @@ use libra_cli::shutdown::Signals;
 use libra_config::Config;
 use libra_proto::peer::ReportCrashRequest;
 use libra_proto::types::NodeId;
+use libra_raft::store::full_disk;
 use libra_service::BackgroundService;
 use libra_storage::peer::PeerIdentity;
 use link::BootInfo;
@@ -52,6 +53,8 @@ const HAS_WATCHDOG_ARGUMENT: &str = "--has-watchdog";
 
 /// Maximum time that a restart waits for the other nodes to confirm the crash report.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(100);
+
+const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Runs a coordinator and restarts it after crashes. Returns the coordinator's exit code once it has stopped on
 /// request, failed to start, or crashed too often.
@@ -91,6 +94,36 @@ pub(crate) async fn run(config: &Config) -> std::io::Result<u8> {
                     _ = signals.next() => return Ok(0),
                 }
             }
+            Next::AwaitSpace => {
+                tracing::error!(
+                    "the coordinator has stopped because its disk is full; it restarts when there is space"
+                );
+                tokio::select! {
+                    () = until_space(config) => {}
+                    _ = signals.next() => return Ok(0),
+                }
+            }
+        }
+    }
+}
+
+/// Waits until the data directory has space, and prepares it for a start.
+async fn until_space(config: &Config) {
+    let dir = config.node.data_dir.join(crate::data_directory::RAFT);
+    let prepare = || {
+        let has_space = full_disk::has_space(&dir)?;
+        if has_space && dir.exists() {
+            full_disk::drop_cached_pages(&dir)?;
+        }
+        std::io::Result::Ok(has_space)
+    };
+    loop {
+        // Also before the first check, which does not see a full quota.
+        sleep(SPACE_CHECK_INTERVAL).await;
+        match prepare() {
+            Ok(true) => return,
+            Ok(false) => {}
+            Err(error) => tracing::warn!(%error, "cannot prepare the data directory for a restart"),
         }
     }
 }

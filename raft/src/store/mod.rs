@@ -10,6 +10,7 @@ pub(crate) mod codec;
 #[cfg(test)]
 mod conformance;
 pub(crate) mod flusher;
+pub mod full_disk;
 mod guards;
 pub(crate) mod housekeeper;
 pub(crate) mod log_index;

@@ -10,14 +10,14 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
 use libra_proto::spark::spark_connect_service_client::SparkConnectServiceClient;
-use libra_tests::harness::{Api, Cluster, GroupProcess, ProcessOptions, free_port, until};
+use libra_tests::harness::{Api, Cluster, GroupProcess, free_port, until};
 use libra_tests::scene::{TIME_LIMIT, nothing_ran_twice, sql, stub, three_nodes};
 use reqwest::Method;
 use serde_json::json;
 use tonic::transport::Channel;
 use uuid::Uuid;
 
-use crate::support::{Client, execute_request, run_ok, until_ready};
+use crate::support::{Client, execute_request, run_ok, until_ready, with_small_disk};
 
 const PAGE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
@@ -25,8 +25,6 @@ const PAGE: &str = concat!(
 );
 /// The ports on the page: REST, Spark Connect, Flight SQL, Thrift and Livy.
 const PORTS: [u16; 5] = [8080, 15003, 32010, 10000, 8998];
-/// Runs a command with a disk of its own at `$0`.
-const WITH_SMALL_DISK: &str = r#"mount -t tmpfs -o size=160m none "$0" && exec "$@""#;
 /// Leaves less than the 64 MiB that a node needs.
 const FILLER_BYTES: u64 = 110 << 20;
 
@@ -147,21 +145,7 @@ async fn long_no_new_connection_fails_once_the_probe_has_seen_a_full_disk() -> R
     let disk = directory.path().display().to_string();
     let mut cluster = three_nodes(&stub).set("libra.security.authentication", "none");
     for id in 1..=3 {
-        let prefix = [
-            "unshare",
-            "--map-root-user",
-            "--mount",
-            "sh",
-            "-c",
-            WITH_SMALL_DISK,
-            &disk,
-        ];
-        let options = ProcessOptions {
-            prefix: prefix.map(str::to_owned).into(),
-            home: Some(directory.path().to_owned()),
-            ..ProcessOptions::default()
-        };
-        cluster = cluster.process_options(id, options);
+        cluster = cluster.process_options(id, with_small_disk(directory.path()));
     }
     let cluster = cluster.start().await?;
     let balancer = Balancer::start(&cluster, directory.path()).await?;

@@ -9,6 +9,7 @@ mod broken_writes;
 mod bytes;
 mod clients;
 mod crashes;
+mod filled_disk;
 mod follow;
 mod full;
 mod lost_clients;

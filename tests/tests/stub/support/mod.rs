@@ -9,7 +9,7 @@ use libra_proto::spark::execute_plan_request::{RequestOption, request_option};
 use libra_proto::spark::{
     ExecutePlanRequest, Plan, ReattachOptions, Relation, Sql, plan, relation,
 };
-use libra_tests::harness::{Api, Libra, Statement, Submit, until, until_some};
+use libra_tests::harness::{Api, Libra, ProcessOptions, Statement, Submit, until, until_some};
 use libra_tests::scene::{TIME_LIMIT, succeeded};
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
@@ -52,6 +52,26 @@ pub(crate) async fn run_with_key(
             .transpose()
     });
     api.ended(&accepted.await?.job_id, TIME_LIMIT).await
+}
+
+/// Gives a node a disk of 160 MiB at `directory`, in a user namespace of its own.
+pub(crate) fn with_small_disk(directory: &std::path::Path) -> ProcessOptions {
+    let mount = r#"mount -t tmpfs -o size=160m none "$0" && exec "$@""#;
+    let disk = directory.display().to_string();
+    let prefix = [
+        "unshare",
+        "--map-root-user",
+        "--mount",
+        "sh",
+        "-c",
+        mount,
+        &disk,
+    ];
+    ProcessOptions {
+        prefix: prefix.map(str::to_owned).into(),
+        home: Some(directory.to_owned()),
+        ..ProcessOptions::default()
+    }
 }
 
 pub(crate) async fn until_ready(api: &Api) -> Result<()> {
