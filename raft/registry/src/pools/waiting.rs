@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use libra_proto::registry::{SchedulingMode, StatementRecord, StatementState};
+use libra_proto::registry::{StatementRecord, StatementState};
 use libra_proto::types::JobId;
 
 use crate::state::Registry;
-use crate::state::records::is_open;
 
 /// Why a queued statement waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,30 +35,11 @@ pub struct Waiting {
     pub ahead: u64,
 }
 
-/// Sort key for the order in which statements start: the statement with the smallest key starts first.
-///
-/// In a FAIR pool, the order follows the rule of `fair::queue` in `libra-actors`: users take turns, and so do the
-/// sessions of a user. One part of the rule is left out here: of several users or sessions with equally many slots,
-/// `fair::queue` prefers the one that was served least recently. This preference changes whenever a statement ends.
-///
-/// The keys of a user's statements are first compared with each other, to order the user's sessions. Then the keys of
-/// all users' statements are compared. So `slots` and `served` are first about a session, then about a user.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Turn {
-    /// Whether the statement's session is not open yet.
-    blocked: bool,
-    /// Number of slots that the statement's session (or user) will occupy once the statement runs.
-    slots: u64,
-    /// Whether another queued statement of the same session or user will start before this one.
-    served: bool,
-    job: JobId,
-}
-
 impl Registry {
     /// Returns why each queued statement in `statements` waits, and why each statement waits that must run again. Other
     /// statements are left out.
     ///
-    /// The cost depends on the length of the queues, not on the number of statements.
+    /// Each queue is read at most once, and only its end if the statements are new.
     pub fn waiting<'a>(
         &self,
         statements: impl IntoIterator<Item = &'a StatementRecord>,
@@ -79,7 +59,8 @@ impl Registry {
         }
         for ((server, pool), wanted) in queues {
             let is_at_limit = self.is_pool_full(server, pool);
-            for (job, ahead) in self.start_order(server, pool).into_iter().zip(0..) {
+            let oldest = wanted.keys().next().copied().unwrap_or(JobId(0));
+            for (job, ahead) in self.places_in_queue(server, pool, oldest) {
                 if let Some(statement) = wanted.get(&job) {
                     let reason = self.wait_reason(statement, is_at_limit);
                     waiting.insert(job, Waiting { reason, ahead });
@@ -126,7 +107,7 @@ impl Registry {
         };
         Some(Waiting {
             reason: WaitReason::EarlierStatement(earlier),
-            ahead: active.range(..JobId(statement.job)).count() as u64,
+            ahead: (active.len() - active.range(JobId(statement.job)..).count()) as u64,
         })
     }
 
@@ -143,52 +124,4 @@ impl Registry {
             WaitReason::Slot
         }
     }
-
-    /// The queued statements of a pool on one server, in the order in which they would start if enough slots became
-    /// free now. If the pool has a limit, its statements on all servers compete, so all of them are returned.
-    fn start_order(&self, server: &str, pool: &str) -> Vec<JobId> {
-        let is_limited = self.pool(pool).is_some_and(|it| it.max_running != 0);
-        let servers = self.index.shares.iter();
-        let servers = servers.filter(|(name, _)| is_limited || *name == server);
-        let shares = servers.filter_map(|(_, pools)| pools.get(pool));
-        let mode = self.records.pools.get(pool).map(|p| p.scheduling_mode());
-        let fair = mode != Some(SchedulingMode::Fifo);
-        let mut start_order: Vec<Turn> = Vec::new();
-        for sessions in shares.flat_map(BTreeMap::values) {
-            let mut own: Vec<Turn> = Vec::new();
-            for (session, share) in sessions {
-                let session = self.records.sessions.get(session);
-                let open = session.is_some_and(|session| is_open(session));
-                let is_in_queue = |job: &&JobId| {
-                    self.statement(**job)
-                        .is_some_and(|it| !it.waits_for_earlier)
-                };
-                let queued = share.queued.iter().filter(is_in_queue);
-                let queued = queued.map(|job| (!open, *job));
-                own.extend(turns(fair, share.running, queued));
-            }
-            own.sort();
-            let running = sessions.values().map(|share| share.running).sum();
-            let own = own.into_iter().map(|turn| (turn.blocked, turn.job));
-            start_order.extend(turns(fair, running, own));
-        }
-        // The list consists of long sorted parts, so sorting is fast.
-        start_order.sort();
-        start_order.into_iter().map(|turn| turn.job).collect()
-    }
-}
-
-/// Returns the sort keys of the queued statements of one session or one user. `running` is the number of statements
-/// that this session or user already has running.
-fn turns(
-    fair: bool,
-    running: u64,
-    queued: impl Iterator<Item = (bool, JobId)>,
-) -> impl Iterator<Item = Turn> {
-    (0..).zip(queued).map(move |(before, (blocked, job))| Turn {
-        blocked,
-        slots: if fair { running + before } else { 0 },
-        served: fair && before > 0,
-        job,
-    })
 }

@@ -74,8 +74,10 @@ pub(crate) struct PoolUsage {
 pub(crate) struct Share {
     /// Number of running statements that hold an ordinary slot.
     pub(crate) running: u64,
-    /// Queued statements, whether or not their session is open.
+    /// Queued statements, whether or not their session is open. Without those that `held` counts.
     pub(crate) queued: BTreeSet<JobId>,
+    /// Number of queued statements that wait for an earlier statement of their session.
+    pub(crate) held: u64,
 }
 
 /// The [`Share`] of each user and session in one pool on one server.
@@ -273,7 +275,13 @@ impl Indexes {
                 edit(&mut self.users, &statement.user, |user| {
                     count(&mut user.queued_bytes, bytes, present);
                 });
-                self.with_share(statement, |share| put(&mut share.queued, job, present));
+                self.with_share(statement, |share| {
+                    if statement.waits_for_earlier {
+                        count(&mut share.held, 1, present);
+                    } else {
+                        put(&mut share.queued, job, present);
+                    }
+                });
                 if open {
                     self.mark_eligible(statement, present);
                 }

@@ -320,7 +320,9 @@ impl Registry {
         let servers = self.index.shares.values();
         let sessions = servers.filter_map(|pools| pools.get(pool)?.get(user));
         let shares = sessions.flat_map(BTreeMap::values);
-        shares.map(|share| share.queued.len() as u64).sum()
+        shares
+            .map(|share| share.queued.len() as u64 + share.held)
+            .sum()
     }
 
     /// For each pool, the start time of the running statement that has held a slot for the longest time, in
