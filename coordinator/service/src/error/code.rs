@@ -133,9 +133,9 @@ table! {
         "the log of that coordinator has details; please report them as a bug. Before you repeat a change, check whether it took effect";
     NotImplemented: "not-implemented", 501, "The call is not supported",
         "start Spark with Libra's plug-in: the metadata calls of Thrift clients need it";
-    /// No leader is known, or no majority answers.
-    NoLeader: "no-leader", 503, "No leader",
-        "an election may be in progress: try again in a second. If this does not help, a majority of voters may be down: run `libra admin doctor`";
+    /// No leader is known, no majority answers, or the leader is too slow.
+    NoLeader: "no-leader", 503, "No leader has answered",
+        "an election may be in progress, or the leader may be overloaded: try again in a second. If this does not help, a majority of voters may be down: run `libra admin doctor`";
     Draining: "draining", 503, "The node is shutting down",
         "send the request to another node; `libra admin` selects it with --endpoint";
     DiskFull: "disk-full", 503, "The disk is full",

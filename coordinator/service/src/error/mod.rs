@@ -303,11 +303,17 @@ impl ServiceError {
     /// The error when there is no leader, or no majority of nodes answered in time. With `outcome_unknown`, the
     /// request may have taken effect, or may still do so.
     pub fn no_leader(outcome_unknown: bool) -> Self {
+        Self::unanswered("no leader answered", outcome_unknown)
+    }
+
+    /// Like [`Self::no_leader`], with a more exact cause.
+    pub(crate) fn unanswered(cause: &str, outcome_unknown: bool) -> Self {
         let message = if outcome_unknown {
-            "no leader answered; the request may still have taken effect: repeat it with the same \
-             Idempotency-Key"
+            format!(
+                "{cause}; the request may still have taken effect: repeat it with the same Idempotency-Key"
+            )
         } else {
-            "no leader answered"
+            cause.to_owned()
         };
         Self {
             outcome_unknown,

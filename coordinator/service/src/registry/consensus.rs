@@ -84,7 +84,7 @@ impl Core {
         let reached = repeat_until(until, Duration::ZERO, attempt, |_| true).await;
         match reached {
             Some(Ok(_)) => Ok(()),
-            Some(Err(_)) | None => Err(ServiceError::no_leader(false)),
+            Some(Err(_)) | None => Err(self.no_answer(false)),
         }
     }
 
@@ -189,10 +189,17 @@ impl Core {
                 };
                 Err(ServiceError::new(ErrorCode::DiskFull, message))
             }
-            Some(Err(_)) => Err(ServiceError::no_leader(in_doubt)),
+            Some(Err(_)) => Err(self.no_answer(in_doubt)),
             // The last attempt was interrupted: the command may be in the log.
-            None => Err(ServiceError::no_leader(true)),
+            None => Err(self.no_answer(true)),
         }
+    }
+
+    /// The error of a request that the registry has not answered by its deadline.
+    pub(crate) fn no_answer(&self, outcome_unknown: bool) -> ServiceError {
+        let status = self.registry.handle.status();
+        let cause = why_unanswered(status.node_id, status.leader, status.members.len());
+        ServiceError::unanswered(&cause, outcome_unknown)
     }
 
     fn command(&self, caller: &Caller, kind: command::Kind) -> Command {
@@ -228,6 +235,19 @@ impl Core {
     pub(crate) fn unreachable(&self) -> Vec<Unreachable> {
         let watch = self.options.watch.as_ref();
         watch.map(|watch| watch.unreachable()).unwrap_or_default()
+    }
+}
+
+fn why_unanswered(node: NodeId, leader: Option<NodeId>, members: usize) -> String {
+    match leader {
+        None => "no leader answered".to_owned(),
+        Some(leader) if leader == node && members == 1 => {
+            "this node was too slow to answer in time: its processor or its disk is overloaded"
+                .to_owned()
+        }
+        Some(NodeId(leader)) => format!(
+            "the leader, node {leader}, has not answered in time: it is overloaded, is down, or reaches no majority"
+        ),
     }
 }
 
@@ -268,6 +288,16 @@ async fn repeat_until<T, E, F: Future<Output = Result<T, E>>>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_node_without_a_leader_says_that_there_is_none() {
+        let why =
+            |leader: Option<u64>, members| why_unanswered(NodeId(1), leader.map(NodeId), members);
+        assert_eq!(why(None, 3), "no leader answered");
+        assert!(why(Some(1), 1).starts_with("this node was too slow"));
+        assert!(why(Some(1), 3).contains("reaches no majority"));
+        assert!(why(Some(2), 3).starts_with("the leader, node 2,"));
+    }
 
     async fn attempts(answers: Vec<Result<u8, bool>>) -> (Option<Result<u8, bool>>, usize) {
         let until = Instant::now() + Duration::from_secs(2);

@@ -281,7 +281,7 @@ impl StatementService {
                 .core
                 .read_index(&self.core.with_new_deadline(caller))
                 .await;
-            read.map_err(|_| ServiceError::no_leader(true))?;
+            read.map_err(|_| self.core.no_answer(true))?;
             statement = self.look_up(caller, job, None)?;
         }
         Ok(Submitted {
