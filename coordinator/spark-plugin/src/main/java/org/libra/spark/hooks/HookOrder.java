@@ -88,6 +88,7 @@ import org.libra.spark.resultcache.ResultCache;
 import org.libra.spark.scheduling.FindPreemptibleStages;
 import org.libra.spark.scheduling.ReturnCommandRowsFromDriver;
 import org.libra.spark.scheduling.diagnostics.NestingLimit;
+import org.libra.spark.scheduling.scans.ScanLimits;
 import org.libra.spark.session.CatalogId;
 import org.libra.spark.session.ClearOwnCache;
 import org.libra.spark.session.GlobalTempViewsByUser;
@@ -377,7 +378,9 @@ public final class HookOrder {
         beforeExecution("RecordCachedPlans", RecordCachedPlans::new),
         afterOptimization(
             "ProtectCachesFromRefusals", ProtectCachesFromRefusals::afterOptimization),
-        afterOptimization("ResultCache", ResultCache::afterOptimization));
+        afterOptimization("ResultCache", ResultCache::afterOptimization),
+        afterOptimization("ScanLimits", ScanLimits::afterOptimization),
+        executedPlan("ScanLimits", ScanLimits::beforeStage));
   }
 
   private static List<Hook> forSchemaEvolution(BiConsumer<LogicalPlan, SparkSession> check) {

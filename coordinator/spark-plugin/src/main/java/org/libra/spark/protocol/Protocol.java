@@ -106,6 +106,10 @@ public final class Protocol {
   public static final Metadata.Key<byte[]> CACHE_HEADER =
       Metadata.Key.of("libra-cache-bin", Metadata.BINARY_BYTE_MARSHALLER);
 
+  /** The gRPC header with a {@link ScanLimit} for each pool that limits the statement's scans. */
+  public static final Metadata.Key<byte[]> SCAN_LIMITS_HEADER =
+      Metadata.Key.of("libra-scan-limits-bin", Metadata.BINARY_BYTE_MARSHALLER);
+
   /** A skipped query returns one column with this prefix. The operation id follows the prefix. */
   public static final String SKIPPED_COLUMN_PREFIX = "libra-skipped-";
 

@@ -35,6 +35,7 @@ import org.libra.spark.request.Ticket;
 import org.libra.spark.resultcache.ResultCache;
 import org.libra.spark.scheduling.diagnostics.CauseRecordingCall;
 import org.libra.spark.scheduling.diagnostics.FatalErrorCall;
+import org.libra.spark.scheduling.scans.ScanLimits;
 import org.libra.spark.session.ClearOwnCache;
 import org.libra.spark.session.ModelCache;
 import org.libra.spark.session.OperationStarts;
@@ -251,6 +252,7 @@ public final class ConnectInterceptor implements ServerInterceptor {
         hidingCall.onRequest(message, caller);
         SessionSettings.onRequest(message, headers);
         ResultCache.onRequest(message, operation, headers, pool);
+        ScanLimits.onRequest(message, operation, headers);
         Object exact = OperationSpellings.forSpark(message);
         if (exact instanceof ExecutePlanRequest || exact instanceof AnalyzePlanRequest) {
           exact = GregorianLiterals.forSpark((Message) exact, ConnectPlans::decompressIfReadable);

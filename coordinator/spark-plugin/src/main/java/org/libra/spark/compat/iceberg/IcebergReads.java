@@ -98,6 +98,31 @@ public final class IcebergReads {
     return Optional.of(new ScanSize(bytes, files, rows));
   }
 
+  /**
+   * A data file that a scan reads.
+   *
+   * @param bytes with those of its delete files
+   */
+  public record ScannedFile(String path, long bytes, String partition) {}
+
+  /** Returns the files that {@link #sizeOf} counts. */
+  public static List<ScannedFile> filesOf(Scan scan, Table table) {
+    if (!isScanOfQuery(scan) || !isDataTable(table)) {
+      return List.of();
+    }
+    return ((List<?>) Reflection.callProtected(scan, "tasks"))
+        .stream().map(IcebergReads::fileOf).toList();
+  }
+
+  private static ScannedFile fileOf(Object task) {
+    Object file = callGetterChain(task, "file");
+    Object partition = callGetterChain(file, "partition");
+    return new ScannedFile(
+        callGetterChain(file, "location"),
+        Reflection.<Long>callGetterChain(task, "sizeBytes"),
+        String.valueOf(partition));
+  }
+
   private static boolean isScanOfQuery(Scan scan) {
     return scan.getClass().getName().equals(ICEBERG + "spark.source.SparkBatchQueryScan");
   }

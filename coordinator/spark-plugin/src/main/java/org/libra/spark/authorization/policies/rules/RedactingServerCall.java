@@ -17,6 +17,7 @@ import org.libra.spark.common.operations.Operation;
 import org.libra.spark.common.operations.Operations;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.request.RequestContext;
+import org.libra.spark.scheduling.scans.ScanLimits;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.sparkproject.connect.grpc.ForwardingServerCall.SimpleForwardingServerCall;
@@ -60,6 +61,7 @@ public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<
       Operations.ofThread().attach(CAN_QUOTE_HIDDEN_VALUE, true);
     }
     RequestContext.disclosureOfThread().restrict();
+    ScanLimits.hideSizes();
     Operations.ofThread()
         .getOrAttach(DIRECTORIES, ConcurrentHashMap::newKeySet)
         .addAll(directories);
