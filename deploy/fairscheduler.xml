@@ -4,7 +4,7 @@
   The form is Spark's, so the same file serves Spark's own FAIR scheduler; there minShare
   counts cores, here slots (coordinator/spark-plugin/README.md). Beyond Spark's form a pool may have
   <maxRunning>: the maximum number of its running statements in the whole cluster;
-  <maxQueueSeconds>, <maxRunSeconds> and <maxReadBytes>: limits of each statement;
+  <maxQueueSeconds>, <maxRunSeconds>, <maxReadBytes>, <maxScanBytes> and <maxScanPartitions>: limits of each statement;
   <reservedSlots>, <reservedCores> and <preemptAfterSeconds> (deploy/docs/reservations.md);
   <serverGroup>: `default`, or a group of spark.server-groups (deploy/docs/server-groups.md).
 

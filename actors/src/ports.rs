@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use libra_proto::registry::{
     Applied, ContentRecord, NodeRecord, OrphanedOperationRecord, Rejection, ResultManifest,
-    SessionRecord, SessionStateRecord, StatementRecord, command,
+    ScanLimit, SessionRecord, SessionStateRecord, StatementRecord, command,
 };
 use libra_proto::trace::TraceContext;
 use libra_proto::types::{
@@ -125,6 +125,11 @@ pub trait RegistryPort: Send + Sync + 'static {
     /// The cache lookup that is sent to the plug-in with a query. `None` if the statement is not cacheable.
     fn cache_request(&self, _statement: &StatementRecord) -> Option<CacheRequest> {
         None
+    }
+
+    /// The limits on scans that are sent to the plug-in with a statement.
+    fn scan_limits(&self, _statement: &StatementRecord) -> Vec<ScanLimit> {
+        Vec::new()
     }
 
     /// The session's waiting statements that no probe has classified yet. Leaves out those that the session actor does

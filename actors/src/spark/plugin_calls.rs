@@ -759,7 +759,9 @@ mod tests {
     use super::super::end_request::EndRequest;
     use super::super::plugin_protocol::{CALL_KEY, RESULT_KEY, StatementKey};
     use super::super::pushed_state::{CALLER_HEADER, PushedPool, PushedPrivileges};
-    use super::super::sender::{SMALL_WORK_HEADER, TICKET_HEADER};
+    use super::super::sender::{
+        SCAN_LIMITS_HEADER, SMALL_WORK_HEADER, TICKET_HEADER, scan_limits_message,
+    };
     use super::super::session::{
         CANCEL_JOBS_HEADER, NEEDS_STATEMENT_TRAILER, NO_JOBS_HEADER, OPERATION_HEADER, POOL_HEADER,
         STATEMENT_HEADER, USER_HEADER,
@@ -786,10 +788,16 @@ mod tests {
             "keys": [CALL_KEY, RESULT_KEY],
             "headers": [CALL_HEADER, REVISION_HEADER, BEHIND_TRAILER, POOL_HEADER, USER_HEADER, CALLER_HEADER,
                 CANCEL_JOBS_HEADER, DEFAULTS_HEADER, REGISTRY_HEADER, CACHE_HEADER, STATEMENT_HEADER, SETTINGS_HEADER,
-                SMALL_WORK_HEADER, TICKET_HEADER, OPERATION_HEADER, NO_JOBS_HEADER, NEEDS_STATEMENT_TRAILER,
-                SECRET_HEADER, OWNER_HEADER],
+                SMALL_WORK_HEADER, SCAN_LIMITS_HEADER, TICKET_HEADER, OPERATION_HEADER, NO_JOBS_HEADER,
+                NEEDS_STATEMENT_TRAILER, SECRET_HEADER, OWNER_HEADER],
         });
         assert_eq!(names, example("names"));
+        let limit = libra_proto::registry::ScanLimit {
+            pool: "reports".to_owned(),
+            max_bytes: 1_000_000,
+            max_partitions: 0,
+        };
+        assert_eq!(scan_limits_message(&[limit]), example("scan-limits"));
         check::<OwnedObjects>("owned");
         check::<Cores>("cores");
         check::<OperationName>("operation-key");

@@ -6,17 +6,28 @@
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderValue};
-use libra_proto::registry::StatementAccess;
+use libra_proto::registry::{ScanLimit, StatementAccess};
+use serde_json::{Value, json};
 
 use super::client::Client;
 use super::error::SparkError;
-use super::pushed_state::{Sender, TicketScope};
+use super::pushed_state::{Sender, TicketScope, json_header};
 use super::session::USER_HEADER;
 
 /// The request header with the ticket that the plug-in trades for its user's tokens.
 pub(super) const TICKET_HEADER: &str = "libra-ticket";
 /// The request header of a statement that must wait for [`Client::allow_long_work`] before it does more than a small query.
 pub(super) const SMALL_WORK_HEADER: &str = "libra-small-work-only";
+
+/// The request header with the limits that the plug-in checks when it plans a statement.
+pub(super) const SCAN_LIMITS_HEADER: &str = "libra-scan-limits-bin";
+
+pub(super) fn scan_limits_message(limits: &[ScanLimit]) -> Value {
+    let limits = limits.iter().map(
+        |it| json!({"pool": it.pool, "maxBytes": it.max_bytes, "maxPartitions": it.max_partitions}),
+    );
+    json!({"limits": limits.collect::<Vec<_>>()})
+}
 
 impl Client {
     /// A client whose plug-in calls act as this user in catalogs with `identity: user`, for a few minutes. The server
@@ -52,6 +63,10 @@ impl Client {
         headers.extend(self.state().map(|it| it.caller_header(sender.access)));
         if sender.access.is_limited_to_small_work {
             headers.insert(SMALL_WORK_HEADER, HeaderValue::from_static("1"));
+        }
+        if !sender.access.scan_limits.is_empty() {
+            let limits = scan_limits_message(&sender.access.scan_limits);
+            headers.extend([json_header(SCAN_LIMITS_HEADER, &limits)]);
         }
         if let Some(Ok(mut ticket)) = self.address().ticket(sender).map(HeaderValue::try_from) {
             ticket.set_sensitive(true);

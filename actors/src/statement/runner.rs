@@ -404,6 +404,7 @@ impl Runner {
         let mut access = statement.access.as_deref().cloned().unwrap_or_default();
         access.runs_again = statement.has_run_again;
         access.is_limited_to_small_work = statement.is_limited_to_small_work();
+        access.scan_limits = self.ports.registry.scan_limits(statement);
         let parameters = serde_json::from_str(&statement.parameters).unwrap_or_default();
         // An error is not expected here, because the parameters were checked when the statement was accepted.
         let sql = with_parameters(statement.code.clone(), &parameters)

@@ -49,7 +49,7 @@ pub use pool::{Pool, PoolList, UserCores, running_summary};
 pub use privileges::{Granted, PrivilegeRequest, PrivilegesOfUser, Reason, ReasonKind};
 pub use problem::{Allowed, FieldError, Problem};
 pub use profile::{Insight, PlanOperator, PlanStep, Profile, QueryPath, SparkStage, StageTask};
-pub use request::{CreateSessionRequest, ReassignOwnedRequest, SubmitRequest};
+pub use request::{CancelRequest, CreateSessionRequest, ReassignOwnedRequest, SubmitRequest};
 pub use result::{Column, ResultPage, Rows, StatementResult};
 pub use session::{
     ActiveStatement, Move, MoveBlocker, Owner, Reset, Session, SessionList, StatementCounts,

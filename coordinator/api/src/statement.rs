@@ -97,6 +97,12 @@ pub struct Statement {
     /// When somebody requested to cancel the statement.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cancel_requested_at: Option<Timestamp>,
+    /// The user who requested that. Absent if Libra itself did.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cancelled_by: Option<String>,
+    /// Why the statement is cancelled. Absent if the user gave no reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cancel_reason: Option<String>,
     /// Milliseconds from acceptance to start, or to the end if the statement never started.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub queue_time_ms: Option<u64>,
@@ -358,6 +364,8 @@ impl Statement {
             started_at: Timestamp::if_set(record.started_at_ms),
             completed_at: Timestamp::if_set(record.completed_at_ms),
             cancel_requested_at: Timestamp::if_set(record.cancel_requested_at_ms),
+            cancelled_by: record.canceller().map(str::to_owned),
+            cancel_reason: Some(record.cancel_reason.clone()).filter(|it| !it.is_empty()),
             queue_time_ms: Self::queue_time_ms(record),
             execution_time_ms: Self::execution_time_ms(record),
             progress: None,

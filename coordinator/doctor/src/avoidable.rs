@@ -75,6 +75,12 @@ fn looser_limits(pool: &PoolRecord, other: &PoolRecord) -> Vec<String> {
             other.max_run_seconds.into(),
         ),
         ("maxReadBytes", pool.max_read_bytes, other.max_read_bytes),
+        ("maxScanBytes", pool.max_scan_bytes, other.max_scan_bytes),
+        (
+            "maxScanPartitions",
+            pool.max_scan_partitions.into(),
+            other.max_scan_partitions.into(),
+        ),
         // The other pool's budget adds to this one, however low it is.
         (BUDGET, pool.max_core_seconds_per_day, 0),
     ];

@@ -289,7 +289,7 @@ fn bad_bodies() -> Vec<Case> {
         "/api/v1/statements/job-1/cancel",
         "/api/v1/sessions/default/statements/job-1/cancel",
     ] {
-        cases.push(Case::new("POST", uri, 400, "body").json(r#"{"force":true}"#));
+        cases.push(Case::new("POST", uri, 400, "force").json(r#"{"force":true}"#));
     }
     cases
 }

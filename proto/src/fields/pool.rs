@@ -84,6 +84,26 @@ impl FieldTable for PoolRecord {
             set: |pool, value| pool.max_read_bytes = typed(value),
         },
         Field {
+            name: "maxScanBytes",
+            label: "Largest scan (bytes)",
+            help: "A statement that would scan more of a table fails before its first task. Needs Libra's plug-in \
+                in Spark",
+            kind: Kind::ByteLimit { max: MAX_BYTES },
+            if_missing: Reset,
+            get: |pool| limit(pool.max_scan_bytes),
+            set: |pool, value| pool.max_scan_bytes = typed(value),
+        },
+        Field {
+            name: "maxScanPartitions",
+            label: "Largest scan (partitions)",
+            help: "A statement that would scan more partitions of a table fails before its first task. Needs \
+                Libra's plug-in in Spark",
+            kind: Kind::Limit { max: MAX },
+            if_missing: Reset,
+            get: |pool| limit(pool.max_scan_partitions),
+            set: |pool, value| pool.max_scan_partitions = typed(value),
+        },
+        Field {
             name: "maxCoreSecondsPerDay",
             label: "Daily budget (core seconds)",
             help: "Core time that the pool may use in a day (UTC). After that, new statements and batches are \

@@ -3,6 +3,7 @@
 mod address;
 mod agents;
 mod attempts;
+mod cancellation;
 mod causes;
 mod change;
 mod cluster_secrets;
@@ -37,6 +38,7 @@ mod users;
 mod written;
 
 pub use address::{Address, InvalidAddress, client_network, comparable_address, is_host_name};
+pub use cancellation::{CLIENT_IS_GONE, MAX_CANCEL_REASON_BYTES, cancellation};
 pub use causes::with_causes;
 pub use change::Change;
 pub use demand::{EntryState, PoolDemand, QueueEntry, QueueId, ServerDemand};

@@ -1,6 +1,8 @@
 //! The rules that a pool sets for its statements: who may submit them, and how much each statement may use.
 
-use crate::registry::{Members, StatementError, StatementLimit, StatementRecord, Submit};
+use crate::registry::{
+    Members, PoolRecord, ScanLimit, StatementError, StatementLimit, StatementRecord, Submit,
+};
 
 use super::ErrorClass;
 
@@ -8,6 +10,17 @@ impl Members {
     /// Whether the list contains the user or one of the user's groups.
     pub fn include(&self, user: &str, groups: &[String]) -> bool {
         self.users.iter().any(|it| it == user) || self.groups.iter().any(|it| groups.contains(it))
+    }
+}
+
+impl PoolRecord {
+    /// `None` if the pool does not limit scans.
+    pub fn scan_limit(&self) -> Option<ScanLimit> {
+        (self.max_scan_bytes != 0 || self.max_scan_partitions != 0).then(|| ScanLimit {
+            pool: self.name.clone(),
+            max_bytes: self.max_scan_bytes,
+            max_partitions: self.max_scan_partitions,
+        })
     }
 }
 

@@ -10,6 +10,7 @@ mod commits;
 mod common;
 mod compare;
 mod connect;
+mod control;
 mod exactly_once;
 mod exclusive_servers;
 mod failover;

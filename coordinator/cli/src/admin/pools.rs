@@ -181,6 +181,11 @@ fn row(view: &PoolView) -> Fields {
     let limit = (pool.max_running != 0).then_some(pool.max_running);
     let seconds = |limit: u32| Cell::number(or_empty((limit != 0).then(|| format!("{limit} s"))));
     let read = (pool.max_read_bytes != 0).then(|| bytes(pool.max_read_bytes));
+    let scan = [
+        (pool.max_scan_bytes != 0).then(|| bytes(pool.max_scan_bytes)),
+        (pool.max_scan_partitions != 0).then(|| format!("{} partitions", pool.max_scan_partitions)),
+    ];
+    let scan: Vec<_> = scan.into_iter().flatten().collect();
     let reserved = (pool.reserved_slots + pool.reserved_cores > 0).then(|| {
         format!(
             "slots {}, cores {}",
@@ -214,6 +219,7 @@ fn row(view: &PoolView) -> Fields {
         ("MAXQUEUE", seconds(pool.max_queue_seconds).optional()),
         ("MAXTIME", seconds(pool.max_run_seconds).optional()),
         ("MAXREAD", Cell::number(or_empty(read)).optional()),
+        ("MAXSCAN", Cell::text(scan.join(", ")).optional()),
         ("BUDGET", Cell::number(or_empty(budget)).optional()),
         ("OPENTO", Cell::text(open_to).optional()),
         ("DEFAULTFOR", Cell::text(default_for).optional()),

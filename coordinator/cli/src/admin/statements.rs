@@ -102,6 +102,9 @@ pub(super) struct CancelArguments {
     /// Cancels at most this many, the oldest first; up to 10000.
     #[arg(long, value_name = "NUMBER", default_value = "1000")]
     limit: u32,
+    /// Tells their users why.
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
     /// Only shows which statements would be cancelled.
     #[arg(long)]
     dry_run: bool,
@@ -211,6 +214,7 @@ async fn cancel(
         all: arguments.all,
         limit: arguments.limit,
         dry_run: true,
+        reason: arguments.reason.unwrap_or_default(),
     };
     let mut cancel = async |request: CancelStatementsRequest| {
         let dry_run = request.dry_run;

@@ -2,6 +2,7 @@
 
 use libra_api::{Cause, Statement, Written};
 use libra_proto::registry;
+use libra_proto::types::cancellation;
 use thiserror::Error;
 
 use crate::calls::{CallError, ChangeError};
@@ -115,6 +116,10 @@ fn written(statement: &Statement) -> registry::Written {
 
 fn failure_text(statement: &Statement) -> String {
     let (job, state) = (&statement.job_id, json_name(statement.state));
+    let (user, reason) = (&statement.cancelled_by, &statement.cancel_reason);
+    if statement.error.is_none() && (user.is_some() || reason.is_some()) {
+        return format!("{job} {}", cancellation(user.as_deref(), reason.as_deref()));
+    }
     let Some(error) = &statement.error else {
         return format!("{job} is {state}");
     };

@@ -262,6 +262,9 @@ fn uncounted_limits(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findi
     check("maxReadBytes", "the bytes read", |it| {
         &it.pools_without_read_limit
     });
+    check("the limit on scans", "what a scan selects", |it| {
+        &it.pools_without_scan_limits
+    });
     check("maxCoreSecondsPerDay", "core time", |it| {
         &it.pools_with_uncounted_budget
     });

@@ -275,7 +275,7 @@ impl AdminService {
         Ok(self
             .services
             .statements
-            .cancel_statements(caller, &filter, limit, request.dry_run)
+            .cancel_statements(caller, &filter, limit, request.dry_run, &request.reason)
             .await?)
     }
 

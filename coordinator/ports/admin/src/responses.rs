@@ -100,6 +100,8 @@ pub(super) fn statement(services: &Services, snapshot: &StatementSnapshot) -> St
         started_at_ms: record.started_at_ms,
         completed_at_ms: record.completed_at_ms,
         cancel_requested_at_ms: record.cancel_requested_at_ms,
+        cancelled_by: record.canceller().unwrap_or_default().to_owned(),
+        cancel_reason: record.cancel_reason.clone(),
         timed_out_at_ms: record.timed_out_at_ms,
         timeout_ms: record.timeout_ms,
         error: record.error.as_ref().map(error),

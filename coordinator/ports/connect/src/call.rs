@@ -591,9 +591,17 @@ impl Call {
         let response = match self.method {
             Method::ExecutePlan | Method::AnalyzePlan => {
                 let operation = self.ids.operation_id.as_deref();
+                let mut access = self.privileges.clone();
+                if let Some(pool) = pool {
+                    access.scan_limits = self
+                        .upstream
+                        .services
+                        .operations
+                        .scan_limits(&self.caller, pool);
+                }
                 let sender = Sender {
                     user: &self.upstream.user,
-                    access: &self.privileges,
+                    access: &access,
                     scope: operation.map_or(TicketScope::Request, TicketScope::Operation),
                 };
                 client.forward_statement(sender, request).await?

@@ -340,8 +340,8 @@ impl OperationStream {
     /// Starts to commit the end of the operation. Some versions of Spark cannot be asked afterwards how an operation
     /// has ended. For these versions, the client must not get the last response before the commit.
     ///
-    /// Spark does not know why an operation was cancelled. If the operation has exceeded a limit, the client gets the
-    /// limit's error instead of Spark's error. The error of a statement that can write says what it has written.
+    /// Spark does not know why an operation was cancelled. So the client gets Libra's error for a limit, or for
+    /// somebody's cancellation, instead of Spark's. The error of a statement that can write says what it has written.
     fn end(
         &mut self,
         state: StatementState,
@@ -360,7 +360,7 @@ impl OperationStream {
         self.has_ended = true;
         let Operations { services, live, .. } = &*self.operations;
         live.clear(self.job());
-        let (job, limits, services) = (self.job(), services.operations.clone(), services.clone());
+        let (job, records, services) = (self.job(), services.operations.clone(), services.clone());
         let (record, upstream) = (Arc::clone(&self.record), Arc::clone(&self.upstream));
         let is_cancelled = state == StatementState::Cancelled;
         let forwarded = record.forwarded.as_ref();
@@ -444,7 +444,8 @@ impl OperationStream {
             }
             if state == StatementState::Cancelled
                 && tells_written
-                && let Some(error) = services.operations.limit_error(job).await
+                && let Some(record) = services.operations.stopped(job).await
+                && let Some(error) = status::why_stopped(&record)
             {
                 return Some(status::with_written(&status::of_spark(&error), Written::No));
             }
@@ -462,7 +463,7 @@ impl OperationStream {
                 if !is_cancelled {
                     return None;
                 }
-                let error = limits.limit_error(job).await?;
+                let error = status::why_stopped(&*records.stopped(job).await?)?;
                 Some(status::of_spark(&error))
             };
             wait.boxed()

@@ -72,14 +72,36 @@ pub(super) fn ended(record: &StatementRecord) -> Status {
             message: error.message.replace("INVALID_HANDLE.", ""),
             ..error.clone()
         }),
-        _ => of_spark(&StatementError {
-            error_class: "OPERATION_CANCELED".to_owned(),
-            sql_state: "HY008".to_owned(),
-            message: "[OPERATION_CANCELED] Operation has been canceled. SQLSTATE: HY008".to_owned(),
-            ..StatementError::default()
-        }),
+        _ => of_spark(&cancelled(record)),
     };
     with_written(&status, record.written())
+}
+
+/// Why Libra has stopped an operation; `None` if it has not, or if the operation's own user has asked for that.
+pub(super) fn why_stopped(record: &StatementRecord) -> Option<StatementError> {
+    let cancellation = || (!record.is_cancelled_by_its_user()).then(|| cancelled(record));
+    record.limit_error().or_else(cancellation)
+}
+
+/// Spark's error for a cancelled operation, with what only Libra knows.
+fn cancelled(record: &StatementRecord) -> StatementError {
+    let more = if record.is_cancelled_by_its_user() {
+        String::new()
+    } else {
+        // A client that finds this text anywhere in a message takes its session or operation for lost.
+        let cancellation = record.cancellation().replace("INVALID_HANDLE.", "");
+        format!(
+            " job-{} {}.",
+            record.job,
+            cancellation.trim_end_matches('.')
+        )
+    };
+    StatementError {
+        error_class: "OPERATION_CANCELED".to_owned(),
+        sql_state: "HY008".to_owned(),
+        message: format!("[OPERATION_CANCELED] Operation has been canceled.{more} SQLSTATE: HY008"),
+        ..StatementError::default()
+    }
 }
 
 /// The same error, with a last line that says what its statement has written.

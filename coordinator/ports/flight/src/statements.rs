@@ -15,7 +15,7 @@ use libra_api::SubmitRequest;
 use libra_middleware::Failure;
 use libra_proto::registry::StatementSource;
 use libra_proto::sql::classify;
-use libra_proto::types::{ErrorClass, JobId};
+use libra_proto::types::{CLIENT_IS_GONE, ErrorClass, JobId};
 use libra_service::{
     Client, ErrorCode, OpenResult, ServiceError, StatementSnapshot, Submission, already_read,
     unreadable,
@@ -83,7 +83,10 @@ impl Drop for AwaitedStatement {
         let (services, caller, job) =
             (self.call.services.clone(), self.call.caller_now(), self.job);
         tokio::spawn(async move {
-            if let Err(error) = services.statements.cancel(&caller, job, None).await {
+            let cancel = services
+                .statements
+                .cancel_with_reason(&caller, job, None, CLIENT_IS_GONE);
+            if let Err(error) = cancel.await {
                 tracing::warn!(job_id = %job, %error, "cannot cancel the statement of a disconnected client");
             }
         });

@@ -11,7 +11,7 @@ pub(super) fn failed(record: &StatementRecord) -> Status {
     let error = record.error.clone().unwrap_or_default();
     let (class, state) = (error.error_class.as_str(), error.sql_state.as_str());
     if record.state() == StatementState::Cancelled {
-        let message = format!("job-{} was cancelled", record.job);
+        let message = format!("job-{} {}", record.job, record.cancellation());
         return Status::cancelled(record.written().appended_to(&message));
     }
     let code = match state.get(..2) {

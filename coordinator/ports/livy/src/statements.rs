@@ -351,7 +351,7 @@ fn error_of(statement: &StatementSnapshot) -> Output {
             let message = format!("[{}] {}", error.error_class, error.message);
             Cause::appended_to(&message, &error.causes)
         }
-        None => "The statement was cancelled".to_owned(),
+        None => format!("The statement {}", statement.record.cancellation()),
     };
     Output::error(statement, statement.record.written().appended_to(&message))
 }

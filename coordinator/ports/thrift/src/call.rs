@@ -147,9 +147,11 @@ impl Failure {
         match self {
             Self::Statement(record) if record.state() == StatementState::Cancelled => (
                 "HY008".to_owned(),
-                record
-                    .written()
-                    .appended_to(&format!("{} was cancelled", JobId(record.job))),
+                record.written().appended_to(&format!(
+                    "{} {}",
+                    JobId(record.job),
+                    record.cancellation()
+                )),
             ),
             Self::Statement(record) => {
                 let error = record.error.clone().unwrap_or_default();

@@ -203,7 +203,8 @@ pub(crate) async fn status(call: &Call<'_>) -> Result<Fields, Failure> {
             record.completed_at_ms,
         )
         .flag(TGetOperationStatusResp::HAS_RESULT_SET, true);
-    if record.error.is_none() {
+    let is_unexpected = state == TOperationState::CANCELED && !record.is_cancelled_by_its_user();
+    if record.error.is_none() && !is_unexpected {
         return Ok(response);
     }
     let (sql_state, message) = Failure::Statement(statement.record).describe();

@@ -169,10 +169,6 @@ impl Core {
         let refusal = record.error.as_ref();
         let refusal = refusal.filter(|error| error.error_class == PERMISSION_DENIED);
         let refusal = refusal.map(|error| &error.message);
-        let cancelled_by = record.cancelled_by.as_ref().map(|requester| {
-            let proxy = Some(&requester.proxy).filter(|it| !it.is_empty());
-            proxy.unwrap_or(&requester.user)
-        });
         let more = [
             ("jobId", json!(job.to_string())),
             ("sessionId", json!(record.session_id)),
@@ -182,7 +178,11 @@ impl Core {
             ("outcome", json!(record.state().label())),
             ("errorClass", json!(error)),
             ("refusal", json!(refusal)),
-            ("cancelledBy", json!(cancelled_by)),
+            ("cancelledBy", json!(record.canceller())),
+            (
+                "cancelReason",
+                json!(Some(&record.cancel_reason).filter(|it| !it.is_empty())),
+            ),
             (
                 "durationMs",
                 json!(took(record.submitted_at_ms, record.completed_at_ms)),

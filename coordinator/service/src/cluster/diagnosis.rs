@@ -180,6 +180,7 @@ impl ClusterService {
                 cure: defect.as_ref().map_or("", |it| it.remedy).to_owned(),
                 problem: defect.map(|it| it.problem).unwrap_or_default(),
                 pools_without_read_limit: uncounted(|it| it.max_read_bytes),
+                pools_without_scan_limits: uncounted(|it| it.scan_limit().is_some().into()),
                 pools_with_uncounted_budget: uncounted(|it| it.max_core_seconds_per_day),
                 reachable: reachable.into(),
                 pool_interceptor: state.into(),

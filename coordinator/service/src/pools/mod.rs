@@ -9,11 +9,14 @@ use std::collections::BTreeMap;
 use libra_api::UserCores;
 use libra_proto::registry::{DeletePool, PausePool, PoolRecord, PutPool, SeedPools, command};
 use libra_proto::secrets::redact_pool;
+use libra_proto::types::FOURTH_LEVEL;
 use libra_raft::registry::{PoolLoad, Registry};
 use serde_json::Value;
 
 use crate::clock::now_ms;
-use crate::{Allowed, Caller, ErrorCode, FieldChanges, PoolName, PoolService, ServiceError};
+use crate::{
+    Allowed, Caller, ErrorCode, FieldChanges, FieldError, PoolName, PoolService, ServiceError,
+};
 
 /// A pool and its load.
 #[derive(Debug, Clone)]
@@ -138,10 +141,21 @@ impl PoolService {
         mut pool: PoolRecord,
         change: &FieldChanges,
     ) -> Result<(PoolRecord, Vec<String>), ServiceError> {
-        let change = self.with_members_of_file(&pool, change.clone());
+        let mut change = self.with_members_of_file(&pool, change.clone());
         let stored = pool.conf.clone();
         let mut errors = change.apply(&mut pool);
         errors.extend(self.check_settings(&mut pool, &stored));
+        if self.core.view(Registry::feature_level) < FOURTH_LEVEL {
+            // An older node would drop these fields from its copy of the registry.
+            for name in ["maxScanBytes", "maxScanPartitions"] {
+                let value = change
+                    .0
+                    .remove(name)
+                    .filter(|_| pool.scan_limit().is_some());
+                let allowed = "no limit, until all coordinators are upgraded";
+                errors.extend(value.map(|it| FieldError::new(name, it.to_string(), allowed)));
+            }
+        }
         ServiceError::check_fields(errors)?;
         if let Some(Value::String(group)) = change.0.get("serverGroup") {
             let names: Vec<String> = self

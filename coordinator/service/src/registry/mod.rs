@@ -17,7 +17,7 @@ use libra_actors::ports::{
 };
 use libra_config::cluster_settings::{RegistrySettings, SettingsSource};
 use libra_proto::registry::{
-    Applied, Command, ContentRecord, NodeRecord, PoolRecord, ResultManifest, Settings,
+    Applied, Command, ContentRecord, NodeRecord, PoolRecord, ResultManifest, ScanLimit, Settings,
     StatementRecord, applied, command,
 };
 use libra_proto::trace::{self, TraceContext};
@@ -267,6 +267,10 @@ impl RegistryPort for RaftRegistry {
 
     fn cache_request(&self, statement: &StatementRecord) -> Option<CacheRequest> {
         self.view(|registry| registry.cache_request(statement))
+    }
+
+    fn scan_limits(&self, statement: &StatementRecord) -> Vec<ScanLimit> {
+        self.view(|registry| registry.scan_limits(statement.pools()))
     }
 
     fn unprobed_statements(&self, id: &SessionId) -> Vec<Arc<StatementRecord>> {

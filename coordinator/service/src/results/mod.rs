@@ -187,7 +187,12 @@ impl ResultService {
             let error = found.record.error.as_ref();
             let why = error.map(|error| format!(": {}", error.error_class));
             let why = why.unwrap_or_default();
-            let message = format!("statement `{job}` is {}{why}", state.label());
+            let message =
+                if state == StatementState::Cancelled && !found.record.is_cancelled_by_its_user() {
+                    format!("statement `{job}` {}", found.record.cancellation())
+                } else {
+                    format!("statement `{job}` is {}{why}", state.label())
+                };
             let message = found.record.written().appended_to(&message);
             return Err(ServiceError::new(ErrorCode::StatementFailed, message));
         }

@@ -21,7 +21,7 @@ use libra_proto::admin::{CancelStatementsResponse, CancelledStatement, Statement
 use libra_proto::registry::{
     Cancel, CancelStatements, Cursor, MoveCursor, StatementRecord, command,
 };
-use libra_proto::types::{JobId, SessionId};
+use libra_proto::types::{JobId, MAX_CANCEL_REASON_BYTES, SessionId};
 use libra_raft::registry::Registry;
 use tokio::time::{Instant, timeout_at};
 
@@ -33,6 +33,16 @@ use crate::{
 
 /// Maximum number of statements that one command cancels.
 const MAX_BATCH: usize = 500;
+
+/// A reason becomes part of error messages, whose last line says whether the statement has written.
+fn checked_reason(reason: &str) -> Result<String, ServiceError> {
+    let reason = reason.trim();
+    if reason.len() > MAX_CANCEL_REASON_BYTES || reason.contains(char::is_control) {
+        let allowed = format!("one line of at most {MAX_CANCEL_REASON_BYTES} bytes");
+        return Err(ServiceError::invalid("reason", reason, allowed));
+    }
+    Ok(reason.to_owned())
+}
 
 impl StatementService {
     /// Reads a statement. If `session` is set, the statement must belong to this session.
@@ -161,12 +171,27 @@ impl StatementService {
         job: JobId,
         session: Option<&SessionId>,
     ) -> Result<StatementSnapshot, ServiceError> {
+        self.cancel_with_reason(caller, job, session, "").await
+    }
+
+    /// Like [`Self::cancel`]. The statement's user is told the reason, unless it is empty.
+    ///
+    /// # Errors
+    /// Also when the reason is too long, or not a single line.
+    pub async fn cancel_with_reason(
+        &self,
+        caller: &Caller,
+        job: JobId,
+        session: Option<&SessionId>,
+        reason: &str,
+    ) -> Result<StatementSnapshot, ServiceError> {
+        let reason = checked_reason(reason)?;
         let found = self.statement(caller, job, session).await?;
         caller.may_run()?;
         if found.has_ended() {
             return Ok(found);
         }
-        let cancel = command::Kind::Cancel(Cancel { job: job.0 });
+        let cancel = command::Kind::Cancel(Cancel { job: job.0, reason });
         self.core.propose(caller, cancel).await?;
         self.look_up(caller, job, session)
     }
@@ -183,8 +208,10 @@ impl StatementService {
         filter: &StatementFilter,
         limit: usize,
         dry_run: bool,
+        reason: &str,
     ) -> Result<CancelStatementsResponse, ServiceError> {
         caller.may_run()?;
+        let reason = checked_reason(reason)?;
         self.core.catch_up(caller).await?;
         let filter = &self.with_session_id(caller, filter)?;
         let now_ms = self.core.now_ms();
@@ -218,9 +245,11 @@ impl StatementService {
             let active = chosen.iter().filter(|record| !record.state().has_ended());
             let active: Vec<u64> = active.map(|record| record.job).collect();
             for batch in active.chunks(MAX_BATCH) {
-                let jobs = batch.to_vec();
-                let cancel = command::Kind::CancelStatements(CancelStatements { jobs });
-                self.core.propose(caller, cancel).await?;
+                let (jobs, reason) = (batch.to_vec(), reason.clone());
+                let cancel = command::Kind::CancelStatements(CancelStatements { jobs, reason });
+                // Each command gets the whole time, so that a slow node does not stop halfway.
+                let caller = self.core.with_new_deadline(caller);
+                self.core.propose(&caller, cancel).await?;
             }
             if !active.is_empty() {
                 tracing::info!(statements = active.len(), "statements cancelled on request");

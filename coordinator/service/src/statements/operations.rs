@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use libra_actors::probes::Prober;
 use libra_proto::registry::{
-    Attend, CancelStatements, Finish, Forwarded, NoteSessionState, SessionChange, SessionRecord,
-    SessionStateChange, StatementError, StatementRecord, StatementSource, StatementState,
-    StreamingQuery, Submit, UpdateOperation, Written, applied, command,
+    Attend, CancelStatements, Finish, Forwarded, NoteSessionState, ScanLimit, SessionChange,
+    SessionRecord, SessionStateChange, StatementError, StatementRecord, StatementSource,
+    StatementState, StreamingQuery, Submit, UpdateOperation, Written, applied, command,
 };
 use libra_proto::sql::classify;
 use libra_proto::sql::session_change;
@@ -264,16 +264,22 @@ impl OperationService {
         })
     }
 
-    /// The error of an operation that has exceeded a limit of its pool; `None` if it has not.
-    pub async fn limit_error(&self, job: JobId) -> Option<StatementError> {
+    /// The limits that the plug-in checks when it plans an operation of the caller in this pool. A query can reach Spark
+    /// before it has a record.
+    pub fn scan_limits(&self, caller: &Caller, pool: &str) -> Vec<ScanLimit> {
+        let limiting_pool = self.pools.limiting_pool(caller, pool);
+        self.core.view(|it| it.scan_limits([pool, &limiting_pool]))
+    }
+
+    /// The record of an operation that Spark has stopped. It says why, which Spark does not know.
+    pub async fn stopped(&self, job: JobId) -> Option<Arc<StatementRecord>> {
         // The node that has stopped the operation may have applied more of the log than this node. Without a leader,
         // this node uses what it has applied.
         let _ = self
             .core
             .read_index(&self.core.caller(Instant::now()))
             .await;
-        self.core
-            .view(|registry| registry.statement(job)?.limit_error())
+        self.core.view(|registry| registry.statement(job).cloned())
     }
 
     /// Records the streaming query that an operation has started.
@@ -356,7 +362,10 @@ impl OperationService {
             return Ok(Vec::new());
         }
         let jobs = chosen.iter().map(|record| record.job).collect();
-        let cancel = command::Kind::CancelStatements(CancelStatements { jobs });
+        let cancel = command::Kind::CancelStatements(CancelStatements {
+            jobs,
+            reason: String::new(),
+        });
         self.core.propose(caller, cancel).await?;
         let chosen = chosen.iter();
         Ok(chosen.map(|record| record.operation_id.clone()).collect())

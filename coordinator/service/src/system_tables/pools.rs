@@ -32,6 +32,8 @@ impl Row for PoolSnapshot {
             "max_run_seconds" => limit(pool.max_run_seconds.into()),
             "max_queue_seconds" => limit(pool.max_queue_seconds.into()),
             "max_read_bytes" => limit(pool.max_read_bytes),
+            "max_scan_bytes" => limit(pool.max_scan_bytes),
+            "max_scan_partitions" => limit(pool.max_scan_partitions.into()),
             "max_core_seconds_per_day" => limit(pool.max_core_seconds_per_day),
             "core_seconds_today" => json!(self.core_seconds_today()),
             "queued_statements" => json!(self.load.queued),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use libra_proto::registry::{Cancel, CheckConnection, LockOwner, WriteRequest, command};
-use libra_proto::types::{JobId, LOCK_TIMEOUT};
+use libra_proto::types::{CLIENT_IS_GONE, JobId, LOCK_TIMEOUT};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -29,7 +29,8 @@ impl StatementService {
                 () = confirm_until_end(&core, job) => return,
             }
             if open_question(&core, job).is_some() {
-                core.commit(command::Kind::Cancel(Cancel { job: job.0 }))
+                let reason = CLIENT_IS_GONE.to_owned();
+                core.commit(command::Kind::Cancel(Cancel { job: job.0, reason }))
                     .await;
             }
         });

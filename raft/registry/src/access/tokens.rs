@@ -123,7 +123,7 @@ impl Step<'_> {
         let mut begun: Vec<JobId> = begun.map(|statement| JobId(statement.job)).collect();
         begun.sort_unstable();
         for job in begun {
-            self.cancel_one(job);
+            self.cancel_one(job, "its token was revoked");
         }
         let batches = self.registry.unfinished_batches();
         let batches = batches.filter(|it| revoked.contains(&it.credential));

@@ -129,7 +129,7 @@ impl Step<'_> {
             .map(|it| it.session_id.clone())
             .collect();
         for job in jobs {
-            self.cancel_one(job);
+            self.cancel_one(job, "its user was disabled");
         }
         for batch in batches {
             self.stop_batch(batch);

@@ -1,14 +1,14 @@
-//! The limits that a pool sets for each of its statements: queue time, run time, and bytes read.
+//! The limits that a pool sets for each of its statements: queue time, run time, bytes read, and scans.
 //!
-//! A new limit also counts for statements that are queued or running already. Streaming queries have no limits, because
-//! they run until somebody stops them.
+//! A new limit also counts for statements that are queued or running already; one on scans only for those that Spark
+//! has not received. Streaming queries have no limits, because they run until somebody stops them.
 //!
-//! The limits on run time and bytes of a statement's `limiting_pool` apply too.
+//! The limits on run time, bytes and scans of a statement's `limiting_pool` apply too.
 
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    ExceededLimit, PoolRecord, StatementLimit, StatementRecord, StatementState,
+    ExceededLimit, PoolRecord, ScanLimit, StatementLimit, StatementRecord, StatementState,
 };
 use libra_proto::types::JobId;
 
@@ -46,6 +46,12 @@ impl Registry {
             Some((Arc::clone(statement), limits.filter(|it| *it != 0).min()?))
         });
         with_limit.collect()
+    }
+
+    /// The limits that the plug-in checks when it plans a statement of these [`StatementRecord::pools`].
+    pub fn scan_limits(&self, pools: [&str; 2]) -> Vec<ScanLimit> {
+        let pools = pools.into_iter().filter_map(|it| self.pool(it));
+        pools.filter_map(PoolRecord::scan_limit).collect()
     }
 
     /// The pool limit that the statement has exceeded; `None` if it has exceeded no limit. `read_bytes` is how much the

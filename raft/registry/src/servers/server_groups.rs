@@ -295,7 +295,7 @@ impl Step<'_> {
                 .running_statements()
                 .filter(|it| it.server == id && is_streaming(it));
             for job in streams.map(|it| JobId(it.job)).collect::<Vec<_>>() {
-                self.cancel_one(job);
+                self.cancel_one(job, "its Spark server was drained by force");
             }
         }
     }

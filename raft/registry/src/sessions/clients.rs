@@ -6,7 +6,7 @@ use libra_proto::registry::{
     MoveCursor, NoteAnswer, Rejection, RejectionCode, SessionRecord, StatementRecord,
     StatementState, Submit, TouchSession, UpdateOperation,
 };
-use libra_proto::types::{ErrorClass, JobId};
+use libra_proto::types::{CLIENT_IS_GONE, ErrorClass, JobId};
 
 use crate::apply::limits::Need;
 use crate::apply::{Outcome, Step, done, malformed};
@@ -30,7 +30,7 @@ impl Step<'_> {
             return Ok(done(false));
         }
         if command.has_left && !known.reattachable {
-            self.cancel_one(job);
+            self.cancel_one(job, CLIENT_IS_GONE);
             return Ok(done(true));
         }
         let forwarded = Forwarded {

@@ -70,8 +70,13 @@ impl Step<'_> {
             reason.clone_into(&mut session.close_reason);
             session.closed_by = requester;
         });
+        let reason = if reason.is_empty() || reason.starts_with("closed") {
+            "its session was closed".to_owned()
+        } else {
+            format!("its session was closed ({reason})")
+        };
         for job in self.active_jobs(id) {
-            self.cancel_one(job);
+            self.cancel_one(job, &reason);
             // The look-up of a commit needs the session.
             if self.statement(job).is_ok_and(|it| it.is_in_doubt()) {
                 self.end(job, End::cancelled());

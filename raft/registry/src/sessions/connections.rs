@@ -6,7 +6,7 @@
 use libra_proto::registry::{
     CheckConnection, ConnectionCheck, LockOwner, StatementRecord, Submit, WriteRequest,
 };
-use libra_proto::types::{FOURTH_LEVEL, JobId};
+use libra_proto::types::{CLIENT_IS_GONE, FOURTH_LEVEL, JobId};
 
 use crate::apply::{Outcome, Step, done};
 use crate::state::Registry;
@@ -46,7 +46,7 @@ impl Step<'_> {
         let active = self.registry.index.active.iter().copied();
         let lost = active.filter(|job| self.statement(*job).is_ok_and(is_at_node));
         for job in lost.collect::<Vec<_>>() {
-            self.cancel_one(job);
+            self.cancel_one(job, CLIENT_IS_GONE);
         }
     }
 }

@@ -4,7 +4,7 @@ use libra_proto::registry::{
     Cancel, CancelStatements, ExpressSlot, JobList, StartStatements, StatementState, TimeOut,
     applied,
 };
-use libra_proto::types::{BatchId, JobId};
+use libra_proto::types::{BatchId, CLIENT_IS_GONE, FOURTH_LEVEL, JobId};
 
 use super::ends::{End, may_become, timeout_error};
 use crate::apply::{Outcome, Step};
@@ -75,7 +75,7 @@ impl Step<'_> {
     pub(crate) fn cancel(&mut self, command: &Cancel) -> Outcome {
         let job = JobId(command.job);
         self.statement(job)?;
-        self.cancel_one(job);
+        self.cancel_one(job, &command.reason);
         self.statement(job).cloned().map(applied::Result::Statement)
     }
 
@@ -85,7 +85,7 @@ impl Step<'_> {
         for job in &command.jobs {
             let active = self.statement(JobId(*job));
             if active.is_ok_and(|statement| !statement.state().has_ended()) {
-                self.cancel_one(JobId(*job));
+                self.cancel_one(JobId(*job), &command.reason);
                 cancelled.push(*job);
             }
         }
@@ -94,8 +94,9 @@ impl Step<'_> {
 
     /// Cancels a statement. A queued statement ends at once. For a running statement, this only records that its owner
     /// must stop it.
-    pub(crate) fn cancel_one(&mut self, job: JobId) {
+    pub(crate) fn cancel_one(&mut self, job: JobId, reason: &str) {
         let now = self.now;
+        let keeps_reason = self.registry.feature_level() >= FOURTH_LEVEL;
         let Ok(statement) = self.statement(job) else {
             return;
         };
@@ -108,6 +109,9 @@ impl Step<'_> {
         self.registry.update_statement(job, |statement| {
             statement.cancel_requested_at_ms = now;
             statement.cancelled_by = requester;
+            if keeps_reason {
+                reason.clone_into(&mut statement.cancel_reason);
+            }
         });
         self.statement_changed(job, &id);
         if waits {
@@ -148,7 +152,7 @@ impl Step<'_> {
             return false;
         }
         if abandoned_ms(statement).is_some_and(|at| at <= now) {
-            self.cancel_one(job);
+            self.cancel_one(job, CLIENT_IS_GONE);
             return true;
         }
         let waits = waits_for_slot(statement) && !statement.is_in_doubt();

@@ -7,7 +7,7 @@ use libra_proto::registry::{
     LockOwner, ResolveWrite, StatementRecord, StatementState, WriteRequest, Written, resolve_write,
 };
 use libra_proto::safety::{self, Safety};
-use libra_proto::types::{ErrorClass, JobId, THIRD_LEVEL};
+use libra_proto::types::{CLIENT_IS_GONE, ErrorClass, JobId, THIRD_LEVEL};
 
 use crate::apply::{Outcome, Step, done, malformed};
 use crate::state::records::{has_intent, holds_slot, may_have_lost_client};
@@ -35,7 +35,7 @@ impl Step<'_> {
             return self.keep_slot(job);
         }
         if is_abandoned {
-            self.cancel_one(job);
+            self.cancel_one(job, CLIENT_IS_GONE);
         }
         let locks = owner.locks.iter();
         let locks = locks.filter(|it| it.attempt == request.attempt && !it.name.is_empty());

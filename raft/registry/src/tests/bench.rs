@@ -462,7 +462,10 @@ pub(super) fn start(jobs: &[u64]) -> Kind {
 }
 
 pub(super) fn cancel(job: u64) -> Kind {
-    Kind::Cancel(Cancel { job })
+    Kind::Cancel(Cancel {
+        job,
+        reason: String::new(),
+    })
 }
 
 pub(super) fn time_out(jobs: &[u64]) -> Kind {

@@ -121,7 +121,10 @@ pub fn finish(job: u64, succeeded: bool, leaves_orphan: bool) -> Kind {
 /// Cancels a statement.
 #[must_use]
 pub fn cancel(job: u64) -> Kind {
-    Kind::Cancel(Cancel { job })
+    Kind::Cancel(Cancel {
+        job,
+        reason: String::new(),
+    })
 }
 
 /// Reports that a statement's orphaned operation has stopped.

@@ -200,6 +200,9 @@ fn limits(pool: &PoolRecord) -> Vec<String> {
         time("longest run time", pool.max_run_seconds),
         (pool.max_read_bytes != 0)
             .then(|| format!("most bytes read: {}", readable_bytes(pool.max_read_bytes))),
+        (pool.max_scan_bytes != 0)
+            .then(|| format!("largest scan: {}", readable_bytes(pool.max_scan_bytes))),
+        count("most partitions of a scan", pool.max_scan_partitions),
         count("reserved slots", pool.reserved_slots),
         count("reserved cores", pool.reserved_cores),
         pool.preempt_after_seconds()

@@ -1,5 +1,6 @@
 //! `/statements/{jobId}`: one statement with its result.
 
+use axum::body::Bytes;
 use axum::response::Response;
 use libra_api::{Rows, StatementResult};
 use libra_proto::admin::WaitReason;
@@ -73,6 +74,7 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
             @if may_change && !statement.has_ended() {
                 @if record.cancel_requested_at_ms != 0 { span.muted { "is being cancelled" } } @else {
                     form method="post" action={ "/statements/" (statement.job()) "/cancel" } {
+                        @if !is_own { input name="reason" placeholder="Reason, for its user" aria-label="Reason" maxlength="250"; " " }
                         button.danger data-confirm=[question] { "Cancel" }
                     }
                 }
@@ -82,6 +84,9 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
             }
         }
         (text(&record.code, record.error.as_ref()))
+        @if record.state() == StatementState::Cancelled && record.cancel_requested_at_ms != 0 {
+            p #cancellation { "It " (record.cancellation()) }
+        }
         @if let Some(sentence) = written_after_failure(record) { p #written { b { (sentence) } } }
         @if let Some(error) = &record.error { (failure(error)) }
         (missing_of(&visit, record).await)
@@ -436,12 +441,18 @@ async fn about(visit: &Visit, statement: &StatementSnapshot) -> Markup {
     html! { section.about { h2 { "Details" } (facts(&known)) } }
 }
 
-pub(super) async fn cancel(path: StatementPath, visit: Visit) -> Result<Response, Problem> {
+pub(super) async fn cancel(
+    path: StatementPath,
+    visit: Visit,
+    form: Bytes,
+) -> Result<Response, Problem> {
+    let reason = form_urlencoded::parse(&form).find(|(name, _)| name == "reason");
+    let reason = reason.map(|(_, value)| value).unwrap_or_default();
     visit
         .api
         .services()
         .statements
-        .cancel(&visit.caller, path.job, None)
+        .cancel_with_reason(&visit.caller, path.job, None, &reason)
         .await?;
     Ok(redirect_to(&format!("/statements/{}", path.job)))
 }

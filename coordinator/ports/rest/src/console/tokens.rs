@@ -107,7 +107,7 @@ fn row(token: &Token, may_revoke: bool) -> Markup {
                 (state(&token.state)) " "
                 @if may_revoke && matches!(token.state.as_str(), "valid" | "disabled") {
                     form.inline method="post" action={ "/tokens/" (token.id) "/revoke" } {
-                        button.danger data-confirm={ "Revoke the token of " (token.user) "?" } { "Revoke" }
+                        button.danger data-confirm={ "Revoke the token of " (token.user) "? The statements and batches that were submitted with it are cancelled." } { "Revoke" }
                     }
                 }
             }

@@ -59,7 +59,8 @@ impl<T: DeserializeOwned> FromRequest<Api> for OptionalJsonBody<T> {
     async fn from_request(request: Request, api: &Api) -> Result<Self, Problem> {
         let headers = request.headers().clone();
         let bytes = read(request, api).await?;
-        if bytes.is_empty() {
+        // `curl -d '{}'` sends the type of a form.
+        if matches!(bytes.trim_ascii(), b"" | b"{}") {
             return parse(b"{}").map(Self);
         }
         require_json(&headers, &bytes)?;

@@ -59,7 +59,12 @@ impl Answer {
             (StatementState::Succeeded, Some(page)) => format!("succeeded: {page}"),
             (StatementState::Succeeded, None) => "succeeded. It returns no rows.".to_owned(),
             (StatementState::Failed, _) => failure(record),
-            (StatementState::Cancelled, _) => "was cancelled.".to_owned(),
+            (StatementState::Cancelled, _) if record.is_cancelled_by_its_user() => {
+                "was cancelled.".to_owned()
+            }
+            (StatementState::Cancelled, _) => {
+                format!("{}.", record.cancellation().trim_end_matches('.'))
+            }
             (StatementState::Running, _) => format!("is running; call result to wait for it.{why}"),
             (StatementState::Queued | StatementState::Unspecified, _) => {
                 let place = match statement.waiting_for.as_ref().map_or(0, |it| it.ahead) {

@@ -2,7 +2,7 @@
 //! a call.
 
 use futures::FutureExt as _;
-use libra_proto::types::JobId;
+use libra_proto::types::{CLIENT_IS_GONE, JobId};
 use libra_service::Caller;
 
 use super::tools::Call;
@@ -35,7 +35,10 @@ impl Drop for CancelOnDisconnect {
             // The call's own deadline for a leader may have passed.
             let caller =
                 caller.with_leader_deadline(tokio::time::Instant::now() + super::tools::WAIT);
-            if let Err(error) = services.statements.cancel(&caller, job, None).await {
+            let cancel = services
+                .statements
+                .cancel_with_reason(&caller, job, None, CLIENT_IS_GONE);
+            if let Err(error) = cancel.await {
                 tracing::warn!(%job, %error, "cannot cancel the statement of an agent that has disconnected");
             }
         });

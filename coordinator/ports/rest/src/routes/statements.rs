@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, stream};
 use http::{StatusCode, header};
-use libra_api::{Statement, StatementList, SubmitRequest, Timestamp};
+use libra_api::{CancelRequest, Statement, StatementList, SubmitRequest, Timestamp};
 use libra_proto::types::{SessionId, UserName};
 use libra_service::{Caller, Client, ServiceError, StatementFilter, StatementPage, Submission};
 use libra_storage::history::CONDITIONS;
@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::present::{self, RowOptions};
 use super::{AnyHead, Head, NoQuery};
 use crate::extract::accept::{JSON, JSON_LINES, negotiate};
-use crate::extract::{JsonBody, NoBody, SessionPath, StatementPath, headers};
+use crate::extract::{JsonBody, OptionalJsonBody, SessionPath, StatementPath, headers};
 use crate::problem::Problem;
 use crate::{Api, Services};
 
@@ -311,6 +311,7 @@ pub(crate) async fn get(
 /// Cancels a statement.
 #[utoipa::path(post, path = "/api/v1/sessions/{sessionId}/statements/{jobId}/cancel",
     operation_id = "cancelStatement", tag = "statements",
+    request_body(content = Option<CancelRequest>, description = "The body is optional"),
     responses(
         (status = 200, description =
             "The statement is being cancelled, or has already ended", body = Statement),
@@ -320,13 +321,14 @@ pub(crate) async fn cancel(
     State(api): State<Api>,
     path: StatementPath,
     NoQuery(caller): NoQuery,
-    _: NoBody,
+    OptionalJsonBody(body): OptionalJsonBody<CancelRequest>,
 ) -> Result<Response, Problem> {
     let session = path.session.as_ref();
+    let reason = body.value.reason.unwrap_or_default();
     let statement = api
         .services()
         .statements
-        .cancel(&caller, path.job, session)
+        .cancel_with_reason(&caller, path.job, session, &reason)
         .await?;
     Ok(Json(present::statement(&caller, &statement)?).into_response())
 }

@@ -237,6 +237,33 @@ fn logging_out_cancels_no_statements() {
 }
 
 #[test]
+fn a_cancellation_keeps_its_first_reason_and_names_the_user_who_has_acted() {
+    let mut bench = Bench::with_open_session(1);
+    let because = |job, reason: &str| {
+        let reason = reason.to_owned();
+        Kind::Cancel(Cancel { job, reason })
+    };
+    for id in ["op-1", "op-2", "op-3"] {
+        bench.submitted(submit("a", id));
+    }
+    for kind in [because(1, "too slow"), because(1, "later")] {
+        let command = for_ann(&bench, kind);
+        bench.apply_command(&command);
+    }
+    bench.done(because(2, "its client has disconnected"));
+    bench.registry.records.feature_level = FOURTH_LEVEL - 1;
+    bench.done(because(3, "unknown to older nodes"));
+    assert_eq!(
+        [1, 2, 3].map(|job| bench.statement(job).cancellation()),
+        [
+            "was cancelled by root: too slow",
+            "was cancelled by Libra: its client has disconnected",
+            "was cancelled"
+        ]
+    );
+}
+
+#[test]
 fn statements_and_events_record_the_proxy_user() {
     let mut bench = Bench::with_open_session(1);
     for kind in [submit("a", "op-1"), cancel(1), close("a")] {

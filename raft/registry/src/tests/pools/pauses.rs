@@ -74,6 +74,7 @@ fn a_bulk_cancel_skips_ended_and_unknown_statements() {
     bench.run_many(4);
     bench.done(ends(1, StatementState::Succeeded));
     let batch = Kind::CancelStatements(CancelStatements {
+        reason: String::new(),
         jobs: vec![1, 2, 3, 99],
     });
     assert_eq!(bench.jobs(batch.clone()), [2, 3]);

@@ -104,6 +104,7 @@ impl Move {
                 self.luck < 4,
             ),
             65 => Kind::CancelStatements(CancelStatements {
+                reason: String::new(),
                 jobs: self.some_jobs(registry),
             }),
             66 => Kind::NoteLeader(NoteLeader {}),

@@ -393,6 +393,7 @@ fn a_session_stays_in_the_group_of_its_first_pool() {
     let later = bench.report("a", true);
     bench.rejects(remove(), RejectionCode::ServerGroupInUse);
     bench.done(Kind::CancelStatements(CancelStatements {
+        reason: String::new(),
         jobs: vec![job, later],
     }));
     bench.done(remove());

@@ -133,7 +133,10 @@ fn active_statements_are_limited_per_session_and_per_user() {
     bench.rejects_at_limit(by("ann", "op-3"), RejectionCode::ActivePerUser, 2);
     bench.done(by("bob", "op-4"));
     bench.rejects_at_limit(by("bob", "op-5"), RejectionCode::ActivePerSession, 3);
-    bench.done(Kind::Cancel(Cancel { job: 2 }));
+    bench.done(Kind::Cancel(Cancel {
+        job: 2,
+        ..Cancel::default()
+    }));
     bench.done(by("ann", "op-6"));
 }
 

@@ -20,12 +20,14 @@ const stateOf = (state, label = state) => element('span', { class: 'state', 'dat
 const duration = (ms) => (ms < 1_000 ? `${ms} ms` : `${(ms / 1_000).toFixed(1)} s`);
 
 /** `runWhole` runs the query again for all its rows. */
-function headOf({ jobId, state, result, executionTimeMs, cache, written }, runWhole) {
+function headOf({ jobId, state, result, executionTimeMs, cache, written, user, cancelledBy, cancelReason }, runWhole) {
   const page = `/statements/${jobId}`;
   const hasRows = result?.schema.length > 0;
   const formats = ['xlsx', 'csv', 'arrow', 'json'].slice(result?.rowCount > MAX_SHEET_ROWS ? 1 : 0);
   return [
     stateOf(state),
+    state === 'cancelled' && (cancelReason || (cancelledBy ?? user) !== user)
+      && element('span', {}, `by ${cancelledBy ?? 'Libra'}${cancelReason ? `: ${cancelReason}` : ''}`),
     hasRows && element('b', {}, counted(result.rowCount, 'row')),
     ENDED.includes(state) && executionTimeMs !== undefined && element('span', {}, duration(executionTimeMs)),
     cache.hit && element('span', {}, 'from the result cache'),
