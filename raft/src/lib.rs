@@ -16,6 +16,7 @@ mod feed;
 mod formation;
 mod groups;
 mod handle;
+mod lack_of_space;
 mod lock;
 mod membership;
 mod metrics;
@@ -33,6 +34,7 @@ pub use error::{
 pub use events::{EventPage, Events, EventsError};
 pub use feed::{ChangeFeed, FeedEvent};
 pub use handle::{Handle, TakenSnapshot};
+pub use lack_of_space::is_lack_of_space;
 pub use libra_registry as registry;
 pub use lock::DirLock;
 pub use metrics::{Formation, Member, Role, Status};

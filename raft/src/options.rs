@@ -9,8 +9,8 @@ use std::time::Duration;
 use libra_proto::types::{MAX_STATEMENT_BYTES, NodeId, comparable_address};
 
 use crate::error::{FatalError, StartError};
+use crate::lack_of_space::is_lack_of_space;
 use crate::lock::DirLock;
-use crate::store::full_disk::is_lack_of_space;
 
 /// Maximum size of the log entries that are read at once for a follower, in bytes.
 pub(crate) const MAX_READ_BYTES: u64 = 4 << 20;

@@ -13,8 +13,7 @@ use libra_middleware::tls;
 use libra_proto::registry::{Mode, SchedulingMode};
 use libra_proto::secrets;
 use libra_proto::types::Address;
-use libra_raft::NO_SPACE_EXIT_STATUS;
-use libra_raft::store::full_disk::is_lack_of_space;
+use libra_raft::{NO_SPACE_EXIT_STATUS, is_lack_of_space};
 use libra_service::check_audit_file;
 
 use super::arguments::ServeArguments;

@@ -8,7 +8,7 @@ import java.util.List;
 import java.util.Set;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.Protocol;
-import org.libra.spark.protocol.ScanLimit;
+import org.libra.spark.scheduling.scans.ScanLimit;
 import org.sparkproject.connect.grpc.ClientInterceptors;
 import org.sparkproject.connect.grpc.Metadata;
 import org.sparkproject.connect.grpc.stub.MetadataUtils;

@@ -106,7 +106,7 @@ public final class Protocol {
   public static final Metadata.Key<byte[]> CACHE_HEADER =
       Metadata.Key.of("libra-cache-bin", Metadata.BINARY_BYTE_MARSHALLER);
 
-  /** The gRPC header with a {@link ScanLimit} for each pool that limits the statement's scans. */
+  /** The gRPC header with the limits of a statement's pools on its scans. */
   public static final Metadata.Key<byte[]> SCAN_LIMITS_HEADER =
       Metadata.Key.of("libra-scan-limits-bin", Metadata.BINARY_BYTE_MARSHALLER);
 

@@ -26,6 +26,7 @@ import org.libra.spark.calls.probes.ProbeMessages;
 import org.libra.spark.metadata.RowsMessages;
 import org.libra.spark.scheduling.diagnostics.Diagnostics;
 import org.libra.spark.scheduling.diagnostics.StatementLog;
+import org.libra.spark.scheduling.scans.ScanLimit;
 import org.libra.spark.write.load.Transfers;
 
 /**

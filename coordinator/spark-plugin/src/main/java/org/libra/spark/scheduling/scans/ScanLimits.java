@@ -27,7 +27,6 @@ import org.libra.spark.common.operations.Operations;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.Protocol;
-import org.libra.spark.protocol.ScanLimit;
 import org.sparkproject.connect.grpc.Metadata;
 
 /**

@@ -30,6 +30,7 @@ import org.libra.spark.grants.policies.Policy;
 import org.libra.spark.grants.policies.PolicyBarrier;
 import org.libra.spark.request.Caller;
 import org.libra.spark.request.RequestContext;
+import org.libra.spark.scheduling.scans.ScanLimits;
 import org.libra.spark.usage.OperationTracker;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -116,6 +117,7 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
     if (plan instanceof Command && needs.uses().isBound()) {
       // An append reads no rows, but the causes of its error can name partitions.
       RequestContext.disclosureOfThread().restrict();
+      ScanLimits.hideSizes();
     }
     if (VisibleDetails.isDescription(plan) && needs.uses().isBound()) {
       List<Row> rows = VisibleDetails.ofDescription(Plans.runUnchecked(plan, session));

@@ -1,5 +1,6 @@
-package org.libra.spark.protocol;
+package org.libra.spark.scheduling.scans;
 
+import org.libra.spark.protocol.Protocol;
 import java.util.List;
 
 /**
