@@ -25,7 +25,7 @@ WITHOUT_CALLER = {
         until_ended until_readable waiter local_statement kept_profile replicas flight_addresses""",
     "they keep the records of a client's session or operation, which can outlast the client's call": """
         client_session is_client_session touch_client_session continue_client_session session_state record_session_state
-        client_operation until_started has_client_here is_active is_abandoned record_client operations_here limit_error
+        client_operation until_started has_client_here is_active is_abandoned record_client operations_here stopped
         record_streaming_query end_operation is_suspended lacks_spark_session can_resume new_prober
         end_with_connection""",
 }

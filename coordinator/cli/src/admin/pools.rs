@@ -219,7 +219,6 @@ fn row(view: &PoolView) -> Fields {
         ("MAXQUEUE", seconds(pool.max_queue_seconds).optional()),
         ("MAXTIME", seconds(pool.max_run_seconds).optional()),
         ("MAXREAD", Cell::number(or_empty(read)).optional()),
-        ("MAXSCAN", Cell::text(scan.join(", ")).optional()),
         ("BUDGET", Cell::number(or_empty(budget)).optional()),
         ("OPENTO", Cell::text(open_to).optional()),
         ("DEFAULTFOR", Cell::text(default_for).optional()),
@@ -227,6 +226,7 @@ fn row(view: &PoolView) -> Fields {
         ("PREEMPTS", Cell::text(or_empty(preempts)).optional()),
         ("CONFIG", Cell::text(config.join(", ")).optional()),
         ("LOCKED", Cell::text(pool.locked.join(", ")).optional()),
+        ("MAXSCAN", Cell::text(scan.join(", ")).optional()),
     ]
 }
 

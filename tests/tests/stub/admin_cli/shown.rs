@@ -21,7 +21,7 @@ async fn the_admin_cli_supports_every_output_format() -> Result<()> {
     let head = lines.next().context("no head")?;
     let words: Vec<&str> = head.split_whitespace().collect();
     let titles = "POOL STATE RUNNING QUEUED WEIGHT MINSHARE MAX ORDER SERVERGROUP \
-                  MAXQUEUE MAXTIME MAXREAD BUDGET OPENTO DEFAULTFOR RESERVED PREEMPTS CONFIG LOCKED";
+                  MAXQUEUE MAXTIME MAXREAD BUDGET OPENTO DEFAULTFOR RESERVED PREEMPTS CONFIG LOCKED MAXSCAN";
     assert_eq!(words.join(" "), titles);
     ensure!(lines.count() == 4, "{}", plain.out);
     ensure!(

@@ -1,7 +1,7 @@
 package org.libra.spark.scheduling.scans;
 
-import org.libra.spark.protocol.Protocol;
 import java.util.List;
+import org.libra.spark.protocol.Protocol;
 
 /**
  * How much of each table a pool lets a statement scan. 0 means no limit.
