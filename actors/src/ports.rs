@@ -133,7 +133,7 @@ pub trait RegistryPort: Send + Sync + 'static {
     }
 
     /// The session's waiting statements that no probe has classified yet. Leaves out those that the session actor does
-    /// not run itself, and those that wait for earlier statements.
+    /// not run itself, those that wait for earlier statements, and the middle of a long backlog.
     fn unprobed_statements(&self, _id: &SessionId) -> Vec<Arc<StatementRecord>> {
         Vec::new()
     }

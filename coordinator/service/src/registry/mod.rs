@@ -274,12 +274,7 @@ impl RegistryPort for RaftRegistry {
     }
 
     fn unprobed_statements(&self, id: &SessionId) -> Vec<Arc<StatementRecord>> {
-        self.view(|registry| {
-            let own = registry.active_of(id).filter(|it| it.forwarded.is_none());
-            let unprobed =
-                own.filter(|it| Registry::lacks_probe_verdict(it) && !it.waits_for_earlier);
-            unprobed.cloned().collect()
-        })
+        self.view(|registry| registry.unprobed_of(id))
     }
 
     fn awaited_analyses(&self, id: &SessionId) -> Vec<Arc<StatementRecord>> {

@@ -1,19 +1,23 @@
 //! Queries about express slots: who holds them, and which statements could take one. [`ExpressDemand`] has the limits.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use libra_proto::registry::{
-    ExpressSlot, ProbeVerdict, SchedulingMode, ServerState, StatementRecord, StatementState,
+    ExpressSlot, ProbeVerdict, SchedulingMode, ServerState, StatementRecord,
 };
-use libra_proto::types::{ExpressClaim, ExpressDemand, JobId};
+use libra_proto::types::{ExpressClaim, ExpressDemand, JobId, SessionId};
 
 use super::pool_limits::RECENT_ENDS;
 use crate::state::Registry;
 use crate::state::indexes::{PoolUsage, ServerUsage};
-use crate::state::records::holds_slot;
+use crate::state::records::{holds_slot, lacks_probe_verdict};
 
 /// While another server of its group has a free slot, a first statement waits this long for its session to move there.
 const MOVE_WITHIN_MS: u64 = 5_000;
+
+/// Bounds the work of a session's owner for each change of the session.
+const PROBED_AT_EACH_END: usize = 32;
 
 impl Registry {
     /// Number of express slots that each server has.
@@ -203,11 +207,24 @@ impl Registry {
         }
     }
 
-    /// Whether a statement waits, and has no verdict. A statement that waits to run again has lost its verdict with its
-    /// server.
+    /// Whether a statement waits, and has no verdict.
     pub fn lacks_probe_verdict(statement: &StatementRecord) -> bool {
-        (statement.state() == StatementState::Queued || statement.waits_again)
-            && statement.probe_verdict() == ProbeVerdict::Unspecified
+        lacks_probe_verdict(statement)
+    }
+
+    /// The statements that the session's owner should probe now. Of a long backlog, these are only both ends, from which
+    /// the probes take their turns.
+    pub fn unprobed_of(&self, id: &SessionId) -> Vec<Arc<StatementRecord>> {
+        let session = self.index.sessions.get(id.as_str());
+        let lanes = session.into_iter().flat_map(|it| it.unprobed.values());
+        let ends = lanes.flat_map(|jobs| {
+            let oldest = jobs.iter().take(PROBED_AT_EACH_END);
+            oldest.chain(jobs.iter().rev().take(PROBED_AT_EACH_END))
+        });
+        let ends = ends.collect::<BTreeSet<_>>().into_iter();
+        ends.filter_map(|job| self.statement(*job))
+            .cloned()
+            .collect()
     }
 
     /// Whether a probe could let the statement pass the queue: it has no verdict, and waits only for a slot.

@@ -16,8 +16,8 @@ use super::batch_index::BatchIndex;
 use super::index_maps::{count, edit, edit_at, put, set};
 use super::records::{
     LogPosition, PastSubmission, Records, Submission, deadline_ms, has_ended, has_intent,
-    holds_slot, is_streaming, lets_start, operation_key, position_of, split_session_key,
-    text_bytes,
+    holds_slot, is_probed_by_owner, is_streaming, lets_start, operation_key, position_of,
+    split_session_key, text_bytes,
 };
 use super::session_kinds::{counts_as_client, is_of_thrift};
 
@@ -41,6 +41,8 @@ pub(crate) struct SessionJobs {
     pub(crate) changing_state: u64,
     /// Queued and running statements that later statements of their user wait for.
     pub(crate) ordered_changes: BTreeSet<JobId>,
+    /// The waiting statements that the session's owner may have to probe, by user and pool.
+    pub(crate) unprobed: BTreeMap<(String, String), BTreeSet<JobId>>,
 }
 
 /// Ended statements that share the limits of the retention.
@@ -333,6 +335,12 @@ impl Indexes {
             if statement.session_change() != SessionChange::Unspecified {
                 self.with_session(&statement.session_id, |jobs| {
                     put(&mut jobs.ordered_changes, job, present)
+                });
+            }
+            if is_probed_by_owner(statement) {
+                let lane = (statement.user.clone(), statement.pool.clone());
+                self.with_session(&statement.session_id, |jobs| {
+                    edit_at(&mut jobs.unprobed, lane, |jobs| put(jobs, job, present))
                 });
             }
             if statement.held_since_ms != 0 {

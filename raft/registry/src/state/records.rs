@@ -7,10 +7,10 @@ use std::sync::Arc;
 use libra_proto::registry::{
     BatchRecord, ChosenSettings, ClusterSecrets, ContentRecord, DirectoryVersions, FileRecord,
     GrantRecord, IncompleteTable, LineageProgress, LockOwner, NodeRecord, OrphanedOperationRecord,
-    Ownership, PastKey as PastKeyRecord, PolicyRecord, PoolCharges, PoolRecord, RangerCopy,
-    RangerPolls, RequestRecord, Revisions, ServerGroupRecord, ServerRecord, SessionRecord,
-    SessionState, SessionStateRecord, Settings, SnapshotRecord, StatementRecord, StatementState,
-    TokenRecord, UsedKerberosTokens, UserRecord,
+    Ownership, PastKey as PastKeyRecord, PolicyRecord, PoolCharges, PoolRecord, ProbeVerdict,
+    RangerCopy, RangerPolls, RequestRecord, Revisions, ServerGroupRecord, ServerRecord,
+    SessionRecord, SessionState, SessionStateRecord, Settings, SnapshotRecord, StatementRecord,
+    StatementState, TokenRecord, UsedKerberosTokens, UserRecord,
 };
 use libra_proto::text::hex;
 pub use libra_proto::types::FEATURE_LEVEL;
@@ -303,4 +303,18 @@ pub(crate) fn split_session_key(stored: &str) -> (&str, &str) {
         Some((key, hash)) if two_breaks => (key, hash),
         Some(_) | None => (stored, ""),
     }
+}
+
+/// Whether a statement waits, and has no verdict. A statement that waits to run again has lost its verdict with its server.
+pub(crate) fn lacks_probe_verdict(statement: &StatementRecord) -> bool {
+    (statement.state() == StatementState::Queued || statement.waits_again)
+        && statement.probe_verdict() == ProbeVerdict::Unspecified
+}
+
+/// Whether the owner of the session probes the statement. A write is never small, and so never gets a verdict.
+pub(crate) fn is_probed_by_owner(statement: &StatementRecord) -> bool {
+    lacks_probe_verdict(statement)
+        && statement.forwarded.is_none()
+        && !statement.waits_for_earlier
+        && !statement.sql_effects().can_write
 }

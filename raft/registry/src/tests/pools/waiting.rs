@@ -52,6 +52,30 @@ fn a_queued_statement_reports_its_wait_reason() {
     assert_eq!(waiting(&bench, narrow), Some((Slot, 0)), "it may start now");
 }
 
+#[test]
+fn the_owner_probes_both_ends_of_each_backlog_and_no_write() {
+    let mut bench = Bench::with_open_session(1);
+    bench.done(pause("default", true));
+    bench.done(pause("narrow", true));
+    let mut queries = Vec::new();
+    for number in 0..100 {
+        queries.push(submit_as(&mut bench, "ann", "a", "default"));
+        let write = Submit {
+            user: "ann".to_owned(),
+            code: format!("INSERT INTO t VALUES ({number})"),
+            ..bench.next_submit("a", "narrow")
+        };
+        bench.accept(write);
+    }
+    let of_bob = submit_as(&mut bench, "bob", "a", "default");
+    let unprobed = bench.registry.unprobed_of(&"a".parse().unwrap());
+    let unprobed: Vec<u64> = unprobed.iter().map(|it| it.job).collect();
+    assert_eq!(
+        unprobed,
+        [&queries[..32], &queries[68..], &[of_bob]].concat()
+    );
+}
+
 fn submit_in_order(bench: &mut Bench, pool: &str) -> u64 {
     let submit = Submit {
         in_order: true,
