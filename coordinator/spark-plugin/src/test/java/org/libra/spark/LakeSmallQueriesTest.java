@@ -337,9 +337,11 @@ class LakeSmallQueriesTest {
 
   @Test
   void aSmallWriteHasOneOrdinaryJob() {
-    String totals = " SELECT day, sum(id) total FROM d GROUP BY day";
     for (String table : List.of("totals USING delta", "ice.s.totals USING iceberg")) {
       String name = table.split(" ")[0];
+      // Below a write to Iceberg, Delta Lake does not prepare its scan, so that has no known size.
+      String source = table.endsWith("delta") ? "d" : "ice.s.i";
+      String totals = " SELECT day, sum(id) total FROM " + source + " GROUP BY day";
       for (String write :
           List.of("CREATE OR REPLACE TABLE " + table + " AS", "INSERT INTO " + name)) {
         Run run = server.collect(admin, write + totals);

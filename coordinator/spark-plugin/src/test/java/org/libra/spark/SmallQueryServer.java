@@ -52,7 +52,10 @@ final class SmallQueryServer implements AutoCloseable {
         new SparkListener() {
           @Override
           public void onJobStart(SparkListenerJobStart job) {
-            jobs.add(job);
+            // Spark also announces a job without partitions, as on the log of a new Delta table.
+            if (job.stageInfos().nonEmpty()) {
+              jobs.add(job);
+            }
           }
         });
   }
