@@ -45,6 +45,14 @@ def a_data_frame_over_the_limit_is_refused():
     equal(days.where("day = 1").count(), 1)
 
 
+def a_stream_is_not_limited():
+    spark = client(ports.PySpark).spark
+    rows = spark.readStream.table(TABLE).join(spark.table(TABLE), "id").select("id")
+    query = rows.writeStream.format("memory").queryName("streamed").trigger(availableNow=True).start()
+    query.awaitTermination()
+    equal(spark.table("streamed").count(), 5)
+
+
 def a_refused_write_has_run_no_task_and_written_nothing():
     for sql in (f"INSERT OVERWRITE {TABLE}_copy {ALL_ROWS}", f"CREATE TABLE {TABLE}_never USING parquet AS TABLE {TABLE}"):
         refused = alice.run(sql, pool="limited")
@@ -106,6 +114,7 @@ admin.sql(f"CREATE TABLE {TABLE}_copy USING parquet AS SELECT 1L AS total")
 run_cases([
     *((a_scan_over_the_limit_is_refused, port) for port in ADDRESSES),
     a_data_frame_over_the_limit_is_refused,
+    a_stream_is_not_limited,
     a_refused_write_has_run_no_task_and_written_nothing,
     *((a_cancelled_user_learns_who_and_why, port) for port in ADDRESSES),
     rest_and_the_console_tell_who_and_why,

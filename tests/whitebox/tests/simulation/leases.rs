@@ -31,7 +31,7 @@ struct Timing {
     is_always_late: bool,
 }
 
-/// With these, each late check once gave a dead node a new lease.
+/// Long leases, on a machine that delays each check by nearly a third of one.
 const BUSY_MACHINE: Timing = Timing {
     heartbeat: Duration::from_millis(500),
     election: Duration::from_secs(3),
