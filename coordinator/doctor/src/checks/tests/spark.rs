@@ -212,6 +212,16 @@ pub(super) const ROWS: &[Row] = &[
         )],
     ),
     (
+        "a limit on scans needs the plugin",
+        |facts| server(facts).pools_without_scan_limits = vec!["etl".to_owned()],
+        &[(
+            Plugin,
+            Warning,
+            None,
+            "the limit on scans of pool etl has no effect in sc://spark:15002",
+        )],
+    ),
+    (
         "a budget needs the plugin",
         |facts| server(facts).pools_with_uncounted_budget = vec!["etl".to_owned()],
         &[(
