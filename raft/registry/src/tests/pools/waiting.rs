@@ -55,6 +55,8 @@ fn a_queued_statement_reports_its_wait_reason() {
 #[test]
 fn the_owner_probes_both_ends_of_each_backlog_and_no_write() {
     let mut bench = Bench::with_open_session(1);
+    let settings = bench.registry.records.settings.as_mut().unwrap();
+    (settings.max_queued, settings.queued_bytes) = (200, 10_000);
     bench.done(pause("default", true));
     bench.done(pause("narrow", true));
     let mut queries = Vec::new();
