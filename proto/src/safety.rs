@@ -62,7 +62,7 @@ pub enum Safety {
     ReplicatedRevision,
     /// A session that is not open yet leaves a Spark server that is down. Off: it waits for that server.
     UnopenedMove,
-    /// A silent node gets a new lease for only one pause of the leader. Off: it gets one for each.
+    /// A pause of the leader restarts a silent node's lease only once. Off: each pause restarts it.
     OneExcuse,
 }
 

@@ -34,8 +34,8 @@ impl Default for Options {
 }
 
 impl Options {
-    /// The timing for leases of this length. A dead node is then down within three leases, also if all checks are a third
-    /// of a lease apart.
+    /// Derives the timing from the length of a lease. The leader then declares a dead node down within three leases, even
+    /// if each check is a third of a lease late.
     pub fn for_length(length: Duration) -> Self {
         Self {
             length,

@@ -118,7 +118,7 @@ async fn until_space(config: &Config) {
         std::io::Result::Ok(has_space)
     };
     loop {
-        // Also before the first check, which does not see a full quota.
+        // The check does not see a full quota, so without this pause the restarts would follow each other at once.
         sleep(SPACE_CHECK_INTERVAL).await;
         match prepare() {
             Ok(true) => return,

@@ -7,7 +7,7 @@ use super::UserName;
 /// Maximum length of the reason that a user gives.
 pub const MAX_CANCEL_REASON_BYTES: usize = 1_000;
 
-/// The reason if the connection of a statement's client has ended.
+/// Libra gives this reason when it cancels a statement whose client has disconnected.
 pub const CLIENT_IS_GONE: &str = "its client has disconnected";
 
 impl StatementRecord {
@@ -28,7 +28,7 @@ impl StatementRecord {
         self.cancel_reason.is_empty() && by.is_none_or(|it| it.user == self.user)
     }
 
-    /// The predicate of a sentence about a cancelled statement: see [`cancellation`].
+    /// Says who has cancelled the statement, and why: see [`cancellation`].
     pub fn cancellation(&self) -> String {
         let reason = Some(self.cancel_reason.as_str()).filter(|it| !it.is_empty());
         cancellation(self.canceller(), reason)

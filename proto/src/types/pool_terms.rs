@@ -14,7 +14,7 @@ impl Members {
 }
 
 impl PoolRecord {
-    /// `None` if the pool does not limit scans.
+    /// Returns the pool's limits on scans, or `None` if it has none.
     pub fn scan_limit(&self) -> Option<ScanLimit> {
         (self.max_scan_bytes != 0 || self.max_scan_partitions != 0).then(|| ScanLimit {
             pool: self.name.clone(),

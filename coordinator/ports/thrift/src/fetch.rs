@@ -232,7 +232,7 @@ async fn new_log_lines(
         record.pool,
         record.state().label()
     ));
-    // Hive's JDBC driver before version 4 drops the message of a cancelled operation, but Beeline prints this log.
+    // Hive's JDBC driver 2.3 drops the message of a cancelled operation, but Beeline prints this log.
     if record.state() == StatementState::Cancelled && !record.is_cancelled_by_its_user() {
         lines.push(format!("{job} {}", record.cancellation()));
     }

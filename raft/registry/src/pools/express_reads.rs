@@ -16,7 +16,7 @@ use crate::state::records::{holds_slot, lacks_probe_verdict};
 /// While another server of its group has a free slot, a first statement waits this long for its session to move there.
 const MOVE_WITHIN_MS: u64 = 5_000;
 
-/// Bounds the work of a session's owner for each change of the session.
+/// The owner probes only this many of the oldest and of the newest statements, so a long queue does not slow a submission.
 const PROBED_AT_EACH_END: usize = 32;
 
 impl Registry {

@@ -15,7 +15,7 @@ const FOLLOWER: u64 = 3;
 const READY_WITHIN: Duration = Duration::from_secs(30);
 const AWAITS_SPACE: &str = "it restarts when there is space";
 
-/// Writes to the file like a growing log. Ends only if the file cannot be created.
+/// Appends to the file whenever the disk has space. Returns only if it cannot create the file.
 async fn fill(file: &str) -> Result<()> {
     let mut log = File::create(file)?;
     let block = vec![1; 1 << 20];

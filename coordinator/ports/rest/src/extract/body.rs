@@ -59,7 +59,7 @@ impl<T: DeserializeOwned> FromRequest<Api> for OptionalJsonBody<T> {
     async fn from_request(request: Request, api: &Api) -> Result<Self, Problem> {
         let headers = request.headers().clone();
         let bytes = read(request, api).await?;
-        // `curl -d '{}'` sends the type of a form.
+        // An empty object needs no JSON content type, because `curl -d '{}'` sends that of a form.
         if matches!(bytes.trim_ascii(), b"" | b"{}") {
             return parse(b"{}").map(Self);
         }
